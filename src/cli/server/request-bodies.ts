@@ -8,7 +8,7 @@ import { ByteBudget } from "../../base/limits/byte-budget.ts";
 const maxSmallBodyBytes = 16 * 1024;
 
 export interface BodyLimits {
-  /** Maximum size of one body, in bytes. */
+  /** Maximum size of one body, in bytes, unless its route allows more. */
   readonly bodyLimit: number;
   /** Maximum total size of the large bodies in flight, in bytes. */
   readonly maxBytes: number;
@@ -16,11 +16,12 @@ export interface BodyLimits {
 
 export function limitBodies(server: FastifyInstance, { bodyLimit, maxBytes }: BodyLimits): void {
   const budget = new ByteBudget(maxBytes);
-  server.addHook("onRequest", async ({ headers }, reply) => {
+  server.addHook("onRequest", async ({ headers, routeOptions }, reply) => {
+    const limit = Math.max(bodyLimit, routeOptions.bodyLimit ?? 0);
     const hasLength = headers["transfer-encoding"] === undefined;
-    const length = hasLength ? Number(headers["content-length"] ?? 0) : bodyLimit;
+    const length = hasLength ? Number(headers["content-length"] ?? 0) : limit;
     // Fastify rejects a body above the limit without reading it.
-    if (length <= maxSmallBodyBytes || length > bodyLimit) return;
+    if (length <= maxSmallBodyBytes || length > limit) return;
     if (!budget.tryAcquire(length)) {
       return reply.code(503).header("retry-after", "1").send({
         code: "unavailable",

@@ -1,5 +1,6 @@
 // Formats workers, instances and agents for the terminal.
 
+import { releaseId } from "../../scheduler/model/artifact.ts";
 import type {
   AgentView,
   EventView,
@@ -37,6 +38,8 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
   const { spec, generation, changedAt, changedBy, ready, wanted, status, nextRunAt } = worker;
   const facts: [string, string | undefined][] = [
     ["command", commandOf(worker)],
+    ["release", spec.artifact && releaseId(spec.artifact)],
+    ["source", spec.artifact?.url],
     ["directory", spec.directory],
     ["schedule", spec.schedule && `${spec.schedule.cron} (${spec.schedule.timeZone})`],
     ["next run", nextRunAt === undefined ? undefined : new Date(nextRunAt).toISOString()],

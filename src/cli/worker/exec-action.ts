@@ -55,6 +55,14 @@ export async function exec(
       const asWorker = ["env", ...Object.entries(own).map((pair) => pair.join("=")), ...command];
       return runAsJob(run, author, jobOf(spec, asWorker), flags.waitTimeout ?? 600_000);
     }
+    if (spec.artifact) {
+      const message = `the code of ${name} is an artifact, which only agents unpack`;
+      throw new CommandError(
+        ExitCode.error,
+        message,
+        "pass --remote to run the command on an agent",
+      );
+    }
     const variables = await resolveVariables(spec, author.store).catch((error) => {
       throw error instanceof EnvironmentError
         ? new CommandError(ExitCode.error, error.message)
@@ -105,7 +113,7 @@ async function runLocally(
  * resources, so it can be placed even when the worker fills every machine.
  */
 function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
-  const { environment, secrets, configuration, directory, user } = spec;
+  const { environment, secrets, configuration, artifact, directory, user } = spec;
   return workerSpecSchema.parse({
     name: `${spec.name.slice(0, 50)}-exec-${randomUUID().slice(0, 6)}`,
     kind: "job",
@@ -113,6 +121,7 @@ function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
     environment,
     secrets,
     configuration,
+    ...(artifact && { artifact }),
     directory,
     user,
     resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },

@@ -14,8 +14,9 @@ export async function preview(
   run: CommandRun,
   author: Author,
   workers: readonly WorkerToApply[],
+  uploads: readonly string[] = [],
 ): Promise<void> {
-  const views = (await previewWorkers(author, workers)).map(appliedView);
+  const views = (await previewWorkers(author, workers, uploads)).map(appliedView);
   if (isJson(run)) return printJson(run, { workers: views });
   const lines = views.flatMap(({ name, outcome, restarts, changes }) => [
     outcome === "unchanged"

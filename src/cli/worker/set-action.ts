@@ -21,6 +21,12 @@ export interface SetFlags extends SpecFlags, WaitFlags {
   readonly unset?: readonly string[];
 }
 
+export interface SpecChange {
+  readonly isEmpty: boolean;
+  /** Returns the validated result, and the names of the fields that the change sets or removes. */
+  apply(spec: WorkerSpec): { readonly spec: WorkerSpec; readonly fields: string[] };
+}
+
 /**
  * The path of a field in the specification and its new value. An undefined value removes the field.
  */
@@ -30,11 +36,37 @@ type Edit = readonly [path: readonly string[], value: unknown];
 const variableFields = ["environment", "secrets", "configuration"] as const;
 const example = "portal worker set demo LOG_LEVEL=debug --count 3 -- node server.js";
 
-export async function set(run: CommandRun, words: string[], flags: SetFlags): Promise<void> {
-  const { argv, io } = run.cli;
-  const command = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
-  const [name, ...pairs] = words.slice(0, words.length - command.length);
+export async function set(run: CommandRun, all: string[], flags: SetFlags): Promise<void> {
+  const { words, command } = splitCommand(run, all);
+  const [name, ...pairs] = words;
   if (name === undefined) throw badArguments("worker is missing", example);
+  const change = await parseSpecChange(run, name, { pairs, command }, flags);
+  if (change.isEmpty) throw badArguments("no changes were specified", example);
+  await withAuthor(run, async (author) => {
+    let fields: string[] = [];
+    const changed = await editWorker(author, name, (spec) => {
+      const applied = change.apply(spec);
+      fields = applied.fields;
+      return applied.spec;
+    });
+    const done = changed.isNew ? `changed ${fields.join(", ")}` : "unchanged";
+    await reportChanges(run, author, [[changed, done]], flags);
+  });
+}
+
+/** Separates the arguments before "--" from the command after it. */
+export function splitCommand({ cli: { argv } }: CommandRun, all: readonly string[]) {
+  const command = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
+  return { words: all.slice(0, all.length - command.length), command };
+}
+
+/** Converts flags, KEY=VALUE pairs and a command into a change to a specification. */
+export async function parseSpecChange(
+  { cli: { io } }: CommandRun,
+  name: string,
+  { pairs, command }: { readonly pairs: readonly string[]; readonly command: readonly string[] },
+  flags: SetFlags,
+): Promise<SpecChange> {
   const { apart, unset = [], ...others } = flags;
   const edits = [
     ...editsOf({ environment: await readEnvFiles(flags.envFile ?? [], io) }),
@@ -43,12 +75,9 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
     ...pairs.map(editOfPair),
   ];
   const hasRun = command.length > 0 || flags.shell || flags.module;
-  if (!hasRun && !apart && !flags.threads && edits.length + unset.length === 0) {
-    throw badArguments("no changes were specified", example);
-  }
-  await withAuthor(run, async (author) => {
-    let fields: string[] = [];
-    const changed = await editWorker(author, name, (spec) => {
+  return {
+    isEmpty: !hasRun && !apart && !flags.threads && edits.length + unset.length === 0,
+    apply(spec) {
       const apartFrom = [...new Set([...spec.placement.apartFrom, name])];
       const all: Edit[] = [
         ...unset.map((key) => removal(key, spec)),
@@ -56,14 +85,14 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
         ...editsOf({ threadCount: flags.threads, placement: apart && { apartFrom } }),
         ...edits,
       ];
-      fields = [...new Set(all.map(([path]) => path.join(".")))];
       const request = all.flatMap(withOneSource).reduce<Fields>(edited, spec);
-      // The count is missing only after `--unset count`, which restores the default.
-      return withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name));
-    });
-    const done = changed.isNew ? `changed ${fields.join(", ")}` : "unchanged";
-    await reportChanges(run, author, [[changed, done]], flags);
-  });
+      return {
+        // The count is missing only after `--unset count`, which restores the default.
+        spec: withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name)),
+        fields: [...new Set(all.map(([path]) => path.join(".")))],
+      };
+    },
+  };
 }
 
 /**
@@ -91,7 +120,7 @@ function editOfPair(pair: string): Edit {
   }
   const path = pathOf(key);
   const isText =
-    /^((environment|secrets|configuration|placement\.labels)\.|(run\.shell|schedule\.cron|directory|user)$)/;
+    /^((environment|secrets|configuration|artifact|placement\.labels)\.|(run\.shell|schedule\.cron|directory|user)$)/;
   if (isText.test(path.join("."))) return [path, text];
   if (key.endsWith("Ms") && /[a-z]$/.test(text)) return [path, parseDurationMs(text) ?? text];
   if (/Bytes(Max)?$/.test(key)) return [path, parseSize(text) ?? text];

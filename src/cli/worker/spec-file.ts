@@ -100,7 +100,7 @@ function parseOwn(file: string, text: string): unknown[] {
  */
 function preserveScalarText(document: Document): void {
   const isOfTexts = (node: unknown) =>
-    isPair(node) && /^(environment|command|arguments|labels)$/.test(String(node.key));
+    isPair(node) && /^(environment|command|arguments|labels|artifact)$/.test(String(node.key));
   visit(document, {
     Scalar(_, node, above) {
       if (

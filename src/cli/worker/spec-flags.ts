@@ -1,9 +1,9 @@
 // Defines the flags of `portal worker create` and `portal worker set`, and converts them to a
 // specification. Fields that have no flag can be set in a file for `portal worker apply`.
 
-import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { parseAddress } from "../../base/text/address.ts";
+import { resolveKeepingLinks } from "../../io/disk/directory-access.ts";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
 import { badArguments } from "../exit-code.ts";
@@ -205,7 +205,8 @@ export function settingsOfFlags(
         makeUpMs: noFlag,
       }),
     timeLimitMs: flags.timeLimit,
-    directory: flags.cwd && resolve(flags.cwd),
+    artifact: noFlag,
+    directory: flags.cwd && resolveKeepingLinks(flags.cwd, env.PWD),
     user: flags.runAs,
     stdin: noFlag,
     ipc: noFlag,

@@ -151,10 +151,16 @@ class ChangeWait {
     }
     if (this.#isProgressing(nowMs)) this.#progressMs = nowMs;
     const isLate =
-      timeoutMs === undefined ? nowMs - this.#progressMs > stalledMs : tookMs > timeoutMs;
+      timeoutMs === undefined ? nowMs - this.#progressMs > this.#maxStallMs() : tookMs > timeoutMs;
     return outcome.state === "pending" && !isLate
       ? "pending"
       : this.#failure(outcome, worker, tookMs);
+  }
+
+  /** Installing code shows no progress, so the planner's deadline decides for such a worker. */
+  #maxStallMs(): number {
+    const { artifact, update } = this.#record.spec;
+    return stalledMs + (artifact ? update.deadlineMs : 0);
   }
 
   #showProgress(worker: WorkerView, nowMs: number): void {

@@ -78,13 +78,15 @@ export interface ApplyFlags extends WaitFlags {
 export async function apply(run: CommandRun, words: string[], flags: ApplyFlags): Promise<void> {
   const file = onlyName(words, "file", "portal worker apply web.yaml");
   const { readSpecFile } = await import("./spec-file.ts");
-  const requests = await readSpecFile(file, run.cli.io);
-  if (!Array.isArray(requests)) {
-    if (flags.dryRun) return (await import("./preview-action.ts")).previewForeign(run, requests);
+  const content = await readSpecFile(file, run.cli.io);
+  if (!Array.isArray(content)) {
+    if (flags.dryRun) return (await import("./preview-action.ts")).previewForeign(run, content);
     const { importParsedFiles } = await import("./import-action.ts");
-    return importParsedFiles(run, [requests], { ...flags, replace: true });
+    return importParsedFiles(run, [content], { ...flags, replace: true });
   }
   await withAuthor(run, async (author) => {
+    const { resolveArtifactPaths } = await import("./local-artifact.ts");
+    const { requests, artifacts } = await resolveArtifactPaths(content, file);
     // Validate every worker before changing any of them.
     const specs = requests.map((request, index) => {
       const what =
@@ -92,7 +94,11 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
       return specOfRequest(check(createRequestSchema, request, what));
     });
     const workers = specs.map((spec) => ({ spec }));
-    if (flags.dryRun) return (await import("./preview-action.ts")).preview(run, author, workers);
+    if (flags.dryRun) {
+      const uploads = artifacts.map(({ sha256 }) => sha256);
+      return (await import("./preview-action.ts")).preview(run, author, workers, uploads);
+    }
+    for (const artifact of artifacts) await artifact.upload(author.store);
     const applied = await applyWorkers(author, workers);
     await reportChanges(
       run,

@@ -1,6 +1,23 @@
 // Checks for directories, and controls other users' access to them.
 
+import { realpathSync } from "node:fs";
 import { chmod, stat } from "node:fs/promises";
+import { isAbsolute, resolve } from "node:path";
+
+/**
+ * Makes a path absolute. `pwd` is the shell's PWD, which names the current directory through the
+ * symbolic links by which it was entered. Those links are kept, so that they can be changed later.
+ */
+export function resolveKeepingLinks(path: string, pwd: string | undefined): string {
+  if (pwd === undefined || !isAbsolute(pwd)) return resolve(path);
+  try {
+    // The two differ if PWD is stale, or if the path climbs out of a link.
+    if (realpathSync(resolve(pwd, path)) === realpathSync(path)) return resolve(pwd, path);
+  } catch {
+    // The directory may exist only on the agents.
+  }
+  return resolve(path);
+}
 
 /** Returns false if the path is missing or is not a directory. */
 export async function isDirectory(path: string): Promise<boolean> {

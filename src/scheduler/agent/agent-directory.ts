@@ -7,6 +7,7 @@
 //     instances/WORKER/SLOT/   run.json and the log of an instance; 100 finished ones are kept for their logs
 //     tails-lease              the lease of the log tails in the store (see log-tails.ts)
 //     usage/                   CPU and memory usage of the last day (see usage-history.ts)
+//     releases/, staging/      the unpacked code of workers (see artifacts/releases.ts)
 //     channels/                the Unix sockets on which workers talk to the agent
 
 import { basename, dirname, join } from "node:path";

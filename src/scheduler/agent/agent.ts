@@ -14,6 +14,7 @@ import { LiveView } from "../../client/watch/live-view.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import type { Releases } from "../artifacts/releases.ts";
 import { EventQueue } from "../events/event-queue.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import type { CreateInstance, InstanceFacts } from "../instance/types.ts";
@@ -65,6 +66,8 @@ export interface AgentDependencies {
   readonly guard: Guard;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  /** Installs artifacts. It may be omitted if no order has one. */
+  readonly releases?: Pick<Releases, "open" | "prune" | "close">;
   /** Kills processes that an earlier agent left running in this data directory. */
   readonly orphans: Pick<OrphanReaper, "killLeaseBound" | "killAllExcept">;
   readonly log: Logger;
@@ -182,6 +185,7 @@ export class Agent {
       throw error;
     } finally {
       this.#events.close();
+      this.#dependencies.releases?.close();
       await Promise.all([
         this.#keyWatches.close(),
         this.#tails.close(),
@@ -298,6 +302,7 @@ export class Agent {
         return order?.createRevision === run.fencingToken;
       });
       for (const removed of await folder.prune()) this.#tails.forget(removed);
+      await this.#dependencies.releases?.prune();
     } catch (error) {
       log.warn("cannot clean up the data directory", { error });
     }

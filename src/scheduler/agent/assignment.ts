@@ -6,6 +6,7 @@ import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import type { Releases } from "../artifacts/releases.ts";
 import type {
   CreateInstance,
   Instance,
@@ -23,6 +24,7 @@ import { EnvironmentError, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { LogTails } from "./log-tails.ts";
+import { type ReleaseStatus, SlotRelease } from "./slot-release.ts";
 import type { OpenChannel, WorkerChannel } from "./worker-channel.ts";
 
 export interface AssignmentOptions {
@@ -42,6 +44,7 @@ export interface AssignmentDependencies {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  readonly releases?: Pick<Releases, "open"> | undefined;
   readonly tails: LogTails;
   readonly keyWatches: KeyWatches;
   readonly log: Logger;
@@ -76,6 +79,7 @@ export class Assignment {
   readonly #options: AssignmentOptions;
   readonly #dependencies: AssignmentDependencies;
   readonly #wakeup: AutoResetEvent;
+  readonly #release: SlotRelease;
   #order: OrderRecord;
   #desired: DesiredState = "run";
   #instance: Instance | undefined;
@@ -102,6 +106,7 @@ export class Assignment {
     this.#dependencies = dependencies;
     this.#wakeup = new AutoResetEvent(dependencies.clock, this.#detached.signal);
     this.#order = options.order;
+    this.#release = new SlotRelease(options.order, dependencies.releases, () => this.#wakeup.set());
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
     if (options.order.stop) this.#desired = "stop";
@@ -140,10 +145,11 @@ export class Assignment {
       cpuUsed: 0,
       memoryBytes: 0,
     };
-    if (this.#instance === undefined) return { worker, slot, generation, ...none };
+    const release = this.#release.report(this.#order, this.#instance, this.#desired === "run");
+    if (this.#instance === undefined) return { worker, slot, generation, ...none, ...release };
     // An instance that is being replaced reports its own generation, so that its restarts do not
     // count against its successor.
-    return { worker, slot, generation: this.#generation, ...this.#instance.facts };
+    return { worker, slot, generation: this.#generation, ...this.#instance.facts, ...release };
   }
 
   /** Applies a new version of the order, or resumes the order after a hold. */
@@ -209,6 +215,7 @@ export class Assignment {
     await this.#channel?.close().catch(() => undefined);
     const { worker, slot } = this.#order;
     if (this.#isDetached) return;
+    this.#release.close();
     const { folder, tails } = this.#dependencies;
     for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
@@ -220,6 +227,8 @@ export class Assignment {
     const isCurrent = this.#generation === this.#order.generation;
     if (isDone && isCurrent && this.#desired !== "gone") return this.#finish();
     if (this.#desired === "run") {
+      const release = this.#release.require(this.#order);
+      if (release.state !== "ready") return this.#stepWithoutRelease(release);
       if (this.#instance === undefined) await this.#start();
       else if (this.#generation !== this.#order.generation) await this.#stop();
       else await this.#wakeup.wait();
@@ -232,6 +241,21 @@ export class Assignment {
     if (this.#desired === "stop") return this.#finish();
     if (this.#desired === "hold") await this.#wakeup.wait();
     return this.#desired === "gone";
+  }
+
+  /** A service keeps its earlier generation running until the new release is installed. */
+  async #stepWithoutRelease({ state, message }: ReleaseStatus): Promise<boolean> {
+    const isJob = this.#order.spec.kind === "job";
+    if (this.#outcome !== undefined || (isJob && state === "failed" && this.#mayHaveProcesses)) {
+      await this.#stop();
+    } else if (isJob && state === "failed") {
+      const endedAt = Math.round(this.#dependencies.clock.wallNow());
+      return this.#finish({ succeeded: false, message, endedAt });
+    } else {
+      this.#changed();
+      await this.#wakeup.wait();
+    }
+    return false;
   }
 
   /** Adopts the process that an earlier agent left running, or starts a new one. */
@@ -316,7 +340,8 @@ export class Assignment {
   }
 
   async #create(order: OrderRecord, environment: Record<string, string>): Promise<Instance> {
-    const { worker, slot, generation, spec, restarts: restartsAsked } = order;
+    const { worker, slot, generation, restarts: restartsAsked } = order;
+    const spec = this.#release.use(order);
     const { folder, createInstance } = this.#dependencies;
     const place = { folder: await folder.acquire(worker, slot), fencingToken: this.createRevision };
     const instance = createInstance(
@@ -397,7 +422,7 @@ export class Assignment {
     return Math.min(this.#order.spec.stop.timeoutMs, leftMs);
   }
 
-  async #finish(): Promise<true> {
+  async #finish(outcome = this.#outcome): Promise<true> {
     const { store, clock, log, tails } = this.#dependencies;
     const { createRevision } = this;
     // Capture the order before awaiting anything, because a later version of it does not belong to
@@ -406,7 +431,7 @@ export class Assignment {
       agent: this.#options.agent,
       order: this.#order,
       createRevision,
-      outcome: this.#outcome,
+      outcome,
     };
     if (this.#instance)
       await tails.finish(

@@ -3,6 +3,7 @@
 
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import { agentFeatures } from "../model/features.ts";
 import { keys } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
@@ -30,6 +31,7 @@ export function agentRecord(
     name,
     identity,
     version,
+    features: [...agentFeatures],
     labels: { ...labels },
     startedAt,
     reportedAt: Math.round(clock.wallNow()),

@@ -11,6 +11,7 @@ import { systemNetwork } from "../../io/net/network.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { Releases } from "../artifacts/releases.ts";
 import { createInstances } from "../instance/create-instances.ts";
 import { PlannerLoop } from "../planner/planner-loop.ts";
 import type { Store } from "../store/store.ts";
@@ -69,6 +70,7 @@ export async function openAgent(
       planner: options.plans
         ? new PlannerLoop({ name: `agent ${options.name}` }, { store, clock, log })
         : undefined,
+      releases: new Releases(dataFolder, { store, clock, log }),
       machine: systemMachine(dataFolder),
       guard: new GuardSupervisor({ dataFolder }, common),
       orphans: new OrphanReaper(dataFolder, { ...common, log }),

@@ -1,7 +1,7 @@
 // Shows what applying workers would change. It runs the real change on a store that keeps the
 // writes to itself, so a preview cannot disagree with the change, and fails for the same reasons.
 
-import { prefixes } from "../model/keys.ts";
+import { keys, prefixes } from "../model/keys.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Entry, Store } from "../store/store.ts";
 import type { AppliedView } from "../transfer/operations-api.ts";
@@ -12,12 +12,16 @@ import type { Author } from "./worker-changes.ts";
 /** Names of variables whose values are hidden, although they are not declared as secrets. */
 const secretName = /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|AUTH|PRIVATE|SALT|DSN|WEBHOOK/i;
 
-/** Returns what `applyWorkers` would, and writes nothing. */
+/**
+ * Returns what `applyWorkers` would, and writes nothing. `uploads` are the checksums of the
+ * artifacts that the real change would store first.
+ */
 export function previewWorkers(
   author: Author,
   workers: readonly WorkerToApply[],
+  uploads: readonly string[] = [],
 ): Promise<Applied[]> {
-  const store = withoutWrites(author.store);
+  const store = withoutWrites(author.store, uploads.map(keys.artifact));
   return applyWorkers({ ...author, store, events: { write: async () => {} } }, workers);
 }
 
@@ -62,9 +66,15 @@ function withoutSecrets(
 }
 
 /** Returns a store whose commits succeed. Only its own reads of a worker's key see them. */
-function withoutWrites(store: Store): Store {
+function withoutWrites(store: Store, uploadKeys: readonly string[]): Store {
   const written = new Map<string, Entry>();
-  const overlay: Pick<Store, "read" | "commit"> = {
+  const overlay: Pick<Store, "read" | "readKeys" | "commit"> = {
+    async readKeys(wanted) {
+      const [key = ""] = wanted;
+      if (!uploadKeys.includes(key)) return store.readKeys(wanted);
+      const value = Buffer.from(JSON.stringify({ bytes: 1, isComplete: true }));
+      return { revision: 0, entries: [{ key, value, createRevision: 0, modRevision: 0 }] };
+    },
     async read(wanted) {
       const entry = wanted.length === 1 ? written.get(wanted[0] ?? "") : undefined;
       return entry ? { revision: 0, entries: [entry] } : store.read(wanted);

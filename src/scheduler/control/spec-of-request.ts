@@ -26,6 +26,7 @@ export function specOfRequest(request: CheckedRequest, name?: string): Requested
   checkConsistency(spec);
   const problem = findPortProblem(spec);
   if (problem) throw invalidField(problem.field, problem.message);
+  checkDirectory(spec);
   return spec;
 }
 
@@ -52,6 +53,11 @@ function checkConsistency(spec: RequestedSpec): void {
     throw invalidField("kind", 'must be "job" for a worker with a schedule');
   }
   checkSchedule(schedule);
+}
+
+function checkDirectory({ artifact, directory = "" }: RequestedSpec): void {
+  if (!artifact || !/^([/\\]|[A-Za-z]:)|(^|[/\\])\.\.([/\\]|$)/.test(directory)) return;
+  throw invalidField("directory", "must be a relative path inside the artifact");
 }
 
 function checkSchedule(schedule: NonNullable<WorkerSpec["schedule"]>): void {

@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
+import { pinArtifact } from "../artifacts/stored-artifacts.ts";
 import type { EventWriter } from "../events/event-writer.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import {
@@ -105,9 +106,10 @@ export async function createWorker(
       changedAt: at,
       changedBy: author.by,
     };
+    const pin = await pinArtifact(author.store, spec.artifact);
     const commit = await author.store.commit(
-      [{ missing: key }],
-      [putWorker(record), putRevision(record, "created")],
+      [{ missing: key }, ...pin.conditions],
+      [putWorker(record), putRevision(record, "created"), ...pin.changes],
     );
     if (!commit.committed) continue;
     await publishChange(author, name, `created: ${describeCount(spec.count)}`);
@@ -299,7 +301,11 @@ async function change(
     if (startsGeneration && generation > generationsKept) {
       changes.push({ delete: keys.revision(name, generation - generationsKept) });
     }
-    const commit = await author.store.commit([{ key, modRevision: revision }], changes);
+    const pin = await pinArtifact(author.store, startsGeneration ? spec.artifact : undefined);
+    const commit = await author.store.commit(
+      [{ key, modRevision: revision }, ...pin.conditions],
+      [...changes, ...pin.changes],
+    );
     if (!commit.committed) continue;
     const what = startsGeneration ? [`${reason}: generation ${generation}`] : [];
     if (stopped !== before.stopped) what.push(stopped ? "stopped" : "started");

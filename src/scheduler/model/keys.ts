@@ -28,6 +28,9 @@ export const prefixes = {
    */
   logChunks: "scheduler-logs/",
   tails: "scheduler-logs/tails/",
+  /** Artifacts are outside `root` for the same reason. */
+  artifacts: "scheduler-artifacts/records/",
+  artifactChunks: "scheduler-artifacts/chunks/",
 } as const;
 
 /**
@@ -70,6 +73,9 @@ export const keys = {
    * chunk, and at most four exist at a time.
    */
   logChunk: (id: string, number: number) => `${prefixes.logChunks}${id}/${padded(number)}`,
+  artifact: (sha256: string) => `${prefixes.artifacts}${sha256}`,
+  artifactChunk: (sha256: string, number: number) =>
+    `${prefixes.artifactChunks}${sha256}/${padded(number)}`,
 } as const;
 
 /** Pads a number with zeros, so that keys sort numerically. */

@@ -177,6 +177,8 @@ export const agentRecordSchema = z.object({
   host: z.string(),
   version: z.string(),
   platform: z.string(),
+  /** The newer fields of a specification that this agent supports. See features.ts. */
+  features: z.array(z.string()).optional(),
   labels: z.record(z.string(), z.string()),
   startedAt: time,
   reportedAt: time,
@@ -287,6 +289,10 @@ export const stateRecordSchema = z.object({
    * did not run.
    */
   lacksResources: z.boolean().optional(),
+  /** The first digits of the checksum of the artifact that the instance runs. */
+  release: z.string().optional(),
+  /** Set if the instance keeps running because the release of its next generation is unusable. */
+  refusal: z.object({ generation, message: z.string() }).optional(),
   /** Free text that explains why the instance is not ready, or what went wrong. */
   message: z.string().default(""),
   cpuUsed: z.number().default(0),

@@ -2,6 +2,7 @@
 // other programs.
 
 import { z } from "zod";
+import { artifactRecordSchema } from "./artifact.ts";
 import type { prefixes } from "./keys.ts";
 import {
   accessRecordSchema,
@@ -23,9 +24,9 @@ import {
   workerRecordSchema,
 } from "./records.ts";
 
-type Kind = Exclude<keyof typeof prefixes, "all" | "logChunks">;
+type Kind = Exclude<keyof typeof prefixes, "all" | "logChunks" | "artifactChunks">;
 
-/** Log chunks are raw bytes and have no schema. */
+/** Chunks of logs and artifacts are raw bytes and have no schema. */
 export const recordSchemas = {
   workers: workerRecordSchema,
   revisions: revisionRecordSchema,
@@ -44,6 +45,7 @@ export const recordSchemas = {
   usageRequests: usageRequestSchema,
   signalRequests: signalRequestSchema,
   tails: tailRecordSchema,
+  artifacts: artifactRecordSchema,
 } as const satisfies Record<Kind, z.ZodType>;
 
 /**

@@ -24,6 +24,7 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   environment: "restart",
   secrets: "restart",
   configuration: "restart",
+  artifact: "restart",
   directory: "restart",
   user: "restart",
   ports: "restart",

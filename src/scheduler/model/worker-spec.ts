@@ -4,6 +4,7 @@
 // worker whose specification has an unknown field. See "Adding a worker field" in CONTRIBUTING.md.
 
 import { z } from "zod";
+import { artifactSchema } from "./artifact.ts";
 import { nameSchema } from "./names.ts";
 import { exposeSchema, isProbeUrl, portsSchema, publishSchema } from "./ports.ts";
 
@@ -205,6 +206,8 @@ export const workerSpecSchema = z.strictObject({
    * changes.
    */
   configuration: z.record(variable, keyText).default({}),
+  /** The worker's code. Agents unpack it, and `directory` is then relative to the release. */
+  artifact: artifactSchema.optional(),
   directory: z.string().max(4096).optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),

@@ -100,6 +100,7 @@ export interface AgentState {
   readonly name: string;
   readonly createRevision: number;
   readonly labels: Readonly<Record<string, string>>;
+  readonly features: readonly string[];
   readonly cpus: number;
   readonly memoryBytes: number;
   /** Undefined if the record cannot be parsed. */
@@ -329,7 +330,8 @@ function applyAgent(
   // ones.
   const record = parseRecord(agentRecordSchema, entry);
   const { labels, cpus, memoryBytes } = record ?? unreadableAgent;
-  const agent = { name, createRevision: entry.createRevision, labels, cpus, memoryBytes };
+  const features = record?.features ?? [];
+  const agent = { name, createRevision: entry.createRevision, labels, features, cpus, memoryBytes };
   cluster.agents.set(name, { ...agent, record });
   return JSON.stringify({ ...before, record: undefined }) !== JSON.stringify(agent);
 }
@@ -359,6 +361,7 @@ function applyState(
       before.pid === pid &&
       before.readySince === readySince;
     affectsPlan = !isSame || before.phase !== phase || before.ready !== ready;
+    affectsPlan ||= before?.refusal?.generation !== record.refusal?.generation;
     if (!ready) allocation.readySeenMs = undefined;
     else if (!isSame || allocation.readySeenMs === undefined) allocation.readySeenMs = nowMs;
     allocation.state = state;

@@ -131,3 +131,14 @@ test("a manual rollback to an earlier rollback keeps the instances that it had k
     expect(world.orders).toEqual(before);
   }
 });
+
+test("a worker with an artifact is placed only on agents that support artifacts", () => {
+  const world = new PlanWorld();
+  world.agent("old", { features: undefined });
+  world.worker({ name: "web", count: 2, artifact: { sha256: "a".repeat(64) } });
+  world.settle();
+  expect(world.explain("web")).toContain("the only agent needs a newer Portal for artifact");
+  world.agent("new");
+  world.settle();
+  expect(world.placed).toEqual(["web/0@new:1", "web/1@new:1"]);
+});

@@ -79,6 +79,7 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   const problem =
     replicaSet.failure ??
     earlierFailure(replicaSet) ??
+    refusal(replicaSet) ??
     crashLoop(replicaSet) ??
     missedDeadline(builder, replicaSet, healthy);
   if (problem !== undefined) return fail(builder, replicaSet, problem);
@@ -147,6 +148,14 @@ function wasDown({ worker, record, fresh, stale }: ReplicaSet): boolean {
     ({ value }) => value.final && !isCurrent(record, value.generation),
   );
   return hasExit && fresh.length === 0 && stale.every(({ state }) => state?.isDone);
+}
+
+function refusal({ fresh, record }: ReplicaSet): string | undefined {
+  for (const { worker, slot, state } of fresh) {
+    if (state?.refusal?.generation !== record.generation) continue;
+    return `${instanceId(worker, slot)} on agent ${state.agent}: ${state.refusal.message}`;
+  }
+  return undefined;
 }
 
 function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {

@@ -8,6 +8,8 @@ import type { ResourceRequest } from "./order-facts.ts";
 /** The resources that an instance needs, and the constraints on where it may run. */
 export interface PlacementRequest extends ResourceRequest {
   readonly labels: Readonly<Record<string, string>>;
+  /** The fields of the specification that the agent must support. */
+  readonly features?: readonly string[];
   readonly strategy: WorkerSpec["placement"]["strategy"];
   /** An agent on which the instance has failed. It is chosen only if no other agent fits. */
   readonly avoid?: string | undefined;
@@ -83,6 +85,10 @@ export class Machine {
     return !resources.apartFrom.some((other) => (this.workers.get(other) ?? 0) > 0);
   }
 
+  supports({ features = [] }: PlacementRequest): boolean {
+    return features.every((feature) => this.agent.features.includes(feature));
+  }
+
   hasLabels(labels: Readonly<Record<string, string>>): boolean {
     for (const name in labels) if (this.agent.labels[name] !== labels[name]) return false;
     return true;
@@ -130,22 +136,32 @@ export class Machines {
     if (machine.isDrained || machine.agent.cpus < 0 || machine.agent.name === request.except) {
       return false;
     }
-    return machine.hasLabels(request.labels) && machine.satisfiesAntiAffinity(request);
+    return (
+      machine.supports(request) &&
+      machine.hasLabels(request.labels) &&
+      machine.satisfiesAntiAffinity(request)
+    );
   }
 
   /** Explains why no machine can take the request. */
   explainNoFit(request: PlacementRequest): string {
     if (this.#machines.size === 0) return "no agent is registered";
-    const counts = { drained: 0, labels: 0, antiAffinity: 0, capacity: 0 };
+    const counts = { drained: 0, labels: 0, features: 0, antiAffinity: 0, capacity: 0 };
     for (const machine of this.#machines.values()) {
       if (machine.isDrained || machine.agent.name === request.except) counts.drained++;
       else if (!machine.hasLabels(request.labels)) counts.labels++;
+      else if (!machine.supports(request)) counts.features++;
       else if (!machine.satisfiesAntiAffinity(request)) counts.antiAffinity++;
       else counts.capacity++;
     }
     const labels = Object.entries(request.labels).map(([name, value]) => `${name}=${value}`);
     const parts = [
       part(counts.labels, ["is", "are"], `not labelled ${labels.join(", ")}`),
+      part(
+        counts.features,
+        ["needs", "need"],
+        `a newer Portal for ${request.features?.join(", ")}`,
+      ),
       part(counts.antiAffinity, ["has", "have"], "a conflict with placement.apartFrom"),
       part(counts.capacity, ["lacks", "lack"], `free capacity for ${describeResources(request)}`),
       part(counts.drained, ["is", "are"], "drained"),

@@ -2,6 +2,7 @@
 // out. A claim and its order are written in one transaction, which requires that the slot has no
 // claim and that the agent is still registered.
 
+import { featuresOf } from "../model/features.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { Condition } from "../store/store.ts";
@@ -76,7 +77,8 @@ export function placementRequestOf(
   except?: string,
 ): PlacementRequest {
   const { labels, strategy } = spec.placement;
-  return { ...resourceRequestOf(spec.name, spec), labels, strategy, avoid, except };
+  const features = featuresOf(spec);
+  return { ...resourceRequestOf(spec.name, spec), labels, features, strategy, avoid, except };
 }
 
 function place(

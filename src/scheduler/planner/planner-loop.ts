@@ -8,6 +8,7 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { ArtifactPruner } from "../artifacts/artifact-pruner.ts";
 import { EventPruner } from "../events/event-pruner.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
@@ -127,6 +128,7 @@ export class PlannerLoop {
       { store: this.#store, clock, log: this.#log },
     );
     const events = new EventPruner({}, { store: this.#store, clock, log: this.#log });
+    const artifacts = new ArtifactPruner({ store: this.#store, clock, log: this.#log });
     this.#isLeading = true;
     try {
       await this.#readyOrLost(view, lost);
@@ -134,6 +136,7 @@ export class PlannerLoop {
     } finally {
       this.#isLeading = false;
       events.close();
+      artifacts.close();
       lost.removeEventListener("abort", requestPlan);
       this.#log.info("this process is no longer the planner");
       await Promise.all([view.close(), this.#resign(leadership)]);

@@ -241,7 +241,10 @@ export function replace(
   if (mayStay && machine.hasCapacity(request)) {
     machine.reserve(resourceRequestOf(worker.name, spec));
     const { key, modRevision } = order.entry;
-    const next = { ...jsonOf(order.entry), spec, generation: record.generation };
+    // An instance that has refused the failed generation already runs what a rollback restores.
+    const kept = allocation.state?.refusal && allocation.state.generation;
+    const generation = isCurrent(record, kept) ? kept : record.generation;
+    const next = { ...jsonOf(order.entry), spec, generation };
     const id = instanceId(worker.name, slot);
     builder.addAction({
       conditions: [

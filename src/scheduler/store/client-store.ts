@@ -2,6 +2,7 @@
 // client's own.
 
 import {
+  Client,
   type Comparison,
   compare,
   hasReason,
@@ -94,6 +95,17 @@ export class ClientStore implements Store {
       return true;
     } catch (error) {
       if (isAuthError(error)) return false;
+      throw error;
+    }
+  }
+
+  async readSpace(): Promise<{ usedBytes: number; quotaBytes: number } | undefined> {
+    if (!(this.#client instanceof Client)) return undefined;
+    try {
+      const { dbSizeBytes, dbQuotaBytes } = await this.#client.maintenance.status();
+      return dbQuotaBytes > 0 ? { usedBytes: dbSizeBytes, quotaBytes: dbQuotaBytes } : undefined;
+    } catch (error) {
+      if (isAuthError(error)) return undefined;
       throw error;
     }
   }

@@ -79,6 +79,8 @@ export interface Store extends KeySource {
   resumeLease(id: bigint): Promise<StoreLease | undefined>;
   /** Whether anonymous clients may read, which is the case while authentication is off. */
   allowsAnonymous(): Promise<boolean>;
+  /** Returns the size and quota of the database, or undefined if this client cannot learn them. */
+  readSpace?(): Promise<{ readonly usedBytes: number; readonly quotaBytes: number } | undefined>;
   /** Waits until elected. Rejects when `signal` aborts. */
   campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership>;
 }

@@ -16,6 +16,7 @@ import {
   drainRecordSchema,
   lastWordsSchema,
   phaseSchema,
+  stateRecordSchema,
 } from "../model/records.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 
@@ -119,6 +120,9 @@ export const instanceViewSchema = z
     readySince: time.optional(),
     agent: nameSchema.optional(),
     generation: generation.optional(),
+    /** The first digits of the checksum of the artifact that the instance runs. */
+    release: z.string().optional(),
+    refusal: stateRecordSchema.shape.refusal,
     pid: z.number().int().optional(),
     /** The ports that its agent has assigned, by name. */
     ports: z.record(z.string(), z.number().int()).optional(),

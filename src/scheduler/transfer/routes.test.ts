@@ -1,6 +1,7 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import fastify, { type FastifyInstance } from "fastify";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { tarOf } from "../../io/archive/testing/archives.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
 import type { Store } from "../store/store.ts";
@@ -246,4 +247,24 @@ test("rejects a worker whose orders would be too large for the store", async () 
   });
   expect(status).toBe(400);
   expect(body.message).toContain("too large: 1000 instances");
+});
+
+test("stores an uploaded archive for a worker to name, and refuses an unusable one", async () => {
+  const upload = (payload: Buffer, type = "application/gzip", more = {}) =>
+    call(first, "POST", "/manage/artifacts", payload, { "content-type": type, ...more });
+  const archive = tarOf([{ path: "a.js", content: Buffer.alloc(5 * 2 ** 20) }]);
+  const { status, body } = await upload(archive);
+  expect([status, body.bytes]).toEqual([201, archive.length]);
+  expect((await upload(archive)).status).toBe(200);
+  const create = (sha256: string) =>
+    call(second, "POST", "/manage/create", { ...demo, artifact: { sha256 } });
+  expect((await create("0".repeat(64))).body.fields).toMatchObject([{ field: "artifact.sha256" }]);
+  expect((await create(body.sha256.toUpperCase())).status).toBe(201);
+  expect(await upload(tarOf([{ path: "/a" }]))).toMatchObject({
+    status: 400,
+    body: { message: 'Cannot store the artifact: the path "/a" leads outside its directory' },
+  });
+  const huge = await upload(archive, "application/x-tar", { "content-length": `${2 ** 27}` });
+  expect(huge.body.message).toContain("larger than 64 MiB");
+  expect((await upload(archive, "text/plain")).status).toBe(415);
 });

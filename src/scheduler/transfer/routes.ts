@@ -7,6 +7,7 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
+import { artifactRoute } from "./artifact-route.ts";
 import { Callers } from "./callers.ts";
 import { errorReply } from "./error-reply.ts";
 import { HostGuard } from "./host-guard.ts";
@@ -77,6 +78,7 @@ export async function transferRoutes(
   await server.register(swagger, documentOptions);
   workerRoutes(server, context);
   operationRoutes(server, context);
+  artifactRoute(server, context);
   logRoute(server, context);
   signalRoute(server, context);
   usageRoutes(server, context);

@@ -26,6 +26,7 @@ export interface Refusal {
 
 /** The request fields that these checks need. Both fastify's and Node's requests have them. */
 export interface RequestHead {
+  readonly url?: string;
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
 }
@@ -140,13 +141,24 @@ export function rejectCrossSiteChange(request: RequestHead): Refusal | undefined
   }
   const type = headers["content-type"];
   if (type === undefined || /^application\/json\s*(?:;|$)/i.test(type)) return undefined;
+  const isUpload = request.url?.split("?")[0] === "/manage/artifacts";
+  if (isUpload && archiveTypes.includes(type.toLowerCase())) return undefined;
+  const accepted = isUpload ? "an archive" : "JSON";
   return {
     status: 415,
     code: "not-json",
-    message: `The body's type is ${type.slice(0, 100)}, but only JSON is accepted.`,
-    hint: "Send the header Content-Type: application/json.",
+    message: `The body's type is ${type.slice(0, 100)}, but only ${accepted} is accepted.`,
+    hint: `Send the header Content-Type: application/${isUpload ? "gzip" : "json"}.`,
   };
 }
+
+/** The types of an uploaded artifact. As with JSON, a form on another site cannot send them. */
+export const archiveTypes: readonly string[] = [
+  "application/gzip",
+  "application/x-gzip",
+  "application/x-tar",
+  "application/octet-stream",
+];
 
 function hostOfOrigin(origin: string): string | undefined {
   return /^https?:\/\/([^/]+)$/i.exec(origin)?.[1]?.toLowerCase();

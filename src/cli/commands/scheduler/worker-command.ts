@@ -3,6 +3,7 @@
 
 import { type Command, Option } from "commander";
 import { badArguments } from "../../exit-code.ts";
+import type { DeployFlags } from "../../worker/deploy-action.ts";
 import type { ExecFlags } from "../../worker/exec-action.ts";
 import type { ImportFlags } from "../../worker/import-action.ts";
 import type { LogFlags, UsageFlags } from "../../worker/observe-actions.ts";
@@ -26,11 +27,13 @@ export function workerCommand(cli: Cli, program: Command): Command {
     summary: "Manage workers, the processes that the scheduler keeps running",
     examples: [
       "portal worker create demo --count 3 -- node server.js",
+      "portal worker deploy web ./app --port 8080 -- node server.js",
       "portal worker list",
       "portal worker logs demo --follow",
     ],
   });
   const add = addingActions(cli, group, () => import("../../worker/worker-actions.ts"));
+  deployCommand(cli, group);
   addCreateCommands(add);
   importCommand(cli, group);
   addReadCommands(add);
@@ -41,6 +44,38 @@ export function workerCommand(cli: Cli, program: Command): Command {
   signalCommand(cli, group);
   execCommand(cli, group);
   return group;
+}
+
+function deployCommand(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../../worker/deploy-action.ts"));
+  const command = add<DeployFlags>(
+    {
+      usage: "deploy <name> <directory|archive|url> [KEY=VALUE...] [-- <command> [arguments...]]",
+      summary: "Ship code to the agents and run it, rolling back if it fails",
+      details:
+        "Creates the worker, or changes it as `portal worker set` does. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 64 MiB. Agents download a URL themselves.",
+      examples: [
+        "portal worker deploy web ./app --count 3 --port 8080 --check /health -- node server.js",
+        "portal worker deploy web ./app --exclude .env --exclude '*.log'",
+        "portal worker deploy web https://example.com/web.tar.gz --sha256 CHECKSUM",
+      ],
+    },
+    ({ deploy }) => deploy,
+  )
+    .option("--sha256 <checksum>", "checksum of the archive; required for a URL")
+    .option(
+      "--exclude <pattern>",
+      "omit matching files from the directory, e.g. '*.log' or /test",
+      (pattern, before?: string[]) => [...(before ?? []), pattern],
+    );
+  const descriptions: Record<string, string> = {
+    "--cwd": "working directory, relative to the top of the code",
+    "--wait": "wait for the result and exit with status 1 on failure (the default)",
+    "--wait-timeout": "maximum time to wait (default: until the deployment succeeds or fails)",
+  };
+  for (const option of withWait(addSpecFlags(command)).options) {
+    option.description = descriptions[option.long ?? ""] ?? option.description;
+  }
 }
 
 function addCreateCommands(add: Add): void {
@@ -317,6 +352,7 @@ function addLifecycleCommands(add: Add): void {
         usage: "roll-back <name> [generation]",
         summary: "Roll a worker back to an earlier generation",
         examples: ["portal worker roll-back demo", "portal worker roll-back demo 3"],
+        aliases: ["rollback"],
       },
       ({ rollBack }) => rollBack,
     ),

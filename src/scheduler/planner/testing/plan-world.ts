@@ -3,6 +3,7 @@
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Author } from "../../control/worker-changes.ts";
+import { agentFeatures } from "../../model/features.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import {
   type AgentRecord,
@@ -81,6 +82,7 @@ export class PlanWorld {
       host: name,
       version: "1",
       platform: "linux",
+      features: [...agentFeatures],
       labels: {},
       startedAt: 0,
       reportedAt: 0,

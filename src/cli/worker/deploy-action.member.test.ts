@@ -1,0 +1,94 @@
+import { mkdtempSync, rmSync, symlinkSync, truncateSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { tarOf, writeTree } from "../../io/archive/testing/archives.ts";
+import { Portal } from "../../portal.ts";
+import { runCommandLine } from "../cli.ts";
+import { testIo } from "../testing/test-io.ts";
+
+let portal: Portal;
+let root: string;
+beforeAll(async () => {
+  portal = await Portal.start({ memory: true });
+  root = mkdtempSync(join(tmpdir(), "portal-deploy-"));
+});
+afterAll(async () => {
+  await portal.close();
+  rmSync(root, { recursive: true, force: true });
+});
+
+/** Runs a `portal worker` command. "~" stands for the temporary directory. */
+async function worker(line: string, variables: Record<string, string> = {}) {
+  const env = { PORTAL_ENDPOINTS: portal.endpoints.join(","), ...variables };
+  const { io, out, err } = testIo({ env });
+  const words = line.split(" ").map((word) => word.replace("~", root));
+  const exitCode = await runCommandLine(["worker", ...words], io);
+  return { exitCode, out: out(), err: err() };
+}
+
+const specOf = async (name: string) => JSON.parse((await worker(`show ${name} -w json`)).out).spec;
+
+test("a deploy keeps the other settings, ignores unchanged code, and can be rolled back", async () => {
+  writeTree(root, { "app/src/a.js": "1" });
+  await worker("create web -n 3 -e A=1 -- node a.js");
+  const { out } = await worker("deploy web ~/app --no-wait --cwd src B=2");
+  expect(out).toMatch(/^web: deploying release [0-9a-f]{12} \(\d+ B\) as generation 2\n$/);
+  const first = await specOf("web");
+  expect(first).toMatchObject({ count: 3, directory: "src", environment: { A: "1", B: "2" } });
+  writeTree(root, { "app/.git/HEAD": "", "app/a.log": "" });
+  expect((await worker("deploy web ~/app --no-wait --exclude *.log")).out).toContain("unchanged");
+  await worker("deploy web ~/app --no-wait");
+  expect(await specOf("web")).toEqual({ ...first, artifact: { sha256: expect.any(String) } });
+  expect(await specOf("web")).not.toEqual(first);
+  await worker("rollback web");
+  expect(await specOf("web")).toEqual(first);
+  expect((await worker("exec web -- true")).err).toContain("pass --remote");
+});
+
+test("a worker file names a directory relative to itself", async () => {
+  const file = "{ name: filed, run: { shell: x }, artifact: { path: code, exclude: [b] } }";
+  writeTree(root, { "files/code/a": "", "files/code/b": "", "files/web.yaml": file });
+  const { out } = await worker("apply ~/files/web.yaml --dry-run");
+  expect(out).toContain("filed: would be created");
+  expect((await worker("apply ~/files/web.yaml")).out).toBe("filed: created\n");
+  expect((await worker("deploy filed ~/files/code --exclude b --no-wait")).out).toContain(
+    "unchanged",
+  );
+});
+
+test("refuses bad input without creating the worker", async () => {
+  writeTree(root, {
+    "outside.tar": tarOf([{ path: "../a" }]),
+    "huge.tar": "",
+    "good/a": "",
+    "linked/a": "",
+  });
+  truncateSync(join(root, "huge.tar"), 65 * 2 ** 20);
+  symlinkSync("../good", join(root, "linked/lib"));
+  for (const [line, message] of [
+    ["~/missing -- x", "there is no such directory or file"],
+    ["~/outside.tar -- x", '"../a" leads outside its directory'],
+    ["~/huge.tar -- x", "larger than 64 MiB when packed"],
+    ["~/linked -- x", 'the link "lib" points to "../good"'],
+    ["~/good", 'needs a command after "--"'],
+    ["~/good --cwd ../a -- x", "must be a relative path inside the artifact"],
+    ["~/good --sha256 00 -- x", "differs from --sha256"],
+    ["http://127.0.0.1/a.tar -- x", "a URL needs --sha256"],
+    [`http://a:b@127.0.0.1/a.tar --sha256 ${"0".repeat(64)} -- x`, "without a user name"],
+  ]) {
+    const { exitCode, err } = await worker(`deploy bad ${line}`);
+    expect(err).toContain(message);
+    expect(exitCode).not.toBe(0);
+  }
+  expect((await worker("show bad")).err).toContain("There is no worker");
+});
+
+test("the default directory keeps the link through which the shell entered it", async () => {
+  const current = join(root, "current");
+  symlinkSync(process.cwd(), current);
+  await worker("create linked -- x", { PWD: current });
+  await worker("create stale -- x", { PWD: root });
+  expect((await specOf("linked")).directory).toBe(current);
+  expect((await specOf("stale")).directory).toBe(process.cwd());
+});

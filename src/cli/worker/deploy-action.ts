@@ -1,0 +1,150 @@
+// Implements `portal worker deploy`, which gives a worker new code and waits for the outcome. It
+// creates the worker if necessary. An existing worker keeps the settings that are not mentioned.
+
+import { check } from "../../scheduler/control/check.ts";
+import {
+  type Author,
+  type Changed,
+  createWorker,
+  editWorker,
+  findWorker,
+  restartWorker,
+} from "../../scheduler/control/worker-changes.ts";
+import { type Artifact, releaseId } from "../../scheduler/model/artifact.ts";
+import { keys } from "../../scheduler/model/keys.ts";
+import { deploymentRecordSchema } from "../../scheduler/model/records.ts";
+import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
+import { recordOf } from "../../scheduler/store/record.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments, CommandError } from "../exit-code.ts";
+import { humanBytes } from "../text/human-bytes.ts";
+import { type LocalArtifact, readLocalArtifact } from "./local-artifact.ts";
+import { isJson, reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
+import { withAuthor } from "./scheduler-run.ts";
+import { parseSpecChange, type SetFlags, splitCommand } from "./set-action.ts";
+import { runOf } from "./spec-flags.ts";
+
+export interface DeployFlags extends SetFlags {
+  readonly sha256?: string;
+  readonly exclude?: readonly string[];
+}
+
+const example = "portal worker deploy web ./app --port 8080 -- node server.js";
+/** Behind a stable address, the old instances can keep serving until the new ones are healthy. */
+const startFirst = { order: "start-first" } as const;
+/** Code that starts but never becomes ready is rolled back after this long. */
+const storedDeadlineMs = 60_000;
+
+export async function deploy(run: CommandRun, all: string[], flags: DeployFlags): Promise<void> {
+  const { words, command } = splitCommand(run, all);
+  const [name, source, ...pairs] = words;
+  if (name === undefined || source === undefined) {
+    throw badArguments("deploy needs a worker and a directory, archive or URL", example);
+  }
+  // Unlike for `set`, the working directory is relative to the release.
+  const { cwd, ...others } = flags;
+  const settings = cwd === undefined ? pairs : [`directory=${cwd}`, ...pairs];
+  const change = await parseSpecChange(run, name, { pairs: settings, command }, others);
+  const { artifact, local } = await readSource(source, flags);
+  const edit = ({ directory, ...spec }: WorkerSpec) =>
+    change.apply({
+      ...spec,
+      update: { ...spec.update, ...(flags.port && !spec.expose && startFirst) },
+      ...(spec.artifact && directory && { directory }),
+      artifact,
+    }).spec;
+  await withAuthor(run, async (author) => {
+    const found = await findWorker(author.store, name);
+    // This validates the settings before anything is uploaded.
+    const spec = edit(found?.record.spec ?? newWorker(name, command, flags, artifact));
+    const stored = await local?.upload(author.store);
+    const release = `release ${releaseId(artifact)}`;
+    const changed = found ? await update(author, name, edit) : await createWorker(author, spec);
+    const size = stored ? ` (${humanBytes(stored.bytes)})` : "";
+    const { stopped, generation } = changed.record;
+    const done =
+      changed.isNew && generation !== changed.previous?.generation
+        ? `${stopped ? "stored" : "deploying"} ${release}${size} as generation ${generation}`
+        : `${changed.isNew ? "scaled, still" : "unchanged,"} at ${release}`;
+    const wait = { ...flags, wait: flags.wait ?? true };
+    await reportChanges(run, author, [[changed, done]], wait).catch(async (error) => {
+      if (error instanceof CommandError) await awaitRollback(run, author, changed, error, wait);
+      throw error;
+    });
+  });
+}
+
+async function readSource(
+  source: string,
+  { sha256, exclude = [] }: DeployFlags,
+): Promise<{ readonly artifact: Artifact; readonly local?: LocalArtifact }> {
+  if (/^[a-z][a-z0-9+.-]+:\/\//i.test(source)) {
+    if (exclude.length > 0) throw badArguments("--exclude applies only to a directory");
+    if (sha256 !== undefined) return { artifact: { sha256: sha256.toLowerCase(), url: source } };
+    throw badArguments(
+      "a URL needs --sha256",
+      "`sha256sum FILE` prints the checksum of an archive",
+    );
+  }
+  const local = await readLocalArtifact(source, exclude);
+  if (sha256 !== undefined && sha256.toLowerCase() !== local.sha256) {
+    throw badArguments(`${source} has the checksum ${local.sha256}, which differs from --sha256`);
+  }
+  return { artifact: { sha256: local.sha256 }, local };
+}
+
+/** Returns the specification to which the flags of a first deploy are applied. */
+function newWorker(
+  name: string,
+  command: readonly string[],
+  flags: DeployFlags,
+  { url }: Artifact,
+): WorkerSpec {
+  if (command.length === 0) {
+    throw badArguments(`${name} is a new worker, so it needs a command after "--"`, example);
+  }
+  // The deadline includes the time for a download, so a URL keeps the longer default.
+  const update = url === undefined ? { deadlineMs: storedDeadlineMs } : {};
+  return check(workerSpecSchema, { name, run: runOf(command, flags), update }, "The worker");
+}
+
+/** Changes the worker. If nothing differs but its deployment has failed, it tries that again. */
+async function update(
+  author: Author,
+  name: string,
+  edit: (spec: WorkerSpec) => WorkerSpec,
+): Promise<Changed> {
+  const changed = await editWorker(author, name, edit);
+  if (changed.isNew || changed.record.stopped) return changed;
+  const deployment = await readDeployment(author, name);
+  const hasFailed =
+    deployment?.state === "failed" && deployment.generation === changed.record.generation;
+  return hasFailed ? restartWorker(author, name, changed.revision) : changed;
+}
+
+/** If the change is being rolled back, waits until the earlier code runs everywhere again. */
+async function awaitRollback(
+  run: CommandRun,
+  author: Author,
+  { record }: Changed,
+  failure: CommandError,
+  flags: WaitFlags,
+): Promise<void> {
+  const { name } = record.spec;
+  if ((await readDeployment(author, name))?.takesBack !== record.generation) return;
+  const found = await findWorker(author.store, name);
+  if (!found) return;
+  const { artifact } = found.record.spec;
+  const target = artifact ? `release ${releaseId(artifact)}` : "its earlier settings";
+  if (!isJson(run)) await run.cli.print(`${name}: rolling back to ${target}\n`);
+  await waitIfRequested(run, author, [{ ...found, isNew: true }], flags).catch((error) => {
+    if (!(error instanceof CommandError)) throw error;
+    const message = `${failure.message}\nThe rollback has not finished: ${error.message}`;
+    throw new CommandError(failure.exitCode, message, error.hint);
+  });
+}
+
+async function readDeployment({ store }: Author, name: string) {
+  const [entry] = (await store.readKeys([keys.deployment(name)])).entries;
+  return entry && recordOf(deploymentRecordSchema, entry);
+}

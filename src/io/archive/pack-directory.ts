@@ -1,0 +1,151 @@
+// Packs a directory into a gzipped tar archive, reproducibly. The archive depends only on the
+// names, contents, link targets and executable bits, and not on times, owners or listing order.
+
+import { createReadStream } from "node:fs";
+import { lstat, readdir, readFile, readlink, realpath } from "node:fs/promises";
+import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { createGzip } from "node:zlib";
+import { Header, type HeaderData, Pax } from "tar";
+import {
+  ArchiveError,
+  type ArchiveLimits,
+  ArchiveRules,
+  quote,
+  tooLarge,
+} from "./archive-rules.ts";
+
+export interface PackOptions extends ArchiveLimits {
+  readonly maxPackedBytes: number;
+  /**
+   * Patterns of entries to omit. A pattern with a slash before its end matches the path from the
+   * top, and any other matches a name at any depth. `*` matches within a name, and `**` across names.
+   */
+  readonly exclude?: readonly string[];
+}
+
+const blockBytes = 512;
+const batchBytes = 256 * 1024;
+/** The position in a gzip header that names the operating system, and the value for "unknown". */
+const gzipSystem = { offset: 9, unknown: 255 } as const;
+
+/** Rejects with an ArchiveError as soon as a limit or rule is broken, or with a system error. */
+export async function packDirectory(directory: string, options: PackOptions): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let packedBytes = 0;
+  const blocks = new DirectoryWalk(await realpath(directory), options).blocks();
+  await pipeline(inBatches(blocks), createGzip(), async (packed: AsyncIterable<Buffer>) => {
+    for await (const chunk of packed) {
+      chunks.push(chunk);
+      packedBytes += chunk.length;
+      if (packedBytes > options.maxPackedBytes) break;
+    }
+  }).catch((error) => {
+    if (packedBytes <= options.maxPackedBytes) throw error;
+  });
+  if (packedBytes > options.maxPackedBytes) throw tooLarge("packed", options.maxPackedBytes);
+  const archive = Buffer.concat(chunks);
+  archive[gzipSystem.offset] = gzipSystem.unknown;
+  return archive;
+}
+
+class DirectoryWalk {
+  readonly #root: string;
+  readonly #maxBytes: number;
+  readonly #excluded: readonly RegExp[];
+  readonly #rules: ArchiveRules;
+  #bytes = 0;
+
+  constructor(root: string, options: PackOptions) {
+    this.#root = root;
+    this.#maxBytes = options.maxUnpackedBytes;
+    this.#excluded = (options.exclude ?? []).map(compilePattern);
+    this.#rules = new ArchiveRules(options);
+  }
+
+  async *blocks(): AsyncGenerator<Buffer> {
+    yield* this.#directory("");
+    yield Buffer.alloc(2 * blockBytes);
+  }
+
+  async *#directory(prefix: string): AsyncGenerator<Buffer> {
+    for (const name of (await readdir(join(this.#root, prefix))).sort()) {
+      const path = prefix + name;
+      if (this.#excluded.some((pattern) => pattern.test(path))) continue;
+      const stats = await lstat(join(this.#root, path));
+      if (stats.isDirectory()) {
+        this.#rules.admit({ type: "directory", path });
+        yield* header({ type: "Directory", path: `${path}/`, mode: 0o755 });
+        yield* this.#directory(`${path}/`);
+      } else if (stats.isSymbolicLink()) {
+        const target = await this.#targetOf(path);
+        this.#rules.admit({ type: "symlink", path, target });
+        yield* header({ type: "SymbolicLink", path, linkpath: target, mode: 0o777 });
+      } else if (stats.isFile()) {
+        yield* this.#file(path, stats.size, (stats.mode & 0o111) !== 0);
+      } else {
+        throw new ArchiveError(`${quote(path)} is not a file, directory or link`);
+      }
+    }
+  }
+
+  async *#file(path: string, size: number, isExecutable: boolean): AsyncGenerator<Buffer> {
+    this.#rules.admit({ type: "file", path, isExecutable });
+    this.#bytes += size;
+    if (this.#bytes > this.#maxBytes) throw tooLarge("unpacked", this.#maxBytes);
+    yield* header({ type: "File", path, size, mode: isExecutable ? 0o755 : 0o644 });
+    const file = join(this.#root, path);
+    let readBytes = 0;
+    for await (const chunk of size < batchBytes ? [readFile(file)] : createReadStream(file)) {
+      readBytes += chunk.length;
+      if (readBytes > size) break;
+      yield chunk;
+    }
+    if (readBytes !== size) throw new ArchiveError(`${quote(path)} changed while it was packed`);
+    yield Buffer.alloc((blockBytes - (size % blockBytes)) % blockBytes);
+  }
+
+  /** Reads a link. An absolute target inside the directory becomes relative, so that it still works. */
+  async #targetOf(path: string): Promise<string> {
+    const link = join(this.#root, path);
+    let target = await readlink(link);
+    if (isAbsolute(target)) {
+      const real = await realpath(target).catch(() => resolve(target));
+      const isInside = (real + sep).startsWith(join(this.#root, sep));
+      if (isInside) target = relative(dirname(link), real) || ".";
+    }
+    return target.replaceAll(sep, "/");
+  }
+}
+
+function* header(data: Pick<HeaderData, "type" | "path" | "linkpath" | "size" | "mode">) {
+  const block = Buffer.alloc(blockBytes);
+  const needsPax = new Header({ size: 0, uid: 0, gid: 0, mtime: new Date(0), ...data }).encode(
+    block,
+  );
+  if (needsPax) yield new Pax(data).encode();
+  yield block;
+}
+
+/** Joins small blocks, because each write to gzip costs a round trip to the thread pool. */
+async function* inBatches(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const batch: Buffer[] = [];
+  let bytes = 0;
+  for await (const block of blocks) {
+    batch.push(block);
+    bytes += block.length;
+    if (bytes < batchBytes) continue;
+    yield Buffer.concat(batch.splice(0));
+    bytes = 0;
+  }
+  yield Buffer.concat(batch);
+}
+
+function compilePattern(pattern: string): RegExp {
+  const trimmed = pattern.replace(/\/+$/, "");
+  const wildcards: Record<string, string> = { "**/": "(?:.*/)?", "**": ".*", "*": "[^/]*" };
+  const source = trimmed
+    .replace(/^\.?\//, "")
+    .replace(/\*\*\/|\*\*?|[$()+.?[\\\]^{|}]/g, (token) => wildcards[token] ?? `\\${token}`);
+  return new RegExp(`${trimmed.includes("/") ? "^" : "(?:^|/)"}${source}$`, "s");
+}

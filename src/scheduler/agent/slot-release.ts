@@ -1,0 +1,116 @@
+// Provides the code of one assignment. It installs the release of the order's generation in the
+// background, and holds the previous release for as long as a process may use it.
+
+import { join } from "node:path";
+import { assert } from "../../base/assert.ts";
+import { errorText } from "../../base/error-text.ts";
+import type { ReleaseHandle, Releases } from "../artifacts/releases.ts";
+import type { Instance } from "../instance/types.ts";
+import { type Artifact, releaseId } from "../model/artifact.ts";
+import type { OrderRecord, StateRecord } from "../model/records.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+
+export interface ReleaseStatus {
+  readonly state: "ready" | "installing" | "failed";
+  /** Explains why the release is not ready. */
+  readonly message: string;
+}
+
+interface Held {
+  readonly generation: number;
+  readonly handle: ReleaseHandle;
+  status?: ReleaseStatus;
+}
+
+const ready: ReleaseStatus = { state: "ready", message: "" };
+
+export class SlotRelease {
+  readonly #releases: Pick<Releases, "open"> | undefined;
+  readonly #onSettled: () => void;
+  /** The release of the latest order. */
+  #wanted: Held | undefined;
+  /** The release of the process that was started last, or that an earlier agent may have left. */
+  #running: ReleaseHandle | undefined;
+  #runningArtifact: Artifact | undefined;
+
+  constructor(
+    order: OrderRecord,
+    releases: Pick<Releases, "open"> | undefined,
+    onSettled: () => void,
+  ) {
+    this.#releases = releases;
+    this.#onSettled = onSettled;
+    this.#running = this.#open(order);
+  }
+
+  /** Starts the installation if necessary. `onSettled` is called when it has succeeded or failed. */
+  require(order: OrderRecord): ReleaseStatus {
+    const { generation, spec } = order;
+    if (this.#wanted?.generation !== generation) {
+      const handle = this.#open(order);
+      this.#wanted?.handle.close();
+      this.#wanted = handle && { generation, handle };
+    }
+    const held = this.#wanted;
+    if (!spec.artifact) return ready;
+    assert(held !== undefined, "an agent without releases has an order with an artifact");
+    if (held.status) return held.status;
+    const settle = (status: ReleaseStatus) => {
+      held.status = status;
+      this.#onSettled();
+    };
+    held.handle.install().then(
+      () => settle(ready),
+      (error) => settle({ state: "failed", message: errorText(error) }),
+    );
+    held.status = {
+      state: "installing",
+      message: `installing release ${releaseId(spec.artifact)}`,
+    };
+    return held.status;
+  }
+
+  /** Returns the fields that the release adds to the instance's state. */
+  report(
+    order: OrderRecord,
+    instance: Instance | undefined,
+    isWanted: boolean,
+  ): Partial<StateRecord> {
+    const artifact = instance ? this.#runningArtifact : order.spec.artifact;
+    return {
+      ...(artifact && { release: releaseId(artifact) }),
+      ...(isWanted && this.#reportInstallation(order, instance)),
+    };
+  }
+
+  #reportInstallation(
+    { generation, spec }: OrderRecord,
+    instance: Instance | undefined,
+  ): Partial<StateRecord> {
+    const status = this.#wanted?.generation === generation ? this.#wanted.status : undefined;
+    if (status === undefined || status.state === "ready") return {};
+    const { state, message } = status;
+    if (state === "installing") return { message };
+    if (instance) return { message, refusal: { generation, message } };
+    return spec.kind === "job" ? { message } : { message, phase: "failed" };
+  }
+
+  /** Holds the order's release for a new instance, and returns the specification to run it with. */
+  use(order: OrderRecord): WorkerSpec {
+    const { spec } = order;
+    const handle = this.#open(order);
+    this.#running?.close();
+    this.#running = handle;
+    this.#runningArtifact = spec.artifact;
+    return handle ? { ...spec, directory: join(handle.path, spec.directory ?? "") } : spec;
+  }
+
+  close(): void {
+    this.#wanted?.handle.close();
+    this.#running?.close();
+  }
+
+  #open({ worker, spec: { artifact, user } }: OrderRecord): ReleaseHandle | undefined {
+    return artifact && this.#releases?.open({ worker, artifact, user });
+  }
+}

@@ -1,0 +1,237 @@
+// The releases on one agent. A release is an artifact that is unpacked for one worker and user.
+//
+//     releases/WORKER/ID/   a release, shared by the worker's instances on this agent
+//     staging/              downloads, and directories that are being unpacked or removed
+//
+// Invariant: a directory under releases/ is complete. It is moved there only when it is durable, and
+// it is moved away before it is removed. Whatever a crash leaves in staging/ is removed later.
+
+import { createHash, randomUUID } from "node:crypto";
+import { dirname, join } from "node:path";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
+import { errorText } from "../../base/error-text.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { allowTraversal } from "../../io/disk/directory-access.ts";
+import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
+import { findUser } from "../../io/process/run-as.ts";
+import type { Timer } from "../../io/time/clock.ts";
+import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
+import { keys } from "../model/keys.ts";
+import { type FetchDependencies, fetchArtifact } from "./fetch-artifact.ts";
+
+export interface ReleaseRequest {
+  readonly worker: string;
+  readonly artifact: Artifact;
+  /** The user that the instances run as, and that owns the files. */
+  readonly user: string | undefined;
+}
+
+/** One use of a release. The release is not removed until the handle is closed. */
+export interface ReleaseHandle {
+  readonly path: string;
+  /**
+   * Fetches and unpacks the release unless it exists. Rejects with a message for the user. Calls
+   * for the same release share the work.
+   */
+  install(): Promise<void>;
+  close(): void;
+}
+
+export interface ReleasesDependencies extends FetchDependencies {
+  readonly log: Logger;
+}
+
+interface Use {
+  handles: number;
+  installation?: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
+}
+
+/** Number of unused releases to keep of each worker, so that a rollback needs no download. */
+const maxUnused = 2;
+const pruneIntervalMs = 600_000;
+
+export class Releases {
+  readonly #root: string;
+  readonly #staging: string;
+  readonly #dependencies: ReleasesDependencies;
+  /** The releases that have open handles, by path. */
+  readonly #uses = new Map<string, Use>();
+  /** The paths of the releases that this process has used, least recently closed first. */
+  readonly #recent = new Set<string>();
+  /** The paths in staging/ that this process is working on. */
+  readonly #staged = new Set<string>();
+  /** Orders the moves into and out of releases/, and the checks that they depend on. */
+  readonly #moves = new SerialQueue();
+  readonly #passes = new SerialQueue();
+  #isPassQueued = false;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(dataFolder: string, dependencies: ReleasesDependencies) {
+    this.#root = join(dataFolder, "releases");
+    this.#staging = join(dataFolder, "staging");
+    this.#dependencies = dependencies;
+  }
+
+  open(request: ReleaseRequest): ReleaseHandle {
+    const path = join(this.#root, request.worker, directoryName(request));
+    const use = this.#uses.get(path) ?? { handles: 0 };
+    this.#uses.set(path, use);
+    use.handles++;
+    return {
+      path,
+      install: () => {
+        if (use.installation) return use.installation.done;
+        const abort = new AbortController();
+        const done = this.#install(request, path, abort.signal).finally(() => {
+          use.installation = undefined;
+        });
+        use.installation = { done, abort };
+        return done;
+      },
+      close: () => {
+        if (--use.handles > 0) return;
+        use.installation?.abort.abort();
+        this.#uses.delete(path);
+        if (this.#recent.delete(path)) this.#recent.add(path);
+        if (this.#timer) void this.prune();
+      },
+    };
+  }
+
+  /**
+   * Removes unused releases now, and from then on periodically and whenever one becomes unused. The
+   * agent must first open a handle for every process that it may adopt. Never rejects.
+   */
+  prune(): Promise<void> {
+    if (this.#isClosed || this.#isPassQueued) return this.#passes.whenIdle();
+    const { clock, log } = this.#dependencies;
+    this.#timer?.cancel();
+    this.#timer = clock.setTimer(pruneIntervalMs, () => void this.prune(), { unref: true });
+    this.#isPassQueued = true;
+    return this.#passes
+      .run(() => {
+        this.#isPassQueued = false;
+        return this.#removeUnused();
+      })
+      .catch((error) => log.warn("cannot remove unused releases, retrying later", { error }));
+  }
+
+  /** Stops pruning, and cancels the installations that are in progress. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { installation } of this.#uses.values()) installation?.abort.abort();
+    this.#timer?.cancel();
+  }
+
+  async #install(request: ReleaseRequest, path: string, signal: AbortSignal): Promise<void> {
+    try {
+      if (!(await this.#moves.run(() => disk.exists(path)))) {
+        await this.#inStaging((staged) => this.#unpack(request, staged, path, signal));
+      }
+      this.#recent.add(path);
+      if (request.user === undefined) return;
+      for (const parent of [dirname(this.#root), this.#root, dirname(path)]) {
+        await allowTraversal(parent);
+      }
+    } catch (error) {
+      const message = `cannot install ${describeArtifact(request.artifact)}: ${errorText(error)}`;
+      if (!signal.aborted) this.#dependencies.log.warn(`${request.worker}: ${message}`);
+      throw new Error(message, { cause: error });
+    }
+  }
+
+  async #unpack(
+    { worker, artifact, user }: ReleaseRequest,
+    staged: string,
+    path: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { uid, gid } = user === undefined ? {} : await findUser(user);
+    const owner = uid === undefined || gid === undefined ? undefined : { uid, gid };
+    const { unpackArchive } = await import("../../io/archive/unpack-archive.ts");
+    const unpacked = join(staged, "release");
+    const file = await disk.open(join(staged, "archive"), "create-exclusive");
+    try {
+      await fetchArtifact(artifact, file, signal, this.#dependencies);
+      await unpackArchive(chunksOf(file), unpacked, { ...artifactLimits, owner, signal });
+    } finally {
+      await file.close();
+    }
+    await this.#moves.run(async () => {
+      signal.throwIfAborted();
+      await disk.makeFolder(dirname(path));
+      await disk.rename(unpacked, path);
+    });
+    this.#dependencies.log.info(`installed release ${releaseId(artifact)} of ${worker}`);
+  }
+
+  async #removeUnused(): Promise<void> {
+    for (const name of await disk.list(this.#staging)) {
+      const path = join(this.#staging, name);
+      // A tree that cannot be removed must not keep the others on the disk.
+      if (!this.#staged.has(path)) await disk.remove(path).catch(() => undefined);
+    }
+    for (const worker of await disk.list(this.#root)) {
+      const folder = join(this.#root, worker);
+      const recent = [...this.#recent];
+      const unused = (await disk.list(folder))
+        .map((name) => join(folder, name))
+        .filter((path) => !this.#uses.has(path))
+        .sort((a, b) => recent.indexOf(b) - recent.indexOf(a));
+      const kept = unused.length > 0 && (await this.#hasWorker(worker)) ? maxUnused : 0;
+      for (const path of unused.slice(kept)) await this.#remove(path);
+    }
+  }
+
+  async #hasWorker(name: string): Promise<boolean> {
+    return (await this.#dependencies.store.readKeys([keys.worker(name)])).entries.length > 0;
+  }
+
+  #remove(path: string): Promise<void> {
+    return this.#inStaging((staged) =>
+      this.#moves.run(async () => {
+        if (this.#uses.has(path) || this.#isClosed) return;
+        await disk.rename(path, join(staged, "release"));
+        this.#recent.delete(path);
+        if ((await disk.list(dirname(path))).length === 0) await disk.remove(dirname(path));
+      }),
+    );
+  }
+
+  /** Runs `work` with a new directory that only the agent may enter, and removes it afterwards. */
+  async #inStaging(work: (staged: string) => Promise<void>): Promise<void> {
+    const staged = join(this.#staging, randomUUID());
+    this.#staged.add(staged);
+    try {
+      await disk.makeFolder(staged);
+      await work(staged);
+    } finally {
+      await disk.remove(staged).catch((error) => {
+        this.#dependencies.log.warn(`cannot remove ${staged}, retrying later`, { error });
+      });
+      this.#staged.delete(staged);
+    }
+  }
+}
+
+function directoryName({ artifact, user = "" }: ReleaseRequest): string {
+  const rest = createHash("sha256").update(`${artifact.sha256} ${user}`).digest("hex");
+  return `${releaseId(artifact)}-${rest.slice(0, 20)}`;
+}
+
+/** Omits the URL's query, which may hold a signature. */
+function describeArtifact(artifact: Artifact): string {
+  const url = artifact.url === undefined ? undefined : new URL(artifact.url);
+  return `the artifact ${releaseId(artifact)}${url ? ` from ${url.origin}${url.pathname}` : ""}`;
+}
+
+async function* chunksOf(file: DiskFile): AsyncGenerator<Uint8Array> {
+  for (let position = 0; ; ) {
+    const buffer = Buffer.allocUnsafe(64 * 1024);
+    const length = await file.read(buffer, position);
+    if (length === 0) return;
+    position += length;
+    yield buffer.subarray(0, length);
+  }
+}

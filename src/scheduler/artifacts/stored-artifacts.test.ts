@@ -1,0 +1,133 @@
+import { randomBytes } from "node:crypto";
+import { buffer } from "node:stream/consumers";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { tarOf } from "../../io/archive/testing/archives.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { applyWorkers } from "../control/apply-workers.ts";
+import { type Author, deleteWorker, rollBackWorker } from "../control/worker-changes.ts";
+import { artifactChunkBytes, artifactLimits } from "../model/artifact.ts";
+import { keys, prefixes } from "../model/keys.ts";
+import { specOf } from "../planner/testing/plan-world.ts";
+import type { Store } from "../store/store.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
+import { ArtifactPruner } from "./artifact-pruner.ts";
+import { readArtifact, storeArtifact } from "./stored-artifacts.ts";
+
+const large = tarOf([{ path: "a", content: randomBytes(2 * artifactChunkBytes) }]);
+
+let clock: ManualClock;
+let memory: MemoryStore;
+let store: Store;
+let author: Author;
+let pruner: ArtifactPruner;
+/** Runs before each commit. */
+let beforeCommit: () => unknown;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  memory = new MemoryStore(clock);
+  beforeCommit = () => {};
+  const client: Pick<Store, "read" | "readKeys" | "commit"> = {
+    read: async (wanted) => memory.read(wanted),
+    readKeys: async (wanted) => memory.read(wanted),
+    async commit(conditions, changes) {
+      await beforeCommit();
+      return memory.commit(conditions, changes);
+    },
+  };
+  store = client as Store;
+  author = { store, by: "anna", now: () => 0, events: { write: async () => {} } };
+  pruner = new ArtifactPruner({ store, clock });
+});
+afterEach(() => pruner.close());
+
+const under = (prefix: string) =>
+  memory.read([prefix]).entries.map(({ key }) => key.slice(prefix.length));
+const upload = async (content: string) =>
+  (await storeArtifact(store, tarOf([{ path: "a", content }]))).sha256;
+const use = (sha256: string) =>
+  applyWorkers(author, [{ spec: specOf({ name: "web", artifact: { sha256 } }) }]);
+
+async function passMinutes(minutes: number): Promise<void> {
+  for (let passed = 0; passed < minutes; passed += 5) await clock.pass(300_000);
+}
+
+async function interruptUpload(): Promise<string> {
+  beforeCommit = () => {
+    if (under(prefixes.artifactChunks).length === 1) throw new Error("interrupted");
+  };
+  await expect(storeArtifact(store, large)).rejects.toThrow("interrupted");
+  beforeCommit = () => {};
+  return under(prefixes.artifacts)[0] as string;
+}
+
+test("a second upload completes an interrupted one, and a third repairs a damaged chunk", async () => {
+  const sha256 = await interruptUpload();
+  await expect(use(sha256)).rejects.toThrow("the store has no artifact");
+  expect(await storeArtifact(store, large)).toEqual({ sha256, bytes: large.length, isNew: true });
+  memory.commit([], [{ put: keys.artifactChunk(sha256, 1), value: "damaged" }]);
+  const [intact] = memory.read([keys.artifactChunk(sha256, 0)]).entries;
+  expect(await storeArtifact(store, large)).toMatchObject({ isNew: false });
+  expect(large.equals(await buffer(readArtifact(store, sha256)))).toBe(true);
+  expect(memory.read([keys.artifactChunk(sha256, 0)]).entries[0]).toBe(intact);
+});
+
+test("writes nothing for an invalid archive, or if the store is nearly full", async () => {
+  await expect(storeArtifact(store, tarOf([{ path: "../a" }]))).rejects.toThrow("leads outside");
+  store.readSpace = async () => ({ usedBytes: 7 * 2 ** 20, quotaBytes: 10 * 2 ** 20 });
+  await expect(storeArtifact(store, large)).rejects.toThrow("already uses 7.0 MiB of its quota");
+  expect(under("")).toEqual([]);
+});
+
+test("deletes unused artifacts and interrupted uploads, but none that the history names", async () => {
+  await interruptUpload();
+  const [first, second] = [await upload("1"), await upload("2")];
+  await upload("unused");
+  await use(first);
+  await use(second);
+  await passMinutes(15);
+  expect(under(prefixes.artifacts)).toHaveLength(4);
+  await passMinutes(10);
+  expect(under(prefixes.artifacts)).toEqual([first, second].sort());
+  expect((await rollBackWorker(author, "web")).record.spec.artifact).toEqual({ sha256: first });
+  await deleteWorker(author, "web");
+  await passMinutes(25);
+  expect(under("scheduler-artifacts/")).toEqual([]);
+});
+
+test("keeps an artifact that a deploy names just before its deletion commits", async () => {
+  const sha256 = await upload("1");
+  beforeCommit = () => {
+    beforeCommit = () => {};
+    return use(sha256);
+  };
+  await passMinutes(60);
+  expect(under(prefixes.workers)).toEqual(["web"]);
+  expect(under(prefixes.artifactChunks)).toHaveLength(1);
+});
+
+test("refuses a deploy whose artifact is deleted just before it commits", async () => {
+  const sha256 = await upload("1");
+  beforeCommit = () => memory.commit([], [{ delete: keys.artifact(sha256) }]);
+  await expect(use(sha256)).rejects.toThrow("the store has no artifact");
+});
+
+test("drops the oldest generations of a large history, except the last good one", async () => {
+  const record = JSON.stringify({ bytes: artifactLimits.maxStoredBytes, isComplete: true });
+  for (let generation = 1; generation <= 7; generation++) {
+    const sha256 = String(generation).repeat(64);
+    memory.commit([], [{ put: keys.artifact(sha256), value: record }]);
+    await use(sha256);
+  }
+  const deployment = {
+    generation: 7,
+    state: "failed",
+    startedAt: 0,
+    progressAt: 0,
+    goodGeneration: 2,
+  };
+  memory.commit([], [{ put: keys.deployment("web"), value: JSON.stringify(deployment) }]);
+  await passMinutes(30);
+  expect(under(`${prefixes.revisions}web/`).map(Number)).toEqual([2, 4, 5, 6, 7]);
+  expect(under(prefixes.artifacts).map((sha256) => Number(sha256[0]))).toEqual([2, 4, 5, 6, 7]);
+});

@@ -1,0 +1,147 @@
+// Writes and reads the artifacts in the store. An artifact has one record and numbered chunks.
+//
+// Invariants:
+//
+// - A chunk exists only while its record does. Each chunk is written on the condition that the
+//   record exists, and the pruner deletes the record and all chunks in one transaction.
+// - The pruner never deletes an artifact that a generation names. The transaction that creates the
+//   generation also rewrites the record (`pinArtifact`), and the pruner's deletion is conditional on
+//   the revision of the record that it read together with the generations.
+//
+// Concurrent uploads of one artifact write identical chunks, so they need no coordination.
+
+import { createHash } from "node:crypto";
+import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
+import { ControlError } from "../control/control-error.ts";
+import { describeBytes } from "../instance/describe.ts";
+import {
+  type Artifact,
+  type ArtifactRecord,
+  artifactChunkBytes,
+  artifactLimits,
+  artifactRecordSchema,
+  releaseId,
+} from "../model/artifact.ts";
+import { keys } from "../model/keys.ts";
+import { parseRecord } from "../store/record.ts";
+import type { Change, Condition, Store } from "../store/store.ts";
+
+type Reader = Pick<Store, "readKeys">;
+
+export interface StoredArtifact {
+  readonly sha256: string;
+  readonly bytes: number;
+  /** False if the store already had the whole artifact. */
+  readonly isNew: boolean;
+}
+
+const maxAttempts = 8;
+/** An upload must leave this share of the store's quota free for other writes. */
+const reservedShare = 0.2;
+
+/**
+ * Validates an archive and stores it. It also completes an interrupted upload, and repairs damaged
+ * chunks. Rejects with an ArchiveError if the archive is unusable.
+ */
+export async function storeArtifact(store: Store, archive: Uint8Array): Promise<StoredArtifact> {
+  const { maxStoredBytes } = artifactLimits;
+  if (archive.length > maxStoredBytes) throw tooLarge("packed", maxStoredBytes);
+  const sha256 = createHash("sha256").update(archive).digest("hex");
+  const { checkArchive } = await import("../../io/archive/read-archive.ts");
+  const bytes = archive.length;
+  const key = keys.artifact(sha256);
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
+    const found = await findArtifact(store, sha256);
+    // The read above comes first, so that a caller without permission causes no unpacking.
+    if (attempt === 0) await checkArchive([archive], artifactLimits);
+    const wasComplete = found?.record?.isComplete ?? false;
+    if (!wasComplete) await requireSpace(store, bytes);
+    // Rewriting an existing record restarts the pruner's grace period.
+    const begun = await store.commit(
+      [{ key, modRevision: found?.entry.modRevision ?? 0 }],
+      [putRecord(sha256, { bytes, isComplete: wasComplete })],
+    );
+    if (!begun.committed) continue;
+    const exists = [{ key, createRevision: found?.entry.createRevision ?? begun.revision }];
+    if (!(await writeChunks(store, sha256, archive, exists))) continue;
+    const ended = await store.commit(exists, [putRecord(sha256, { bytes, isComplete: true })]);
+    if (ended.committed) return { sha256, bytes, isNew: !wasComplete };
+  }
+  throw new ControlError("conflict", "Cannot store the artifact: too many concurrent changes", {
+    hint: "try again",
+  });
+}
+
+/** Yields the chunks of an artifact, without verifying them. */
+export async function* readArtifact(store: Reader, sha256: string): AsyncGenerator<Uint8Array> {
+  const { record } = (await findArtifact(store, sha256)) ?? {};
+  if (!record) throw new ArchiveError("it is not in the store");
+  for (const key of chunkKeys(sha256, record.bytes)) {
+    const [chunk] = (await store.readKeys([key])).entries;
+    if (!chunk) throw new ArchiveError(`it is damaged (the key ${key} is missing)`);
+    yield chunk.value;
+  }
+}
+
+/**
+ * Returns the steps to add to the transaction that creates a generation with this artifact. Throws
+ * a ControlError if the store does not have the whole artifact.
+ */
+export async function pinArtifact(
+  store: Reader,
+  artifact: Artifact | undefined,
+): Promise<{ readonly conditions: Condition[]; readonly changes: Change[] }> {
+  if (artifact === undefined || artifact.url !== undefined) return { conditions: [], changes: [] };
+  const found = await findArtifact(store, artifact.sha256);
+  if (!found?.record?.isComplete) {
+    const message = `the store has no artifact ${releaseId(artifact)}`;
+    throw new ControlError("invalid", `The worker is invalid: artifact.sha256: ${message}`, {
+      hint: "upload it with `portal worker deploy` or POST /manage/artifacts, or set artifact.url",
+      fields: [{ field: "artifact.sha256", message }],
+    });
+  }
+  const { key, createRevision, value } = found.entry;
+  return { conditions: [{ key, createRevision }], changes: [{ put: key, value }] };
+}
+
+export function chunkKeys(sha256: string, bytes: number): string[] {
+  const length = Math.ceil(bytes / artifactChunkBytes);
+  return Array.from({ length }, (_, number) => keys.artifactChunk(sha256, number));
+}
+
+async function findArtifact(store: Reader, sha256: string) {
+  const [entry] = (await store.readKeys([keys.artifact(sha256)])).entries;
+  return entry && { entry, record: parseRecord(artifactRecordSchema, entry) };
+}
+
+/** Writes the chunks that are missing or differ. Returns false if the record was deleted meanwhile. */
+async function writeChunks(
+  store: Store,
+  sha256: string,
+  archive: Uint8Array,
+  conditions: readonly Condition[],
+): Promise<boolean> {
+  for (const [number, key] of chunkKeys(sha256, archive.length).entries()) {
+    const value = archive.subarray(number * artifactChunkBytes, (number + 1) * artifactChunkBytes);
+    const [stored] = (await store.readKeys([key])).entries;
+    if (stored && Buffer.compare(stored.value, value) === 0) continue;
+    if (!(await store.commit(conditions, [{ put: key, value }])).committed) return false;
+  }
+  return true;
+}
+
+/** A store that exceeds its quota rejects all writes, which would stop the whole scheduler. */
+async function requireSpace(store: Store, bytes: number): Promise<void> {
+  const space = await store.readSpace?.();
+  if (!space || space.usedBytes + bytes <= space.quotaBytes * (1 - reservedShare)) return;
+  const usage = `${describeBytes(space.usedBytes)} of its quota of ${describeBytes(space.quotaBytes)}`;
+  throw new ControlError(
+    "conflict",
+    `Cannot store an artifact of ${describeBytes(bytes)}: the store already uses ${usage}`,
+    { hint: "compact its history, raise --quota-backend-bytes, or serve the artifact from a URL" },
+  );
+}
+
+function putRecord(sha256: string, record: ArtifactRecord): Change {
+  return { put: keys.artifact(sha256), value: JSON.stringify(record) };
+}

@@ -1,0 +1,57 @@
+// An artifact is a tar archive of a worker's code, identified by its SHA-256 checksum. It is either
+// downloaded from a URL or kept in the store. This file has its schemas and limits.
+
+import { z } from "zod";
+
+const mebibyte = 1024 * 1024;
+
+export const artifactLimits = {
+  /** Maximum packed size of an artifact in the store. */
+  maxStoredBytes: 64 * mebibyte,
+  /** Maximum packed size of an artifact at a URL. */
+  maxDownloadBytes: 1024 * mebibyte,
+  maxUnpackedBytes: 2048 * mebibyte,
+  maxEntries: 200_000,
+  /** A worker's oldest generations are dropped when their stored artifacts exceed this size. */
+  maxHistoryBytes: 256 * mebibyte,
+} as const;
+
+/**
+ * A chunk fits into a request of 1 MiB, and all chunks of the largest artifact can be deleted in
+ * one transaction.
+ */
+export const artifactChunkBytes = 768 * 1024;
+
+export const artifactSchema = z.strictObject({
+  sha256: z
+    .string()
+    .regex(/^[0-9a-fA-F]{64}$/, "must be a SHA-256 checksum of 64 hexadecimal digits")
+    .toLowerCase(),
+  /** Where agents download the archive. Without it, they read the archive from the store. */
+  url: z
+    .string()
+    .max(4096)
+    .refine(isPlainHttpUrl, "must be an http or https URL without a user name or password")
+    .optional(),
+});
+
+/** Describes an artifact in the store. It exists before the first chunk, and until the last is gone. */
+export const artifactRecordSchema = z.object({
+  bytes: z.number().int().min(1).max(artifactLimits.maxStoredBytes),
+  /** False until all chunks have been written. */
+  isComplete: z.boolean(),
+});
+
+export type Artifact = z.output<typeof artifactSchema>;
+export type ArtifactRecord = z.output<typeof artifactRecordSchema>;
+
+/** Returns the short form of the checksum, by which messages and tables name a release. */
+export function releaseId({ sha256 }: Pick<Artifact, "sha256">): string {
+  return sha256.slice(0, 12);
+}
+
+function isPlainHttpUrl(text: string): boolean {
+  if (!URL.canParse(text)) return false;
+  const { protocol, username, password } = new URL(text);
+  return /^https?:$/.test(protocol) && username + password === "";
+}

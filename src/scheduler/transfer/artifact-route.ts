@@ -1,0 +1,53 @@
+// The route POST /manage/artifacts, which stores an archive for workers to name.
+
+import { z } from "zod";
+import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
+import { storeArtifact } from "../artifacts/stored-artifacts.ts";
+import { ControlError } from "../control/control-error.ts";
+import { artifactLimits } from "../model/artifact.ts";
+import { type RouteContext, replies, type TransferServer } from "./route-context.ts";
+import { archiveTypes } from "./session.ts";
+
+const replySchema = z.object({ sha256: z.string(), bytes: z.number().int() });
+
+export function artifactRoute(parent: TransferServer, { callers }: RouteContext): void {
+  const { maxStoredBytes } = artifactLimits;
+  // A plugin of its own keeps the other routes from accepting binary bodies.
+  void parent.register(async (server) => {
+    server.addContentTypeParser([...archiveTypes], { parseAs: "buffer" }, (_, body, done) =>
+      done(null, body),
+    );
+    server.setErrorHandler((error: Error & { code?: unknown }) => {
+      const isTooLarge = error.code === "FST_ERR_CTP_BODY_TOO_LARGE";
+      const cause = isTooLarge ? tooLarge("packed", maxStoredBytes) : error;
+      if (!(cause instanceof ArchiveError)) throw error;
+      throw new ControlError("invalid", `Cannot store the artifact: ${cause.message}`, {
+        ...(isTooLarge && { hint: "serve it from a URL, and set artifact.url in the worker" }),
+      });
+    });
+    server.post(
+      "/manage/artifacts",
+      {
+        bodyLimit: maxStoredBytes,
+        schema: {
+          tags: ["workers"],
+          operationId: "uploadArtifact",
+          summary: "Store a .tar or .tar.gz archive of a worker's code",
+          description:
+            "The body is the archive, with the type application/gzip, application/x-tar or application/octet-stream. Returns 201, or 200 if the store already had it. Name its `sha256` in a worker's `artifact` within 15 minutes, or it is deleted.",
+          response: { ...replies(replySchema, 201), 200: replySchema },
+        },
+      },
+      async (request, reply) => {
+        const { store } = await callers.of(request);
+        if (!(request.body instanceof Uint8Array)) {
+          throw new ControlError("invalid", "The body is not an archive", {
+            hint: "Send a .tar.gz file with the header Content-Type: application/gzip.",
+          });
+        }
+        const { sha256, bytes, isNew } = await storeArtifact(store, request.body);
+        return reply.code(isNew ? 201 : 200).send({ sha256, bytes });
+      },
+    );
+  });
+}
