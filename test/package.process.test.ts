@@ -32,7 +32,8 @@ beforeAll(async () => {
   const [archive] = await packInto(project);
   mkdirSync(installed, { recursive: true });
   await run("tar", "-xzf", archive as string, "--strip-components=1", "-C", installed);
-  for (const name of Object.keys(manifest.dependencies)) link(name, installed);
+  for (const name of Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies }))
+    link(name, installed);
   link("@types/node", project);
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module" }));
 }, patienceMs);

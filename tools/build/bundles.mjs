@@ -135,7 +135,8 @@ function isInstalledWithUs(name) {
   if (name === "@bufbuild/protobuf/wire") return false;
   // Not every Node version or bundler can import JSON.
   if (name.endsWith(".json")) return false;
-  return Object.keys(manifest.dependencies).some((one) => `${name}/`.startsWith(`${one}/`));
+  const installed = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies });
+  return installed.some((one) => `${name}/`.startsWith(`${one}/`));
 }
 
 function inputsOf(names) {
