@@ -6,9 +6,10 @@ test("counts the time during which the machine was suspended", () => {
   let awakeMs = 1_000;
   let sleptMs = 0;
   const now = () => awakeMs;
+  const wallNow = () => awakeMs + sleptMs;
   // The resolution is 10 ms, like that of /proc/uptime.
   const machineMs = () => Math.floor((awakeMs + sleptMs + 77_777) / 10) * 10;
-  const clock = suspendAwareClock({ ...systemClock, now }, machineMs, now);
+  const clock = suspendAwareClock({ ...systemClock, now, wallNow }, machineMs, now);
   expect(clock.now()).toBe(1_000);
   awakeMs += 65;
   expect(clock.now()).toBe(1_065);
@@ -18,6 +19,20 @@ test("counts the time during which the machine was suspended", () => {
   expect(Math.abs(woken - 3_601_125)).toBeLessThanOrEqual(10);
   awakeMs += 60;
   expect(clock.now()).toBe(woken + 60);
+});
+
+test("reads the uptime rarely, but notices a suspend that the wall clock hides", () => {
+  let [awakeMs, sleptMs, reads] = [0, 0, 0];
+  const now = () => awakeMs;
+  const machineMs = () => {
+    reads++;
+    return awakeMs + sleptMs;
+  };
+  const clock = suspendAwareClock({ ...systemClock, now, wallNow: now }, machineMs, now);
+  for (; awakeMs < 5_000; awakeMs += 100) clock.now();
+  expect(reads).toBe(1);
+  sleptMs = 60_000;
+  expect(clock.now()).toBe(65_000);
 });
 
 test("does not mistake a stall during a poll for a suspend", () => {

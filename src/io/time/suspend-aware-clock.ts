@@ -5,8 +5,14 @@
 import { readFileSync } from "node:fs";
 import { type Clock, systemClock } from "./clock.ts";
 
-/** Minimum interval between reads of the uptime, each of which costs a few microseconds. */
-const pollIntervalMs = 50;
+/**
+ * Reading the uptime opens a file, which would be a tenth of an idle member's CPU time if every
+ * timer did it. The wall clock keeps running during a suspend, so the uptime is read when the wall
+ * clock has drifted from the monotonic clock by `maxDriftMs`. It is also read at a long interval,
+ * in case the wall clock was set back by the length of the suspend.
+ */
+const maxDriftMs = 50;
+const pollIntervalMs = 5000;
 /** The uptime has a resolution of 10 ms, so a difference below this is treated as noise. */
 const minSuspendMs = 500;
 /**
@@ -38,7 +44,7 @@ export function suspendAwareClock(
   let polledAtMs = Number.NEGATIVE_INFINITY;
   let polledAtWallMs = 0;
   let comparedAtMs = Number.NEGATIVE_INFINITY;
-  const poll = (): void => {
+  const poll = (now: number, wallNow: number): void => {
     try {
       // The uptime is read between two readings of the process's clock, so that a stall between the
       // reads is not mistaken for a suspend.
@@ -46,8 +52,10 @@ export function suspendAwareClock(
       initialOffsetMs ??= totalMs - beforeMs;
       const grownMs = totalMs - afterMs - initialOffsetMs;
       if (grownMs > suspendedMs + minSuspendMs) suspendedMs = grownMs;
+      polledAtMs = now;
+      polledAtWallMs = wallNow;
     } catch {
-      // The next poll will try again.
+      // The next reading will try again.
     }
   };
   return {
@@ -56,13 +64,9 @@ export function suspendAwareClock(
       if (now > comparedAtMs && now - comparedAtMs < skipCheckMs) return now + suspendedMs;
       comparedAtMs = now;
       const wallNow = clock.wallNow();
-      // The wall clock keeps running during a suspend, so checking it makes even the first reading
-      // after a resume correct.
-      if (now - polledAtMs >= pollIntervalMs || wallNow - polledAtWallMs >= pollIntervalMs) {
-        polledAtMs = now;
-        polledAtWallMs = wallNow;
-        poll();
-      }
+      const sinceMs = now - polledAtMs;
+      if (sinceMs >= pollIntervalMs || Math.abs(wallNow - polledAtWallMs - sinceMs) >= maxDriftMs)
+        poll(now, wallNow);
       return now + suspendedMs;
     },
     wallNow: () => clock.wallNow(),
