@@ -90,12 +90,14 @@ export function withDial<Kind extends Agent>(agent: Kind, timeoutMs: number): Ki
     createConnection(options, done) {
       if (!isName(options)) return createConnection.call(agent, options);
       const { host, port, localAddress } = options;
+      // With TLS, `onread` belongs to the socket that wraps this one.
+      const reading = protocol === "https:" ? {} : { onread: options.onread };
       const attempt = new AbortController();
       const onTimeout = () => attempt.abort(new Error(`no connection within ${timeoutMs} ms`));
       const timer = setTimeout(onTimeout, timeoutMs).unref();
       dialling.add(attempt);
       const secure = (socket: net.Socket) => createConnection.call(agent, { ...options, socket });
-      void dial({ host, port, localAddress }, attempt.signal)
+      void dial({ host, port, localAddress, ...reading }, attempt.signal)
         .then((socket) => (protocol === "https:" ? wrapOrClose(socket, secure) : socket))
         .then((socket) => done?.(null, socket), done)
         .finally(() => {

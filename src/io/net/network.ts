@@ -19,6 +19,7 @@ import {
   type TlsRules,
 } from "./tls-accept.ts";
 import { normalizeTlsOptions, setServerContext, trustIntermediates } from "./tls-trust.ts";
+import { writeNow } from "./write-now.ts";
 
 /**
  * Receives the events of a connection. Its methods are never called synchronously from a method of
@@ -372,8 +373,10 @@ class SocketConnection implements Connection {
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
     if (this.#ended || socket.destroyed) return true;
+    const written = writeNow(socket, bytes);
+    if (written === bytes.length) return true;
     // Node writes synchronously when it can, and its queue is then empty.
-    socket.write(bytes, this.#onWritten);
+    socket.write(written === 0 ? bytes : bytes.subarray(written), this.#onWritten);
     if (socket.writableLength === 0) return true;
     this.#waiting = true;
     return false;

@@ -17,8 +17,8 @@ import type { TransportHandler } from "./types.ts";
  */
 export interface PeerLimits {
   /**
-   * A connection that is idle for this long is closed. Link heartbeats are sent three times per
-   * period.
+   * A connection that is idle for this long is closed. A stream without messages sends a link
+   * heartbeat three times per period.
    */
   readonly idleTimeoutMs: number;
   readonly dialTimeoutMs: number;

@@ -3,7 +3,7 @@
 
 import http from "node:http";
 import https from "node:https";
-import type { Socket } from "node:net";
+import type { OnReadOpts, Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { withDial } from "../../io/net/dial.ts";
 import { normalizeTlsOptions } from "../../io/net/tls-trust.ts";
@@ -20,14 +20,19 @@ export interface PeerRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
+  /** Gives the request a connection of its own, whose received bytes go to this callback. */
+  readonly onread?: OnReadOpts;
 }
+
+/** The agent for pooled connections, and the agent for connections that serve one request. */
+type Agents = Readonly<Record<"pooled" | "single", http.Agent>>;
 
 export class PeerDialer {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #plain: http.Agent;
+  readonly #plain: Agents;
   readonly #localAddress: string | undefined;
-  #secure: https.Agent;
+  #secure: Agents;
 
   /**
    * `localAddress` is the source address of outgoing connections. By default the operating system
@@ -42,15 +47,15 @@ export class PeerDialer {
     this.#localAddress = localAddress;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
-    this.#plain = withDial(new http.Agent(idleConnections), timeoutMs);
-    this.#secure = secureAgent(tls, this.#timeoutMs);
+    this.#plain = createAgents((options) => new http.Agent(options), timeoutMs);
+    this.#secure = secureAgents(tls, this.#timeoutMs);
   }
 
   /** Sets the TLS options for new connections and closes idle connections that use the old ones. */
   setTls(tls: PeerDialTls | undefined): void {
     const old = this.#secure;
-    this.#secure = secureAgent(tls, this.#timeoutMs);
-    dropIdle(old);
+    this.#secure = secureAgents(tls, this.#timeoutMs);
+    dropIdle(old.pooled);
   }
 
   /** Starts a request. Failures are emitted as its "error" event. */
@@ -61,19 +66,22 @@ export class PeerDialer {
     const target = socketPath === undefined ? { host, port, ...from } : { socketPath };
     // Use the host from the URL instead of the dialed address, because the peer's certificate is
     // verified against it.
-    const headers = { Host: hostOf(address.url), ...request.headers };
+    const headers = { Host: hostOf(address.url), Connection: "keep-alive", ...request.headers };
     const options = { ...target, ...request, headers };
+    const kind = request.onread === undefined ? "pooled" : "single";
     const clientRequest = secure
-      ? https.request({ ...options, agent: this.#secure })
-      : http.request({ ...options, agent: this.#plain });
+      ? https.request({ ...options, agent: this.#secure[kind] })
+      : http.request({ ...options, agent: this.#plain[kind] });
     clientRequest.setNoDelay(true);
     clientRequest.once("socket", (socket) => this.#limitConnectTime(clientRequest, socket, secure));
     return clientRequest;
   }
 
   close(): void {
-    this.#plain.destroy();
-    this.#secure.destroy();
+    for (const { pooled, single } of [this.#plain, this.#secure]) {
+      pooled.destroy();
+      single.destroy();
+    }
   }
 
   #limitConnectTime(request: http.ClientRequest, socket: Socket, secure: boolean): void {
@@ -93,11 +101,19 @@ function hostOf(url: string): string {
   return /^\w+:\/\/([^/]+)/.exec(url)?.[1] ?? "localhost";
 }
 
-function secureAgent(tls: PeerDialTls | undefined, timeoutMs: number): https.Agent {
-  return withDial(
-    new https.Agent({ ...normalizeTlsOptions(tls ?? {}), ...idleConnections }),
-    timeoutMs,
-  );
+function secureAgents(tls: PeerDialTls | undefined, timeoutMs: number): Agents {
+  const secure = normalizeTlsOptions(tls ?? {});
+  return createAgents((options) => new https.Agent({ ...secure, ...options }), timeoutMs);
+}
+
+function createAgents(
+  create: (options: http.AgentOptions) => http.Agent,
+  timeoutMs: number,
+): Agents {
+  return {
+    pooled: withDial(create(idleConnections), timeoutMs),
+    single: withDial(create({ keepAlive: false }), timeoutMs),
+  };
 }
 
 function dropIdle(agent: http.Agent): void {

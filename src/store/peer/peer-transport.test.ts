@@ -6,6 +6,7 @@ import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerLimits } from "./index.ts";
+import { createStreamEncoder } from "./stream/stream-encoder.ts";
 import { aMessage, plain } from "./testing/any-message.ts";
 import {
   isConnected,
@@ -247,6 +248,36 @@ test("marks a silent peer inactive, and active again when it recovers", async ()
   expect(three.transport.metrics.of(2n).disconnects.value).toBeGreaterThan(0);
   expect(isConnected(one)).toBe(true);
 });
+
+test.each([
+  [
+    "a chunked body that ends",
+    "Transfer-Encoding: chunked",
+    (chunk: Buffer) => [chunk, "0\r\n\r\n"],
+  ],
+  ["a body with invalid framing", "Transfer-Encoding: chunked", (chunk: Buffer) => [chunk, "?"]],
+  ["a body without chunks", "Connection: close", (chunk: Buffer) => [chunk.subarray(10, -2)]],
+])(
+  "reads %s from a stream whose head arrives in pieces, and redials",
+  async (_, header, bodyOf) => {
+    const sent = [heartbeat(9n, 1n, 7)];
+    const chunk = createStreamEncoder("msgapp").encode(sent, 0, 1, 200);
+    const head = `HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.3\r\n${header}\r\n\r`;
+    const url = await fakePeer(async ({ url, socket }, response) => {
+      if (!url?.startsWith("/raft/stream/msgapp")) return response.writeHead(404).end();
+      const [first, ...rest] = bodyOf(chunk);
+      for (const part of [head, Buffer.concat([Buffer.from("\n"), first as Buffer]), ...rest]) {
+        socket.write(part);
+        await delay(systemClock, 5);
+      }
+      if (rest.length === 0) socket.end();
+    });
+    const one = await startOne(1n, { limits: { ...fastLimits, idleTimeoutMs: 600_000 } });
+    one.transport.addPeer(9n, [url]);
+    await until(() => one.handler.messages.length >= 2);
+    expect(one.handler.messages[1]).toMatchObject({ from: 9n, commit: 7 });
+  },
+);
 
 test("redials a peer that sends garbage, without affecting other peers", async () => {
   let dials = 0;

@@ -43,7 +43,7 @@ export interface PeerTransportDependencies {
  * no Raft replies.
  */
 const maxRemotes = 16;
-const ticksPerIdleTimeout = 12;
+const ticksPerIdleTimeout = 6;
 
 export class PeerTransport implements Transport {
   readonly metrics = new PeerMetrics();
@@ -286,7 +286,7 @@ export class PeerTransport implements Transport {
     const nowMs = this.context.clock.now();
     // A late tick means that this process was suspended or busy. Data from peers may still be
     // unread, so they are not idle.
-    const hasStalled = nowMs - this.#tickedMs > delayMs * 3;
+    const hasStalled = nowMs - this.#tickedMs > delayMs * 2;
     this.#tickedMs = nowMs;
     for (const peer of this.#peers.values()) {
       if (hasStalled) peer.resetIdleTimeouts(nowMs);

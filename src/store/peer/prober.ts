@@ -36,7 +36,7 @@ export class Prober {
     return this.#clockDriftMs;
   }
 
-  /** Sends a probe if one is due. The transport calls this several times per second. */
+  /** Sends a probe if one is due. The transport calls this several times per idle timeout. */
   tick(nowMs: number): void {
     if (nowMs < this.#nextMs || this.#request !== undefined) return;
     this.#nextMs = nowMs + this.#link.context.limits.probeIntervalMs;

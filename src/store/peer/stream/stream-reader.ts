@@ -20,6 +20,7 @@ import {
 import type { PeerAddress } from "../peer-url.ts";
 import { StreamDecoder } from "./stream-decoder.ts";
 import type { StreamKind } from "./stream-encoder.ts";
+import { StreamInput } from "./stream-input.ts";
 
 /** A stream that has been open for this long is redialed without backoff when it ends. */
 const stableStreamMs = 1000;
@@ -43,8 +44,6 @@ export class StreamReader {
   #refusedDials = 0;
   #timer: Timer | undefined = undefined;
   readonly #backoff: Backoff;
-  #received: Message[] = [];
-  #isDelivering = false;
   #closed = false;
 
   constructor(link: PeerLink, kind: StreamKind, first?: StreamReader) {
@@ -72,7 +71,9 @@ export class StreamReader {
     const address = this.#link.picker.current;
     if (address === undefined) return this.#scheduleRedial("dial", "the peer has no valid URL");
     const { identity, clock, dialer } = this.#link.context;
+    const input = new StreamInput();
     const request = dialer.open(address, {
+      onread: input.onread,
       method: "GET",
       path: `${paths.streamPrefix}${this.#kind}/${formatId(identity.memberId)}`,
       headers: {
@@ -82,6 +83,7 @@ export class StreamReader {
         [pollHeader.name]: pollHeader.value,
       },
     });
+    input.request = request;
     this.#request = request;
     this.#address = address;
     this.#isReading = false;
@@ -90,7 +92,7 @@ export class StreamReader {
       this.#countRefusedDial(request, error);
       this.#onEnded(request, "dial", error.message);
     });
-    request.once("response", (response) => this.#onResponse(request, response));
+    request.once("response", (response) => this.#onResponse(request, response, input));
     request.end();
   }
 
@@ -109,7 +111,7 @@ export class StreamReader {
 
   /**
    * Closes the connection if it has been idle for too long. The transport calls this several times
-   * per second.
+   * per idle timeout.
    */
   tick(nowMs: number): void {
     const { idleTimeoutMs } = this.#link.context.limits;
@@ -132,7 +134,7 @@ export class StreamReader {
     request?.destroy();
   }
 
-  #onResponse(request: ClientRequest, response: IncomingMessage): void {
+  #onResponse(request: ClientRequest, response: IncomingMessage, input: StreamInput): void {
     if (request !== this.#request) {
       response.destroy();
       return;
@@ -155,7 +157,10 @@ export class StreamReader {
       peerId: this.#link.peerId,
       maxMessageBytes: this.#link.context.limits.maxMessageBytes,
     });
-    response.on("data", (chunk: Buffer) => this.#onData(request, decoder, chunk));
+    input.takeBody(response, {
+      onData: (chunk) => this.#onData(request, decoder, chunk),
+      onEnd: (error) => this.#abandon(request, error),
+    });
     response.on("error", (error) => this.#onEnded(request, "read", error.message));
     response.once("close", () =>
       this.#onEnded(request, undefined, "the peer closed the connection"),
@@ -166,25 +171,20 @@ export class StreamReader {
     if (request !== this.#request) return;
     this.#lastReceivedMs = this.#link.context.clock.now();
     this.#link.counters.receivedBytes.value += chunk.length;
+    const messages: Message[] = [];
     try {
-      decoder.push(chunk, this.#received);
+      decoder.push(chunk, messages);
     } catch (error) {
-      this.#link.counters.receiveFailures.value++;
-      this.#onEnded(request, "read", (error as Error).message);
-      request.destroy();
+      this.#abandon(request, error as Error);
     }
-    if (this.#received.length === 0 || this.#isDelivering) return;
-    this.#isDelivering = true;
-    // Deliver after the whole socket read has been decoded, because one read can contain many HTTP
-    // chunks.
-    queueMicrotask(() => this.#deliver());
+    if (messages.length > 0) this.#link.context.receive(messages, this.#link.counters);
   }
 
-  #deliver(): void {
-    this.#isDelivering = false;
-    const messages = this.#received;
-    this.#received = [];
-    if (!this.#closed) this.#link.context.receive(messages, this.#link.counters);
+  /** Closes a connection whose body has ended, or is malformed if `error` is given. */
+  #abandon(request: ClientRequest, error: Error | undefined): void {
+    if (error !== undefined) this.#link.counters.receiveFailures.value++;
+    this.#onEnded(request, error && "read", error?.message ?? "the peer closed the connection");
+    request.destroy();
   }
 
   async #onRejected(request: ClientRequest, response: IncomingMessage): Promise<void> {

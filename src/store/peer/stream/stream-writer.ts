@@ -4,6 +4,7 @@
 
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { writeNow } from "../../../io/net/write-now.ts";
 import type { Message } from "../../raft/message.ts";
 import type { PeerLink } from "../peer-link.ts";
 import { formatId } from "../peer-protocol.ts";
@@ -41,7 +42,7 @@ export class StreamWriter {
     if (socket === null || socket.destroyed) return; // The peer has already disconnected.
     const connection = new WriterConnection(response, socket, createStreamEncoder(this.#kind));
     connection.progressMs = this.#link.context.clock.now();
-    connection.heartbeatMs = connection.progressMs;
+    connection.usedMs = connection.tickedMs = connection.progressMs;
     this.#connection = connection;
     response.on("error", () => undefined); // A "close" event follows.
     response.once("close", () => {
@@ -57,6 +58,7 @@ export class StreamWriter {
   send(messages: readonly Message[]): number {
     const connection = this.#connection;
     if (connection === undefined) return messages.length;
+    connection.hasSent = true;
     let from = 0;
     while (from < messages.length) {
       if (this.#isFull(connection)) return messages.length - from;
@@ -72,19 +74,20 @@ export class StreamWriter {
 
   /**
    * Sends a link heartbeat or closes a stalled connection. The transport calls this several times
-   * per second.
+   * per idle timeout.
    */
   tick(nowMs: number): void {
     const connection = this.#connection;
     if (connection === undefined) return;
     const { idleTimeoutMs } = this.#link.context.limits;
+    // Any message proves to the reader that the link works, so a busy stream needs no heartbeat.
+    if (connection.hasSent) connection.usedMs = connection.tickedMs;
+    connection.hasSent = false;
+    connection.tickedMs = nowMs;
     if (connection.queuedBytes > 0 && nowMs - connection.progressMs >= idleTimeoutMs) {
       this.#onLost(`no write completed for ${idleTimeoutMs} ms`);
-    } else if (
-      nowMs - connection.heartbeatMs >= idleTimeoutMs / 3 &&
-      connection.queuedBytes === 0
-    ) {
-      connection.heartbeatMs = nowMs;
+    } else if (nowMs - connection.usedMs >= idleTimeoutMs / 4 && connection.queuedBytes === 0) {
+      connection.usedMs = nowMs;
       this.#write(connection, connection.encoder.heartbeat, 0);
     }
   }
@@ -105,12 +108,15 @@ export class StreamWriter {
     );
   }
 
-  #write(connection: WriterConnection, bytes: Buffer, messages: number): void {
+  #write(connection: WriterConnection, chunk: Buffer, messages: number): void {
+    this.#link.counters.sentBytes.value += chunk.length;
+    // Write directly to the socket, because ServerResponse would split each chunk into four writes.
+    const written = writeNow(connection.socket, chunk);
+    if (written === chunk.length) return;
+    const bytes = chunk.subarray(written);
     if (connection.queuedBytes === 0) connection.progressMs = this.#link.context.clock.now();
     connection.queuedBytes += bytes.length;
     connection.queuedMessages += messages;
-    this.#link.counters.sentBytes.value += bytes.length;
-    // Write directly to the socket, because ServerResponse would split each chunk into four writes.
     connection.socket.write(bytes, () => {
       connection.queuedBytes -= bytes.length;
       connection.queuedMessages -= messages;
@@ -158,7 +164,11 @@ class WriterConnection {
   queuedBytes = 0;
   /** When a write last completed, or when the queue became non-empty. */
   progressMs = 0;
-  heartbeatMs = 0;
+  /** A time at or before the last write. It is updated on ticks, to save a clock read per write. */
+  usedMs = 0;
+  tickedMs = 0;
+  /** Whether a message was sent since the last tick. */
+  hasSent = false;
 
   constructor(response: ServerResponse, socket: Socket, encoder: StreamEncoder) {
     this.response = response;
