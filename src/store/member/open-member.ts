@@ -312,6 +312,7 @@ function coreConfig(
     preVote,
     readOnlyOption: options.readsByLease === true ? ("leaseBased" as const) : ("safe" as const),
     stepDownOnRemoval: true,
+    omitsRedundantMessages: true,
     random: random ?? new Random(memberId ^ BigInt(Math.floor(clock.wallNow() * 1000))),
     trace,
   };

@@ -73,8 +73,15 @@ export function handleAppend(core: RaftCore, message: Message): void {
     return;
   }
   const previous = { index: message.index, term: message.logTerm };
+  const committedBefore = log.committed;
   const last = log.appendAfter(previous, message.entries, message.commit);
   if (last !== undefined) {
+    // An append that only raises the commit index needs no second acknowledgement of its index. If
+    // the first one was lost, the leader sends another append after its next heartbeat. That one
+    // does not raise the commit index again, so it is acknowledged.
+    const isRedundant = last === core.acknowledgedIndex && log.committed > committedBefore;
+    if (isRedundant && message.entries.length === 0 && core.config.omitsRedundantMessages) return;
+    core.acknowledgedIndex = last;
     response.index = last;
   } else {
     // The hint skips local entries with a term above `logTerm`, because they cannot match the

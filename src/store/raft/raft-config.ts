@@ -68,6 +68,12 @@ export interface RaftConfig {
    * requests. It exists only for tests that compare against etcd.
    */
   readonly voteRequestsBeforeDisk?: boolean;
+  /**
+   * If true, the core omits two kinds of message that etcd-io/raft sends: a heartbeat to a follower
+   * that has just acknowledged new entries, and the acknowledgement of an append that only raises
+   * the commit index. Peers need not know about it, because Raft tolerates lost messages.
+   */
+  readonly omitsRedundantMessages?: boolean;
   /** The source of randomness for election timeouts. */
   readonly random: Random;
   /**
@@ -110,6 +116,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     disableConfChangeValidation: config.disableConfChangeValidation ?? false,
     stepDownOnRemoval: config.stepDownOnRemoval ?? false,
     voteRequestsBeforeDisk: config.voteRequestsBeforeDisk ?? false,
+    omitsRedundantMessages: config.omitsRedundantMessages ?? false,
     random: config.random,
     trace: config.trace,
   };

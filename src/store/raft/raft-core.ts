@@ -52,6 +52,10 @@ export class RaftCore {
   electionElapsed = 0;
   randomizedElectionTick = 0;
   heartbeatElapsed = 0;
+  /** On the leader, the last index of the log at the previous periodic heartbeat. */
+  lastIndexAtHeartbeat = Number.POSITIVE_INFINITY;
+  /** On a follower, the index in its latest acknowledgement of an append in this term. */
+  acknowledgedIndex = 0;
 
   /**
    * Creates a core without loading its hard state or configuration. Use `openCore` to get a usable
@@ -151,6 +155,8 @@ export class RaftCore {
     this.leader = 0n;
     this.electionElapsed = 0;
     this.heartbeatElapsed = 0;
+    this.lastIndexAtHeartbeat = Number.POSITIVE_INFINITY;
+    this.acknowledgedIndex = 0;
     const { electionTick, random } = this.config;
     this.randomizedElectionTick = electionTick + random.below(electionTick);
     this.leadTransferee = 0n;

@@ -140,6 +140,16 @@ export class RawNode {
     tick(this.#core);
   }
 
+  /**
+   * The number of ticks after which `tick` may have an effect, if no other input arrives. It is 1
+   * unless this member follows a leader.
+   */
+  get ticksUntilWork(): number {
+    const { role, leader, config, electionElapsed } = this.#core;
+    if (role !== "follower" || leader === 0n) return 1;
+    return Math.max(1, config.electionTick - electionElapsed);
+  }
+
   campaign(): void {
     startCampaign(this.#core);
   }

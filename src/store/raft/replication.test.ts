@@ -209,3 +209,65 @@ describe("with a small in-flight window", () => {
     expect(group.texts(3n)).toEqual(texts);
   });
 });
+
+describe("a group that omits redundant messages", () => {
+  function electedGroup(electionTick = 10) {
+    const settings = { omitsRedundantMessages: true, checkQuorum: true, electionTick };
+    const group = new TestGroup({ voters: three, settings });
+    group.elect(1n);
+    group.tick(1n, 1);
+    group.delivered.length = 0;
+    const count = (type: MessageType) => group.delivered.filter((one) => one.type === type).length;
+    return { group, count };
+  }
+
+  it("acknowledges each entry once and sends no heartbeats while entries flow", () => {
+    const { group, count } = electedGroup();
+    for (let i = 0; i < 50; i++) {
+      group.propose(1n, "a");
+      for (const id of three) expect(group.texts(id)).toHaveLength(i + 1);
+      group.tickAll(1);
+    }
+    expect([count(MessageType.appResp), count(MessageType.heartbeat)]).toEqual([100, 0]);
+    expect(group.raft(1n).role).toBe("leader");
+    group.tickAll(1);
+    expect(count(MessageType.heartbeat)).toBe(2);
+  });
+
+  it("keeps sending heartbeats to a follower whose acknowledgements lag", () => {
+    const { group } = electedGroup();
+    group.holdDisk(3n);
+    group.propose(1n, "a");
+    group.tickAll(1);
+    group.heal();
+    group.tickAll(1);
+    const heartbeats = group.delivered.filter(({ type }) => type === MessageType.heartbeat);
+    expect(heartbeats.map(({ to }) => to)).toEqual([3n, 2n, 3n]);
+  });
+
+  it("skips no heartbeat if the election timeout is short", () => {
+    const { group, count } = electedGroup(4);
+    group.propose(1n, "a");
+    group.tickAll(1);
+    expect(count(MessageType.heartbeat)).toBe(2);
+  });
+
+  it("repeats a lost heartbeat that confirms a read", () => {
+    const { group } = electedGroup();
+    group.propose(1n, "a");
+    group.lose(MessageType.heartbeat);
+    group.read(1n, "r");
+    group.heal();
+    group.tick(1n, 1);
+    expect(group.answersAt(1n)).toEqual(["r"]);
+  });
+
+  it("recovers from lost acknowledgements with the next heartbeat", () => {
+    const { group } = electedGroup();
+    group.lose(MessageType.appResp);
+    group.propose(1n, "a");
+    group.heal();
+    group.tick(1n, 1);
+    for (const id of three) expect(group.texts(id)).toEqual(["a"]);
+  });
+});

@@ -149,11 +149,34 @@ function sendSnapshot(core: RaftCore, progress: Progress): boolean {
 export function broadcastHeartbeat(core: RaftCore): void {
   const context = core.readOnly.heartbeatContext();
   for (const progress of core.tracker.all) {
-    if (progress.id === core.id) continue;
-    const message = makeMessage(MessageType.heartbeat, progress.id);
-    message.commit = Math.min(progress.match, core.log.committed);
-    message.context = context;
-    core.send(message);
-    progress.sentCommit(message.commit);
+    if (progress.id !== core.id) sendHeartbeat(core, progress, context);
   }
+}
+
+/**
+ * Sends the heartbeats of one heartbeat interval. It may skip a follower that has acknowledged an
+ * entry which was appended during that interval. The append has restarted the follower's election
+ * timer, and the acknowledgement counts for the quorum check. A follower then hears nothing for at
+ * most two intervals, so this needs an election timeout that is well above that.
+ */
+export function broadcastPeriodicHeartbeat(core: RaftCore): void {
+  const { omitsRedundantMessages, electionTick, heartbeatTick } = core.config;
+  const context = core.readOnly.heartbeatContext();
+  const maySkip =
+    omitsRedundantMessages && context.length === 0 && electionTick >= 5 * heartbeatTick;
+  for (const progress of core.tracker.all) {
+    if (progress.id === core.id) continue;
+    const isCurrent = progress.match > core.lastIndexAtHeartbeat && !progress.isPaused;
+    if (!(maySkip && isCurrent && progress.state === "replicate"))
+      sendHeartbeat(core, progress, context);
+  }
+  core.lastIndexAtHeartbeat = core.log.lastIndex();
+}
+
+function sendHeartbeat(core: RaftCore, progress: Progress, context: Uint8Array): void {
+  const message = makeMessage(MessageType.heartbeat, progress.id);
+  message.commit = Math.min(progress.match, core.log.committed);
+  message.context = context;
+  core.send(message);
+  progress.sentCommit(message.commit);
 }

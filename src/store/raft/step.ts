@@ -12,7 +12,7 @@ import { type Message, MessageType, type Snapshot } from "./message.ts";
 import type { RaftConfig } from "./raft-config.ts";
 import { RaftCore } from "./raft-core.ts";
 import { restoreConfig } from "./reconfigure.ts";
-import { appendEmptyEntry, broadcastHeartbeat } from "./replication.ts";
+import { appendEmptyEntry, broadcastPeriodicHeartbeat } from "./replication.ts";
 import type { Entry } from "./types.ts";
 
 /** Creates a core that starts as a follower with the state in `config.storage`. */
@@ -52,7 +52,7 @@ function tickLeader(core: RaftCore): void {
   // The leader may have stepped down in checkQuorum.
   if (core.role !== "leader" || core.heartbeatElapsed < core.config.heartbeatTick) return;
   core.heartbeatElapsed = 0;
-  broadcastHeartbeat(core);
+  broadcastPeriodicHeartbeat(core);
   // The term's no-op entry may have been abandoned after a failed write. Without a new one, the
   // leader could neither commit older entries nor serve reads until the next proposal.
   if (core.log.lastTerm() !== core.term) appendEmptyEntry(core);

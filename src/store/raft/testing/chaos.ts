@@ -56,6 +56,7 @@ export class Chaos {
       electionTick: random.between(3, 6),
       preVote: random.chance(0.5),
       checkQuorum: random.chance(0.5),
+      omitsRedundantMessages: random.chance(0.5),
       stepDownOnRemoval: random.chance(0.5),
       asyncStorageWrites: random.chance(0.7),
       maxInflightMsgs: random.pick([1, 2, 4, 64]),
