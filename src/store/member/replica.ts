@@ -105,6 +105,9 @@ export class MemberReplica implements Replica {
     });
     this.#pipeline = createPipeline(options, dependencies, {
       onTick: (hasTimedOut) => this.#leadership.onTick(hasTimedOut),
+      onTimer: () => {
+        if (options.flushIntervalMs === options.heartbeatMs) this.#tick();
+      },
       onSoftState: (state) => this.#onSoftState(state),
       onApplied: () => this.#onApplied(),
       installSnapshot: async (snapshot, hardState) => {
@@ -172,10 +175,19 @@ export class MemberReplica implements Replica {
   async start(peers: readonly KnownPeer[] = []): Promise<void> {
     this.#bridge.start(peers);
     const { heartbeatMs, flushIntervalMs } = this.#options;
+    const { ticker, loop } = this.#pipeline;
+    const tick = () => {
+      loop.tick();
+      loop.run();
+    };
+    ticker.start();
     this.#ticks = [
-      repeat(this.#clock, heartbeatMs, () => this.#loop.tick()),
-      repeat(this.#clock, flushIntervalMs, () => this.#tick()),
-      advanceFirstElection(this.#options, this.#clock, this.#leadership, this.#loop),
+      ticker,
+      // With equal intervals, as by default, the ticker's timer serves both purposes.
+      ...(flushIntervalMs === heartbeatMs
+        ? []
+        : [repeat(this.#clock, flushIntervalMs, () => this.#tick())]),
+      advanceFirstElection(this.#options, this.#clock, this.#leadership, { tick }),
     ];
     this.#loop.run();
     if (this.#loop.isSingleMember) await this.#leadership.whenLeading();

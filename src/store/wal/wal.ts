@@ -56,6 +56,8 @@ interface Batch {
   readonly snapshot?: WalSnapshot;
 }
 
+const resolved = Promise.resolve();
+
 export class Wal {
   readonly #disk: Disk;
   readonly #folder: string;
@@ -234,8 +236,13 @@ export class Wal {
     hardState: WalHardState | undefined,
     mustSync: boolean,
   ): Promise<void> {
+    if (mustSync || entries.length > 0)
+      return this.#enqueue(() => this.#write({ entries, hardState }));
+    if (this.#pendingCalls === 0 && this.#failure === undefined && !this.#closed) {
+      this.#deferredState = hardState ?? this.#deferredState;
+      return resolved;
+    }
     return this.#enqueue(() => {
-      if (mustSync || entries.length > 0) return this.#write({ entries, hardState });
       this.#deferredState = hardState ?? this.#deferredState;
       return undefined;
     });
@@ -348,7 +355,13 @@ export class Wal {
     return lastIndex;
   }
 
-  async #writeToTail(records: RecordEncoder, end: number): Promise<void> {
+  #writeToTail(records: RecordEncoder, end: number): Promise<void> {
+    const hasFailpoint = (failpoints.walBeforeSync ?? failpoints.walAfterSync) !== undefined;
+    if (hasFailpoint || this.#tail.zeroedTo < end) return this.#writeToTailInSteps(records, end);
+    return this.#tail.write(records.buffer, records.length, this.#position);
+  }
+
+  async #writeToTailInSteps(records: RecordEncoder, end: number): Promise<void> {
     if (this.#tail.zeroedTo < end) await this.#tail.ensure(end);
     if (failpoints.walBeforeSync !== undefined) await failpoints.walBeforeSync.reach();
     await this.#tail.write(records.buffer, records.length, this.#position);

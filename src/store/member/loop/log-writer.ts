@@ -106,6 +106,23 @@ export class LogWriter {
   }
 
   /**
+   * Accepts a message that needs no write and waits for none, such as a new commit index. Returns
+   * false for any other message, which must be passed to `add`. The handler is not called.
+   */
+  addWithoutWrite(message: Message): boolean {
+    if (message.entries.length > 0 || hasSnapshot(message) || !this.isIdle || this.#failed)
+      return false;
+    if (failpoints.raftBeforeSave !== undefined || failpoints.raftAfterSave !== undefined)
+      return false;
+    const hardState = hardStateOf(message);
+    if (hardState === undefined) return true;
+    if (this.#hasNewTermOrVote(hardState)) return false;
+    this.#hardState = hardState;
+    this.#log.append(message.entries, hardState, false).catch(this.#fail);
+    return true;
+  }
+
+  /**
    * Drops the queued messages. A write that is in flight may finish, but no further write starts.
    */
   stop(): void {
@@ -127,26 +144,36 @@ export class LogWriter {
     this.#queued = [];
     this.#writing = batch;
     this.#startedMs = this.#clock.now();
-    this.#write(batch)
-      .then(
-        (bytes) => this.#onWritten(batch, bytes),
-        (error: unknown) => this.#onWriteFailed(batch, error),
-      )
-      .catch((error: unknown) => this.#fail(error as Error));
+    void this.#write(batch);
   }
 
-  /** Writes one batch and returns the size of its entries in bytes. */
-  async #write(batch: readonly Message[]): Promise<number> {
-    if (failpoints.raftBeforeSave !== undefined)
-      await this.#waitAtFailpoint(failpoints.raftBeforeSave);
-    const snapshotAt = batch.findLastIndex(hasSnapshot);
-    // Without a snapshot, the append starts synchronously. The disk then writes this batch while
-    // the loop applies the previous one.
-    if (snapshotAt >= 0) await this.#install(batch, snapshotAt);
-    const bytes = await this.#append(batch, Math.max(0, snapshotAt));
-    if (failpoints.raftAfterSave !== undefined)
-      await this.#waitAtFailpoint(failpoints.raftAfterSave);
-    return bytes;
+  /** Writes one batch and reports the result to the handler. Never rejects. */
+  async #write(batch: readonly Message[]): Promise<void> {
+    let report: () => void;
+    try {
+      if (failpoints.raftBeforeSave !== undefined)
+        await this.#waitAtFailpoint(failpoints.raftBeforeSave);
+      const snapshotAt = batch.findLastIndex(hasSnapshot);
+      // Without a snapshot, the append starts synchronously. The disk then writes this batch while
+      // the loop applies the previous one.
+      if (snapshotAt >= 0) await this.#install(batch, snapshotAt);
+      const { entries, hardState, bytes } = combine(batch, Math.max(0, snapshotAt));
+      const mustSync = entries.length > 0 || this.#hasNewTermOrVote(hardState);
+      await this.#log.append(entries, hardState, mustSync);
+      if (hardState !== undefined) this.#hardState = hardState;
+      if (failpoints.raftAfterSave !== undefined)
+        await this.#waitAtFailpoint(failpoints.raftAfterSave);
+      report = () => this.#onWritten(batch, bytes);
+    } catch (error) {
+      // The error may have been thrown synchronously, and the handler must not run inside `add`.
+      await undefined;
+      report = () => this.#onWriteFailed(batch, error);
+    }
+    try {
+      report();
+    } catch (error) {
+      this.#fail(error as Error);
+    }
   }
 
   /**
@@ -163,27 +190,13 @@ export class LogWriter {
     this.#installed.add(message);
   }
 
-  async #append(batch: readonly Message[], start: number): Promise<number> {
-    const before = this.#hardState;
-    let hardState: HardState | undefined;
-    let bytes = 0;
-    let entries: readonly Entry[] = [];
-    for (let i = start; i < batch.length; i++) {
-      const message = batch[i] as Message;
-      if (message.entries.length > 0) {
-        entries = entries.length === 0 ? message.entries : entries.concat(message.entries);
-        for (const entry of message.entries) bytes += entry.data.length;
-      }
-      hardState = hardStateOf(message) ?? hardState;
-    }
-    if (entries.length === 0 && hardState === undefined) return 0;
-    // Without entries, only a change of term or vote needs a sync. The commit index can be
-    // recovered and may be written later.
-    const hasNewTermOrVote =
-      hardState !== undefined && (hardState.term !== before.term || hardState.vote !== before.vote);
-    await this.#log.append(entries, hardState, hasNewTermOrVote || entries.length > 0);
-    if (hardState !== undefined) this.#hardState = hardState;
-    return bytes;
+  /**
+   * Without entries, only a change of term or vote needs a sync. The commit index can be recovered
+   * and may be written later.
+   */
+  #hasNewTermOrVote(hardState: HardState | undefined): boolean {
+    const { term, vote } = this.#hardState;
+    return hardState !== undefined && (hardState.term !== term || hardState.vote !== vote);
   }
 
   #onWritten(batch: readonly Message[], bytes: number): void {
@@ -194,10 +207,10 @@ export class LogWriter {
     if (!this.isBusy) this.#writeNext();
   }
 
-  #fail(error: Error): void {
+  readonly #fail = (error: Error): void => {
     this.stop();
     this.#handler.onFailed(error);
-  }
+  };
 
   #onWriteFailed(batch: readonly Message[], error: unknown): void {
     this.#writing = undefined;
@@ -217,6 +230,21 @@ export class LogWriter {
       this.#writeNext();
     });
   }
+}
+
+/** Returns the entries of the messages from `start` on, their size, and the last hard state. */
+function combine(batch: readonly Message[], start: number) {
+  let hardState: HardState | undefined;
+  let bytes = 0;
+  let entries: readonly Entry[] = [];
+  for (let i = start; i < batch.length; i++) {
+    const message = batch[i] as Message;
+    const added = message.entries;
+    if (added.length > 0) entries = entries.length === 0 ? added : entries.concat(added);
+    for (let at = 0; at < added.length; at++) bytes += (added[at] as Entry).data.length;
+    hardState = hardStateOf(message) ?? hardState;
+  }
+  return { entries, hardState, bytes };
 }
 
 /** Returns the hard state in a `storageAppend` message. A term of 0 means that it has none. */

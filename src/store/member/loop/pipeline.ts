@@ -9,6 +9,7 @@ import { Proposals } from "./proposals.ts";
 import { RaftLoop, type RaftLoopHandler } from "./raft-loop.ts";
 import { ReadRounds } from "./read-rounds.ts";
 import { RequestIds } from "./request-id.ts";
+import { Ticker } from "./ticker.ts";
 
 export interface Pipeline {
   readonly proposals: Proposals;
@@ -17,11 +18,18 @@ export interface Pipeline {
   readonly applier: Applier;
   readonly loop: RaftLoop;
   readonly drain: ProposalDrain;
+  readonly ticker: Ticker;
 }
 
 /** The events of the loop and the applier that the replica handles. */
-export type PipelineHandler = Omit<RaftLoopHandler, "sendSnapshot" | "onLogWritten" | "onRunDone"> &
-  Pick<ApplierDependencies, "onApplied">;
+export type PipelineHandler = Omit<
+  RaftLoopHandler,
+  "sendSnapshot" | "onLogWritten" | "onRunDone" | "onReceive"
+> &
+  Pick<ApplierDependencies, "onApplied"> & {
+    /** Called whenever the timer for ticks has woken the member. */
+    onTimer(): void;
+  };
 
 export function createPipeline(
   options: ReplicaOptions,
@@ -49,6 +57,11 @@ export function createPipeline(
     applier,
     handler: {
       ...handler,
+      onReceive: () => ticker.catchUp(),
+      onSoftState: (state) => {
+        ticker.wakeAtNextTick();
+        handler.onSoftState(state);
+      },
       sendSnapshot: (message) => snapshots.send(message),
       onLogWritten: (ms, bytes) => {
         metrics.onLogWritten(ms, bytes);
@@ -58,5 +71,14 @@ export function createPipeline(
     },
   });
   const drain = new ProposalDrain({ clock, loop, proposals });
-  return { proposals, reads, poll, applier, loop, drain };
+  const ticker = new Ticker(options.heartbeatMs, {
+    clock,
+    ticksUntilWork: () => dependencies.raw.ticksUntilWork,
+    tick: () => loop.tick(),
+    onTimer: () => {
+      loop.run();
+      handler.onTimer();
+    },
+  });
+  return { proposals, reads, poll, applier, loop, drain, ticker };
 }

@@ -197,6 +197,7 @@ export class Proposals {
    * never be applied. The others may still be applied.
    */
   failOlderThan(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
+    if (this.#queue.length === 0 && this.#pending === 0) return;
     this.#queue = this.#queue.filter((proposal) => proposal.startedMs > startedMs);
     // Iterate over a copy, because a failed proposer may propose again from its callback.
     for (const proposal of this.#awaited.filter((each) => each.startedMs <= startedMs)) {

@@ -62,6 +62,8 @@ export interface RaftLoopHandler {
    * the tick made the core forget the leader.
    */
   onTick(hasTimedOut: boolean): void;
+  /** Called before the core gets messages from other members. */
+  onReceive(): void;
   /** Called when the leader or this member's role changes. */
   onSoftState(state: SoftState): void;
   /**
@@ -207,6 +209,7 @@ export class RaftLoop {
     });
   }
 
+  /** Ticks the core. The caller must run the loop afterwards. */
   tick(): void {
     this.#guard((raw) => {
       this.#catchUps.tick();
@@ -214,18 +217,22 @@ export class RaftLoop {
       raw.tick();
       this.#handler.onTick(hadLeader && raw.leader === 0n);
     });
-    this.run();
   }
 
   /** Processes messages from other members. */
   receive(messages: readonly Message[]): void {
-    this.withCore((raw) => {
+    this.#handler.onReceive();
+    this.#guard((raw) => {
       for (const message of messages) {
         if (this.#poll.handleMessage(message) || raw.step(message) !== "dropped") continue;
         const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
         if (isChanging) this.#proposals.addForwarded(message.entries);
       }
     });
+    // With several writers, their next proposals may be waiting in other sockets. They can share a
+    // message with the new commit index. Otherwise a deferred run would only cost CPU time.
+    if (this.#isQueued || this.#proposals.pending > 1) this.queueRun();
+    else this.run();
   }
 
   /**
@@ -319,8 +326,10 @@ export class RaftLoop {
     if (ready.softState !== undefined) this.#handler.onSoftState(ready.softState);
     for (const { context, index } of ready.readStates) this.#reads.confirm(context, index);
     for (const message of ready.messages) {
-      if (message.to === localAppendThread) this.#writer.add(message);
-      else if (message.to === localApplyThread) {
+      if (message.to === localAppendThread) {
+        if (this.#writer.addWithoutWrite(message)) this.#onWritten(message);
+        else this.#writer.add(message);
+      } else if (message.to === localApplyThread) {
         if (this.#applyFailpoint.isActive)
           this.#applyFailpoint.add(() => this.withCore(() => this.#apply(message)));
         else this.#apply(message);

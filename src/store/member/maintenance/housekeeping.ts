@@ -24,6 +24,11 @@ import { LogRelease } from "./log-release.ts";
  * thread.
  */
 const maxFlushKeys = 4000;
+/**
+ * While keys keep changing, a small batch waits for up to this many flush delays. A flush and
+ * its share of LSM compaction cost about as much CPU time as ten puts that arrive one by one.
+ */
+const maxFlushDelays = 10;
 
 /** The parts of the replica that housekeeping uses. */
 type HousekeepingReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
@@ -47,6 +52,9 @@ export class Housekeeping {
   /** True if a flush was postponed because a long command had a transaction open. */
   #isFlushPostponed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
+  /** The store's revision at the last tick, and the time of the tick that first saw it. */
+  #seenRevision = 0;
+  #changedMs = 0;
   #compactRevision: number;
   readonly #compaction: CompactionPacer;
   #noSpaceRaised = false;
@@ -114,8 +122,14 @@ export class Housekeeping {
    */
   #isFlushDue(): boolean {
     if (this.#isOverFlushThreshold()) return true;
-    const sinceMs = this.#clock.now() - this.#flushedMs;
-    return sinceMs >= this.#options.flushDelayMs;
+    const { flushDelayMs } = this.#options;
+    const nowMs = this.#clock.now();
+    if (this.#store.currentRevision !== this.#seenRevision) {
+      this.#seenRevision = this.#store.currentRevision;
+      this.#changedMs = nowMs;
+    }
+    const isQuiet = nowMs - this.#changedMs >= flushDelayMs;
+    return nowMs - this.#flushedMs >= (isQuiet ? 1 : maxFlushDelays) * flushDelayMs;
   }
 
   #isOverFlushThreshold(): boolean {

@@ -1,0 +1,17 @@
+import { expect, test, vi } from "vitest";
+import { MemberWorld } from "../testing/member-world.ts";
+
+test("flushes a trickle of writes every ten flush delays, and one delay after it ends", async () => {
+  const world = new MemberWorld(1, { flushDelayMs: 1000, snapshotCount: 10_000 });
+  const { store } = await world.open();
+  await world.pass(2000);
+  const flush = vi.spyOn(store, "flush");
+  for (let i = 0; i < 50; i++) {
+    await world.put("key", String(i));
+    await world.pass(500);
+  }
+  expect(flush).toHaveBeenCalledTimes(2);
+  await world.pass(1000);
+  expect(store.isDirty).toBe(false);
+  await world.close();
+});
