@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { clusterVersionOf, nextClusterVersion, VersionMonitor } from "./cluster-version.ts";
@@ -73,6 +73,9 @@ test("only the leader queries the members and proposes a version", async () => {
   state.isLeader = true;
   await Promise.all([monitor.check(), monitor.check()]);
   expect(membership.clusterVersion).toBe("3.7.0");
+  const query = vi.spyOn(versions, "get");
+  await monitor.check();
+  expect(query).not.toHaveBeenCalled();
   monitor.stop();
 });
 

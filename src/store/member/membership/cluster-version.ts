@@ -149,8 +149,12 @@ export class VersionMonitor {
   }
 
   async #check(): Promise<void> {
-    const { membership } = this.#dependencies;
+    const { membership, version } = this.#dependencies;
     if (this.#isStopped || !this.#dependencies.isLeader()) return;
+    // The cluster version cannot rise above this member's, so the other members' versions matter
+    // only during a downgrade.
+    const isHighest = compareVersions(membership.clusterVersion, version) === 0;
+    if (isHighest && !membership.downgrade.enabled) return;
     const servers = await this.#queryVersions();
     if (this.#isStopped || !this.#dependencies.isLeader()) return;
     const next = nextClusterVersion(membership.clusterVersion, servers, membership.downgrade);
