@@ -1,7 +1,7 @@
 // Implements the `portal worker` subcommands. They offer the same changes and views as Transfer's
 // REST API, but work directly on the store.
 
-import { applyWorkers } from "../../scheduler/control/apply-workers.ts";
+import { applyWorkers, inStopOrder } from "../../scheduler/control/apply-workers.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import {
@@ -125,13 +125,25 @@ export async function restart(run: CommandRun, words: string[], flags: WaitFlags
 }
 
 export async function stop(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
-  const name = onlyName(words, "worker", "portal worker stop demo");
-  await change(run, flags, "stopping", (author) => stopWorker(author, name, true));
+  await setStopped(run, words, flags, true);
 }
 
 export async function start(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
-  const name = onlyName(words, "worker", "portal worker start demo");
-  await change(run, flags, "starting", (author) => stopWorker(author, name, false));
+  await setStopped(run, words, flags, false);
+}
+
+async function setStopped(run: CommandRun, names: string[], flags: WaitFlags, stopped: boolean) {
+  const [verb, done] = stopped ? ["stop", "stopping"] : ["start", "starting"];
+  if (names.length === 0) throw badArguments("worker is missing", `portal worker ${verb} demo`);
+  await withAuthor(run, async (author) => {
+    const ordered = await inStopOrder(author.store, names);
+    const changes: [Changed, string][] = [];
+    for (const name of stopped ? ordered : ordered.reverse()) {
+      const changed = await stopWorker(author, name, stopped);
+      changes.push([changed, changed.isNew ? done : "unchanged"]);
+    }
+    await reportChanges(run, author, changes, flags);
+  });
 }
 
 export async function rollBack(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
@@ -145,12 +157,16 @@ export async function rollBack(run: CommandRun, words: string[], flags: WaitFlag
 }
 
 export async function remove(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
-  const name = onlyName(words, "worker", "portal worker delete demo");
+  if (words.length === 0) throw badArguments("worker is missing", "portal worker delete demo");
   await withAuthor(run, async (author) => {
-    const deleted = await deleteWorker(author, name);
-    if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are stopping\n`);
-    await waitIfRequested(run, author, [{ deleted }], flags);
-    if (isJson(run)) await printJson(run, { name, deleted: true });
+    const names = await inStopOrder(author.store, words);
+    const changes = [];
+    for (const name of names) {
+      changes.push({ deleted: await deleteWorker(author, name) });
+      if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are stopping\n`);
+    }
+    await waitIfRequested(run, author, changes, flags);
+    if (isJson(run)) for (const name of names) await printJson(run, { name, deleted: true });
   });
 }
 

@@ -454,3 +454,19 @@ test("does not treat its orders as deleted when it is cut off before reading the
   await world.clock.advance(1_000);
   expect(world.processes.living).toHaveLength(1);
 });
+
+test("stops workers before their dependencies when it shuts down", async () => {
+  const world = new AgentWorld();
+  world.processes.stopTakesMs = 2_000;
+  const { agent } = await world.start();
+  const needs = { db: [], api: ["db"], web: ["api"], other: [] };
+  for (const [name, dependsOn] of Object.entries(needs))
+    world.order({ ...service, name, dependsOn });
+  await world.clock.until(() => world.processes.living.length === 4);
+  void agent.end("stop-workers");
+  for (const left of ["api db", "db", ""]) {
+    const living = () => world.processes.living.map(({ worker }) => worker);
+    await world.clock.until(() => living().sort().join(" ") === left);
+  }
+  await world.clock.until(() => world.json(keys.agent("one")) === undefined);
+});

@@ -422,8 +422,7 @@ export class Agent {
   }
 
   async #stopAll(): Promise<void> {
-    this.#assignments.hold(Number.POSITIVE_INFINITY);
-    await this.#assignments.untilStopped();
+    await this.#assignments.stopInOrder();
     for (const assignment of this.#assignments.all) assignment.detach();
   }
 

@@ -2,6 +2,7 @@
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
+import { DependencyGraph } from "../model/dependency-graph.ts";
 import { keys } from "../model/keys.ts";
 import { type OrderRecord, orderRecordSchema, type StateRecord } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
@@ -93,16 +94,45 @@ export class Assignments {
     for (const assignment of this.all) if (selects(assignment)) assignment.hold(killAtMs);
   }
 
+  /**
+   * Holds all assignments, each after the local workers that depend on it have stopped. Resolves
+   * when none has a live process.
+   */
+  async stopInOrder(): Promise<void> {
+    const graph = new DependencyGraph(this.all.map(({ order }) => order.spec));
+    const waiting = new Set(this.all.filter(({ order }) => order.spec.kind === "service"));
+    const release = () => {
+      const living = new Set(this.all.flatMap((it) => (it.isStopped ? [] : it.order.worker)));
+      const isLiving = (worker: string) => living.has(worker);
+      return [...waiting].filter(
+        (it) => !graph.findDependent(it.order.worker, isLiving) && waiting.delete(it),
+      );
+    };
+    release();
+    this.hold(Number.POSITIVE_INFINITY, (assignment) => !waiting.has(assignment));
+    await this.untilStopped(
+      () => true,
+      () => {
+        for (const assignment of release()) {
+          // If the agent is cut off meanwhile, that hold's deadline applies.
+          const hold = this.#hold?.selects(assignment) ? this.#hold : undefined;
+          assignment.hold(hold?.killAtMs ?? Number.POSITIVE_INFINITY);
+        }
+      },
+    );
+  }
+
   /** Ends the hold. New orders run immediately, and held orders resume at the next `reconcile`. */
   release(): void {
     this.#hold = undefined;
   }
 
   /** Resolves when none of the selected assignments has a live process. */
-  async untilStopped(selects: Selector = () => true): Promise<void> {
+  async untilStopped(selects: Selector, onWakeup?: () => void): Promise<void> {
     const { clock } = this.#dependencies;
     let warnAtMs = clock.now() + warnIntervalMs;
     for (;;) {
+      onWakeup?.();
       const running = this.all.filter((assignment) => selects(assignment) && !assignment.isStopped);
       if (running.length === 0) return;
       if (clock.now() >= warnAtMs) {

@@ -5,13 +5,21 @@
 // could see a service's new generation beside its migration's old success, and start the service.
 // The order also keeps an interrupted deploy safe.
 
+import { DependencyGraph } from "../model/dependency-graph.ts";
 import { prefixes } from "../model/keys.ts";
 import { workerRecordSchema } from "../model/records.ts";
 import { needsGeneration } from "../model/spec-changes.ts";
 import type { RequestedSpec, WorkerSpec } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import { type Author, type Changed, createWorker, replaceWorker } from "./worker-changes.ts";
+import {
+  type Author,
+  type Changed,
+  createWorker,
+  findWorker,
+  noSuchWorker,
+  replaceWorker,
+} from "./worker-changes.ts";
 
 export interface WorkerToApply {
   readonly spec: RequestedSpec;
@@ -50,6 +58,20 @@ export async function applyWorkers(
     applied[index] = { ...changed, existed };
   }
   return applied;
+}
+
+/**
+ * Returns the order in which to stop or delete workers. Dependents come first, because the planner
+ * waits only for those that are already stopping. Throws a ControlError if a worker does not exist.
+ */
+export async function inStopOrder(store: Store, names: readonly string[]): Promise<string[]> {
+  const unique = [...new Set(names)];
+  if (unique.length === 1) return unique;
+  const specs = await readSpecs(store);
+  for (const name of unique) {
+    if (!specs.has(name) && !(await findWorker(store, name))) throw noSuchWorker(name);
+  }
+  return new DependencyGraph(specs.values()).inStopOrder(unique);
 }
 
 /** Reads the specifications of all workers, by name. */

@@ -13,6 +13,7 @@ export const orderFactsSchema = z.object({
   spec: z.object({
     kind: z.enum(["service", "job"]),
     priority: z.number(),
+    dependsOn: z.array(z.string()).optional(),
     resources: z.object({ cpu, memoryBytes }),
     placement: z.object({ apartFrom: placementSchema.shape.apartFrom }),
   }),

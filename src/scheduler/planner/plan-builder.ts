@@ -7,6 +7,7 @@ import type { Change, Condition } from "../store/store.ts";
 import { type Allocation, type ClusterState, jsonOf } from "./cluster-state.ts";
 import { type Machine, Machines, type Reservation } from "./machines.ts";
 import { resourceRequestOf } from "./order-facts.ts";
+import { StopOrder } from "./stop-order.ts";
 
 /**
  * The current time. `ms` is on the same clock as the cluster state. `wallMs` is for schedules and
@@ -52,10 +53,12 @@ export class PlanBuilder {
   needsAuthStatus = false;
   replanAtMs = Number.POSITIVE_INFINITY;
   readonly #reservations = new Map<Allocation, Reservation>();
+  readonly #stopOrder: StopOrder;
 
   constructor(cluster: ClusterState, now: Now) {
     this.cluster = cluster;
     this.now = now;
+    this.#stopOrder = new StopOrder(cluster);
     this.machines = new Machines(cluster.agents, cluster.drains);
   }
 
@@ -102,12 +105,15 @@ export class PlanBuilder {
 
   /**
    * Orders the agent to stop an instance. The slot becomes free only after the agent confirms that
-   * its processes have exited.
+   * its processes have exited. Does nothing while the instance has to outlive a dependent, in which
+   * case a later plan stops it.
    */
   stop(allocation: Allocation, why: string, more: readonly Change[] = []): void {
     const { order, worker, slot } = allocation;
     const reservation = this.#reservations.get(allocation);
     if (!order || !reservation || reservation.isStopping) return;
+    const wait = this.#stopOrder.reasonToWait(allocation);
+    if (wait !== undefined) return this.addSlotReason(worker, slot, wait);
     reservation.isStopping = true;
     this.machineOf(allocation)?.countAsStopping(reservation);
     const { entry, agent } = order;

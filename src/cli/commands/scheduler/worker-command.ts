@@ -329,9 +329,10 @@ function addLifecycleCommands(add: Add): void {
   withWait(
     add<WaitFlags>(
       {
-        usage: "stop <name>",
+        usage: "stop <name>...",
         summary: "Stop all instances but keep the worker",
-        examples: ["portal worker stop demo"],
+        details: "Workers that are stopped together stop before the workers that they depend on.",
+        examples: ["portal worker stop demo", "portal worker stop web database"],
       },
       ({ stop }) => stop,
     ),
@@ -339,7 +340,7 @@ function addLifecycleCommands(add: Add): void {
   withWait(
     add<WaitFlags>(
       {
-        usage: "start <name>",
+        usage: "start <name>...",
         summary: "Start a stopped worker",
         examples: ["portal worker start demo"],
       },
@@ -360,7 +361,7 @@ function addLifecycleCommands(add: Add): void {
   withWait(
     add<WaitFlags>(
       {
-        usage: "delete <name>",
+        usage: "delete <name>...",
         summary: "Stop all instances and delete the worker",
         examples: ["portal worker delete demo"],
         aliases: ["rm"],
