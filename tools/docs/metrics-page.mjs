@@ -23,7 +23,7 @@ export async function blocks() {
   const sharedPrefixes = new Set(shared.map(({ name }) => code(name.replace(/_.*/, "_*"))));
   return [
     "# Metrics",
-    "This page lists every Prometheus metric. [Monitoring](../operate/monitoring.md) explains which ones to alert on.",
+    "This page lists every Prometheus metric except [the scheduler's](../scheduler/alerts.md#metrics). [Monitoring](../operate/monitoring.md) explains which ones to alert on.",
     "## Member",
     "A member serves these metrics at `/metrics`. A metric with labels appears once it has a sample.",
     ...memberSections.flatMap(([title]) => {

@@ -20,6 +20,7 @@ import {
 } from "../../scheduler/control/worker-changes.ts";
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { inherit } from "../../scheduler/instance/create-instances.ts";
+import { oneOffName } from "../../scheduler/model/names.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
@@ -115,7 +116,7 @@ async function runLocally(
 function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
   const { environment, secrets, configuration, artifact, directory, user } = spec;
   return workerSpecSchema.parse({
-    name: `${spec.name.slice(0, 50)}-exec-${randomUUID().slice(0, 6)}`,
+    name: oneOffName(spec.name, randomUUID()),
     kind: "job",
     run: { command },
     environment,

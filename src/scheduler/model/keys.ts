@@ -19,6 +19,8 @@ export const prefixes = {
   schedules: `${root}schedules/`,
   setbacks: `${root}setbacks/`,
   events: `${root}events/`,
+  webhooks: `${root}webhooks/`,
+  alerts: `${root}alerts/`,
   logRequests: `${root}log-requests/`,
   usageRequests: `${root}usage-requests/`,
   signalRequests: `${root}signal-requests/`,
@@ -63,6 +65,10 @@ export const keys = {
   /** Event keys sort by time. `unique` distinguishes events within one millisecond. */
   event: (at: number, unique: string) =>
     `${prefixes.events}${String(at).padStart(14, "0")}-${unique}`,
+  webhook: `${prefixes.webhooks}default`,
+  /** `unique` distinguishes alerts within one millisecond. */
+  alert: (at: number, unique: string) =>
+    `${prefixes.alerts}${String(at).padStart(14, "0")}-${unique}`,
   logRequest: (agent: string, id: string) => `${prefixes.logRequests}${agent}/${id}`,
   tail: (worker: string, slot: string, agent: string) =>
     `${prefixes.tails}${worker}/${slot}/${agent}`,

@@ -33,6 +33,15 @@ export const slotSchema = z
     'must be a slot, such as "0" or "at-1767225600"',
   );
 
+/** Returns a name for the temporary job of `portal worker exec`. `id` is a random UUID. */
+export function oneOffName(worker: string, id: string): string {
+  return `${worker.slice(0, 50)}-exec-${id.slice(0, 6)}`;
+}
+
+export function isOneOffName(name: string): boolean {
+  return /-exec-[0-9a-f]{6}$/.test(name);
+}
+
 /** Returns an instance's display name, such as "demo/0". */
 export function instanceId(worker: string, slot: string): string {
   return `${worker}/${slot}`;

@@ -204,6 +204,8 @@ export const accessRecordSchema = z.object({
   leaseTtlMs: z.number().default(0),
   /** The user as which the agent was rejected before it registered again. */
   refusedAs: z.string().optional(),
+  /** Set by the planner once it has queued an alert about the loss of the agent. */
+  isReported: z.boolean().optional(),
 });
 
 /**
@@ -317,6 +319,8 @@ export const resultRecordSchema = z.object({
   endedAt: time,
   message: z.string().default(""),
   lastLines,
+  /** Set by the planner once it has queued an alert about the failure. */
+  isReported: z.boolean().optional(),
 });
 
 /** An informational event. The component that acted writes it, on a lease of one day. */

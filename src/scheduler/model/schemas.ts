@@ -2,6 +2,7 @@
 // other programs.
 
 import { z } from "zod";
+import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
 import type { prefixes } from "./keys.ts";
 import {
@@ -41,6 +42,8 @@ export const recordSchemas = {
   schedules: scheduleRecordSchema,
   setbacks: setbackRecordSchema,
   events: eventRecordSchema,
+  webhooks: webhookRecordSchema,
+  alerts: alertRecordSchema,
   logRequests: logRequestSchema,
   usageRequests: usageRequestSchema,
   signalRequests: signalRequestSchema,

@@ -72,6 +72,7 @@ export interface Allocation {
 export interface Result extends ResultRecord {
   readonly key: string;
   readonly createRevision: number;
+  readonly entry: Entry;
 }
 
 export interface WorkerState {
@@ -293,7 +294,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
       const worker = cluster.worker(name);
       const record = entry && parseRecord(resultRecordSchema, entry);
       if (entry && record) {
-        worker.results.set(key, { ...record, key, createRevision: entry.createRevision });
+        worker.results.set(key, { ...record, key, createRevision: entry.createRevision, entry });
       } else {
         worker.results.delete(key);
       }

@@ -258,19 +258,17 @@ function rollBack(
   };
   const name = worker.name;
   const forgotten = generation - generationsKept;
+  const message = `${name} is rolling back to generation ${good.generation}: ${why.message}`;
   builder.addAction({
     conditions: [builder.unchanged(name), unchanged(replicaSet)],
     changes: [
+      ...builder.alert({ kind: "rolled-back", worker: name, message }),
       { put: keys.worker(name), value: JSON.stringify(next) },
       { put: keys.revision(name, generation), value: JSON.stringify(revision) },
       { put: keys.deployment(name), value: JSON.stringify(deployment) },
       ...(forgotten > 0 ? [{ delete: keys.revision(name, forgotten) }] : []),
     ],
-    event: {
-      kind: "roll-back",
-      worker: name,
-      message: `${name} is rolling back to generation ${good.generation}: ${why.message}`,
-    },
+    event: { kind: "roll-back", worker: name, message },
   });
 }
 
@@ -282,17 +280,14 @@ function write(builder: PlanBuilder, replicaSet: ReplicaSet, record: DeploymentR
   const value = JSON.stringify({ ...record, progressAt, serving } satisfies DeploymentRecord);
   const isTransition = state !== "rolling" && state !== replicaSet.worker.deployment?.value.state;
   const text = `Generation ${generation} of ${name} has ${state === "failed" ? "failed" : "succeeded"}`;
+  const report = { worker: name, message: `${text}${message && `: ${message}`}` };
+  const hasFailed = isTransition && state === "failed";
+  const alert = hasFailed ? builder.alert({ kind: "deployment-failed", ...report }) : [];
   builder.addAction({
     // The first condition prevents the record of a deleted worker from being recreated.
     conditions: [builder.unchanged(name), unchanged(replicaSet)],
-    changes: [{ put: keys.deployment(name), value }],
-    ...(isTransition && {
-      event: {
-        kind: "deployment",
-        worker: name,
-        message: `${text}${message && `: ${message}`}`,
-      },
-    }),
+    changes: [{ put: keys.deployment(name), value }, ...alert],
+    ...(isTransition && { event: { kind: "deployment", ...report } }),
   });
 }
 

@@ -109,9 +109,17 @@ function store(builder: PlanBuilder, { worker, order }: Allocation, exit: Exit):
     lastLines,
     final: { succeeded, exitCode, signal },
   };
+  const key = keys.setback(worker, slot);
+  const report = { worker, agent, slot, message: describeExit(worker, exit) };
+  const alert = succeeded ? [] : builder.alert({ kind: "instance-failed", ...report });
   builder.addAction({
     conditions: [{ key: order.entry.key, modRevision: order.entry.modRevision }],
-    changes: [{ put: keys.setback(worker, slot), value: JSON.stringify(record) }],
-    event: { kind: "exit", worker, agent, slot, message: describeExit(worker, exit) },
+    changes: [
+      { put: key, value: JSON.stringify(record) },
+      ...alert,
+      // Rewriting the order invalidates the condition, so that a stale plan cannot repeat the alert.
+      ...alert.map(() => ({ put: order.entry.key, value: order.entry.value })),
+    ],
+    event: { kind: "exit", ...report },
   });
 }

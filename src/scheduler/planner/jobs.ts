@@ -2,8 +2,9 @@
 // agent is allowed to finish.
 
 import { keys } from "../model/keys.ts";
+import { instanceId, isOneOffName } from "../model/names.ts";
 import { isCurrent } from "../model/records.ts";
-import type { Result } from "./cluster-state.ts";
+import { jsonOf, type Result } from "./cluster-state.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { currentResults, type ReplicaSet } from "./replica-set.ts";
@@ -51,9 +52,34 @@ export function pruneResults(
   isNeeded: (result: Result) => boolean,
 ): void {
   if (worker.results.size <= resultsKept) return;
-  const others = [...worker.results.values()].filter((result) => !isNeeded(result));
+  const others = [...worker.results.values()].filter(
+    (result) => !isNeeded(result) && !needsAlert(builder, result),
+  );
   others.sort((a, b) => b.createRevision - a.createRevision);
   for (const { key, createRevision } of others.slice(resultsKept)) {
     builder.addAction({ conditions: [{ key, createRevision }], changes: [{ delete: key }] });
   }
+}
+
+/** Queues an alert for each failed result, and marks the result so that it gets no second one. */
+export function alertFailedResults(builder: PlanBuilder, { worker }: ReplicaSet): void {
+  for (const result of worker.results.values()) {
+    if (!needsAlert(builder, result)) continue;
+    const { key, entry, slot, agent } = result;
+    const message = `${instanceId(worker.name, slot)} has failed on agent ${agent}: ${result.message}`;
+    builder.addAction({
+      conditions: [{ key, modRevision: entry.modRevision }],
+      changes: [
+        { put: key, value: JSON.stringify({ ...jsonOf(entry), isReported: true }) },
+        ...builder.alert({ kind: "job-failed", worker: worker.name, agent, slot, message }),
+      ],
+    });
+  }
+}
+
+/** The user of `portal worker exec` sees the outcome of that job directly, so it needs no alert. */
+function needsAlert({ now }: PlanBuilder, result: Result): boolean {
+  const { succeeded, isReported, createRevision, worker } = result;
+  const { alertsSince = Number.POSITIVE_INFINITY } = now;
+  return !succeeded && !isReported && createRevision > alertsSince && !isOneOffName(worker);
 }

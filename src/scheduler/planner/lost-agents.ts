@@ -41,7 +41,8 @@ export function mayBeRejected(builder: PlanBuilder, agent: string): boolean {
 
 /**
  * Deletes the access records of missing agents that have no claims. Clears `refusedAs` once all
- * agents with that user have returned.
+ * agents with that user have returned. A clean shutdown deletes the record, so a missing agent that
+ * still has one was lost, which causes one alert.
  */
 export function pruneAccessRecords(builder: PlanBuilder): void {
   const { cluster } = builder;
@@ -56,17 +57,24 @@ export function pruneAccessRecords(builder: PlanBuilder): void {
   for (const [agent, { entry, value }] of cluster.accesses) {
     if (cluster.agents.has(agent)) continue;
     missingUsers.add(value.user);
-    if (working.has(agent)) continue;
+    const message = `agent ${agent} is lost: its lease has expired`;
+    const alert = value.isReported ? [] : builder.alert({ kind: "agent-lost", agent, message });
+    if (working.has(agent) && alert.length === 0) continue;
     const { key, modRevision } = entry;
+    const marked = { put: key, value: JSON.stringify({ ...jsonOf(entry), isReported: true }) };
     builder.addAction({
       conditions: [{ missing: keys.agent(agent) }, { key, modRevision }],
-      changes: [{ delete: key }],
+      changes: [working.has(agent) ? marked : { delete: key }, ...alert],
     });
   }
-  for (const { entry, value } of cluster.accesses.values()) {
-    if (value.refusedAs === undefined || missingUsers.has(value.refusedAs)) continue;
+  for (const [agent, { entry, value }] of cluster.accesses) {
+    const isAccepted = value.refusedAs !== undefined && !missingUsers.has(value.refusedAs);
+    const hasReturned = value.isReported && cluster.agents.has(agent);
+    if (!isAccepted && !hasReturned) continue;
     const { key, modRevision } = entry;
-    const { refusedAs: _, ...rest } = jsonOf(entry);
+    const rest = jsonOf(entry);
+    if (isAccepted) rest.refusedAs = undefined;
+    if (hasReturned) rest.isReported = undefined;
     builder.addAction({
       conditions: [{ key, modRevision }],
       changes: [{ put: key, value: JSON.stringify(rest) }],

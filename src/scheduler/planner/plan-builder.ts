@@ -1,5 +1,6 @@
 // Accumulates the actions, reasons and reservations of one plan.
 
+import type { Alert, AlertRecord } from "../model/alerts.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { EventRecord } from "../model/records.ts";
@@ -21,6 +22,8 @@ export interface Now {
    * its state is unknown.
    */
   readonly anonymousSinceMs?: number | undefined;
+  /** The store revision since which a webhook has been set. Undefined if there is none. */
+  readonly alertsSince?: number | undefined;
 }
 
 /** An atomic change. Its conditions make it idempotent. */
@@ -39,6 +42,7 @@ export interface SlotReason {
 }
 
 const maxReasons = 20;
+const maxAlertLength = 2_000;
 
 export class PlanBuilder {
   readonly cluster: ClusterState;
@@ -82,6 +86,20 @@ export class PlanBuilder {
     const reasons = this.slotReasons.get(worker) ?? [];
     if (reasons.length < maxReasons) reasons.push({ slot, detail });
     this.slotReasons.set(worker, reasons);
+  }
+
+  /**
+   * Returns the write that queues an alert, or nothing if no webhook is set. Add it to the action
+   * that handles the cause, whose conditions then make the alert happen exactly once.
+   */
+  alert(alert: Alert): Change[] {
+    if (this.now.alertsSince === undefined) return [];
+    const { kind, worker, agent, slot } = alert;
+    const at = Math.floor(this.now.wallMs);
+    const message = alert.message.slice(0, maxAlertLength);
+    const key = keys.alert(at, [kind, worker ?? agent, slot].filter(Boolean).join("-"));
+    const record: AlertRecord = { at, ...alert, message, attempts: 0 };
+    return [{ put: key, value: JSON.stringify(record) }];
   }
 
   /** Requests another plan at the given time, even if nothing changes. */

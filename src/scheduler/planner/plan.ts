@@ -8,7 +8,7 @@ import { cleanUpDeletedWorker } from "./deleted-workers.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
-import { planJob } from "./jobs.ts";
+import { alertFailedResults, planJob } from "./jobs.ts";
 import { pruneAccessRecords } from "./lost-agents.ts";
 import { type PendingPlacement, placePending } from "./pending-placements.ts";
 import { type Action, type Now, PlanBuilder, type SlotReason } from "./plan-builder.ts";
@@ -83,6 +83,7 @@ function isService({ spec }: ReplicaSet): boolean {
 
 function planWorker(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
   const { schedule, kind } = replicaSet.spec;
+  alertFailedResults(builder, replicaSet);
   if (schedule) return planSchedule(builder, replicaSet, schedule);
   return kind === "job" ? planJob(builder, replicaSet) : planService(builder, replicaSet);
 }

@@ -8,6 +8,8 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { type PostAlert, postAlert } from "../alerts/post-alert.ts";
+import { alertPrefixes, WebhookSender } from "../alerts/webhook-sender.ts";
 import { ArtifactPruner } from "../artifacts/artifact-pruner.ts";
 import { EventPruner } from "../events/event-pruner.ts";
 import { EventWriter } from "../events/event-writer.ts";
@@ -30,6 +32,8 @@ export interface PlannerLoopDependencies {
   readonly store: Store;
   readonly clock?: Clock;
   readonly log?: Logger;
+  /** Sends an alert to the webhook. The default makes an HTTP request. */
+  readonly post?: PostAlert;
 }
 
 const retryBackoff = { initialMs: 200, maxMs: 5_000 } as const;
@@ -45,6 +49,7 @@ export class PlannerLoop {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
+  readonly #post: PostAlert;
   readonly #abort = new AbortController();
   #running: Promise<void> | undefined;
   #isLeading = false;
@@ -57,6 +62,7 @@ export class PlannerLoop {
     this.#options = options;
     this.#store = dependencies.store;
     this.#clock = dependencies.clock ?? systemClock;
+    this.#post = dependencies.post ?? postAlert;
     this.#refusals = new Reminder(this.#clock);
     this.#anonymousAccess = new AnonymousAccessMonitor(this.#store, this.#clock);
     this.#log = (dependencies.log ?? silentLogger).named("scheduler/planner");
@@ -120,26 +126,38 @@ export class PlannerLoop {
     const clock = this.#clock;
     const view = new LiveView(
       {
-        prefixes: clusterStatePrefixes,
+        prefixes: [...clusterStatePrefixes, ...alertPrefixes],
         onChange: (changes) => {
           if (cluster.apply(changes, clock.now())) this.#requestPlan();
+          if (changes.some(({ entry }) => alertPrefixes.some((it) => entry.key.startsWith(it)))) {
+            alerts.wake();
+          }
         },
       },
       { store: this.#store, clock, log: this.#log },
     );
     const events = new EventPruner({}, { store: this.#store, clock, log: this.#log });
     const artifacts = new ArtifactPruner({ store: this.#store, clock, log: this.#log });
+    const { isOurs } = leadership;
+    const alerts = new WebhookSender({
+      store: this.#store,
+      view,
+      isOurs,
+      post: this.#post,
+      clock,
+      log: this.#log,
+    });
     this.#isLeading = true;
     try {
       await this.#readyOrLost(view, lost);
-      await this.#planWhileLeading({ leadership, cluster, view });
+      await this.#planWhileLeading({ leadership, cluster, view, alerts });
     } finally {
       this.#isLeading = false;
       events.close();
       artifacts.close();
       lost.removeEventListener("abort", requestPlan);
       this.#log.info("this process is no longer the planner");
-      await Promise.all([view.close(), this.#resign(leadership)]);
+      await Promise.all([alerts.close(), view.close(), this.#resign(leadership)]);
     }
   }
 
@@ -161,7 +179,8 @@ export class PlannerLoop {
       this.#needsPlan = false;
       const wallMs = this.#clock.wallNow();
       const anonymousSinceMs = needsAuthStatus ? this.#anonymousAccess.sinceMs : undefined;
-      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs });
+      const alertsSince = session.alerts.sinceRevision;
+      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs, alertsSince });
       const tookMs = this.#clock.now() - startedMs;
       if (next.needsAuthStatus && !needsAuthStatus) this.#needsPlan = true;
       needsAuthStatus = next.needsAuthStatus;
@@ -265,6 +284,7 @@ interface LeaderSession {
   readonly leadership: Leadership;
   readonly cluster: ClusterState;
   readonly view: LiveView;
+  readonly alerts: WebhookSender;
 }
 
 function eventName({ isOurs }: Leadership): string {

@@ -210,12 +210,23 @@ function write(
   const { name } = worker;
   const key = keys.schedule(name);
   const entry = worker.schedule?.entry;
+  // A run that hangs for a day would otherwise cause an alert for every run that it blocks.
+  const count = record.misses?.count ?? 1;
+  const inRow = count > 1 ? ` (${count} in a row)` : "";
+  const alert =
+    message !== undefined && /^10*$/.test(String(count))
+      ? builder.alert({
+          kind: "schedule-missed",
+          worker: name,
+          message: `${name}: ${message}${inRow}`,
+        })
+      : [];
   builder.addAction({
     conditions: [
       builder.unchanged(name),
       entry ? { key, modRevision: entry.modRevision } : { missing: key },
     ],
-    changes: [{ put: key, value: JSON.stringify(record) }],
+    changes: [{ put: key, value: JSON.stringify(record) }, ...alert],
     ...(message !== undefined && { event: { kind: "schedule", worker: name, message } }),
   });
 }

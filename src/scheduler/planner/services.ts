@@ -171,10 +171,18 @@ function stopFailed(builder: PlanBuilder, replicaSet: ReplicaSet): void {
       const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };
       // The failure of an older generation must not delay the start of the current one.
       const changes = isCurrent(record, state.generation) ? [put] : [];
+      const message = `${describeAllocation(allocation)}; the agent has given it up`;
+      const alert = builder.alert({
+        kind: "instance-failed",
+        worker: worker.name,
+        agent: state.agent,
+        slot,
+        message,
+      });
       builder.stop(
         allocation,
         `it has failed on that agent${state.message && `: ${state.message}`}`,
-        changes,
+        [...changes, ...alert],
       );
       group.splice(group.indexOf(allocation), 1);
     }

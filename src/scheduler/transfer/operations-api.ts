@@ -1,7 +1,8 @@
-// The requests and responses of the routes that apply several workers and rebalance them. api.ts
-// has the other routes and explains how these schemas are used.
+// The requests and responses of the routes that apply several workers, rebalance them and set the
+// webhook. api.ts has the other routes and explains how these schemas are used.
 
 import { z } from "zod";
+import { webhookRecordSchema } from "../model/alerts.ts";
 import { nameSchema } from "../model/names.ts";
 import { createRequestSchema } from "./api.ts";
 
@@ -42,5 +43,22 @@ export const rebalanceViewSchema = z
   })
   .meta({ id: "Rebalance" });
 
+export const webhookRequestSchema = z
+  .strictObject({
+    url: z.url({ protocol: /^https?$/, error: "must be an http or https URL" }).max(4096),
+  })
+  .meta({ id: "WebhookRequest" });
+
+export const webhookViewSchema = webhookRecordSchema
+  .omit({ url: true })
+  .extend({
+    /** The URL's scheme, host and port. The remainder may be a secret. */
+    origin: z.string(),
+    /** Number of alerts that wait for delivery. */
+    pending: z.number().int(),
+  })
+  .meta({ id: "Webhook" });
+
+export type WebhookView = z.output<typeof webhookViewSchema>;
 export type AppliedView = z.output<typeof appliedViewSchema>;
 export type RebalanceView = z.output<typeof rebalanceViewSchema>;

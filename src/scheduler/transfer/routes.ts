@@ -7,6 +7,7 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
+import { alertRoutes } from "./alert-routes.ts";
 import { artifactRoute } from "./artifact-route.ts";
 import { Callers } from "./callers.ts";
 import { errorReply } from "./error-reply.ts";
@@ -83,6 +84,7 @@ export async function transferRoutes(
   signalRoute(server, context);
   usageRoutes(server, context);
   overviewRoutes(server, context);
+  alertRoutes(server, context);
   watchRoute(server, context);
   server.get("/openapi.json", { schema: { hide: true } }, async () => server.swagger());
 }

@@ -16,6 +16,7 @@ import {
   pairs,
   type SpecFlags,
 } from "../../worker/spec-flags.ts";
+import type { WebhookFlags } from "../../worker/webhook-action.ts";
 import type { ApplyFlags } from "../../worker/worker-actions.ts";
 import { type AddAction, addingActions, type Cli, commandGroup } from "../command-run.ts";
 
@@ -43,6 +44,7 @@ export function workerCommand(cli: Cli, program: Command): Command {
   addOperationCommands(cli, group);
   signalCommand(cli, group);
   execCommand(cli, group);
+  webhookCommand(cli, group);
   return group;
 }
 
@@ -384,6 +386,24 @@ function addOperationCommands(cli: Cli, group: Command): void {
       ({ runNow }) => runNow,
     ),
   );
+}
+
+function webhookCommand(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../../worker/webhook-action.ts"));
+  add<WebhookFlags>(
+    {
+      usage: "webhook [url]",
+      summary: "Send failures, rollbacks and missed runs of all workers to a URL",
+      details: "Without a URL, shows the present webhook and the state of its deliveries.",
+      examples: [
+        "portal worker webhook https://hooks.example.com/portal --test",
+        "portal worker webhook",
+      ],
+    },
+    ({ webhook }) => webhook,
+  )
+    .option("--test", "queue a test alert")
+    .option("--off", "remove the webhook and discard its queued alerts");
 }
 
 export function withWait(command: Command): Command {

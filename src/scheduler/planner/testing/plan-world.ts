@@ -68,6 +68,8 @@ export class PlanWorld {
   /** Agents that ignore their orders. */
   readonly idle = new Set<string>();
   readonly events: string[] = [];
+  /** Setting it makes plans queue alerts, as a webhook does. */
+  alertsSince: number | undefined;
   #seen = 1;
 
   /** Clients of the store need a `storeClock` whose timers fire. */
@@ -147,7 +149,7 @@ export class PlanWorld {
   }
 
   get now() {
-    return { ms: this.nowMs, wallMs: this.wallMs };
+    return { ms: this.nowMs, wallMs: this.wallMs, alertsSince: this.alertsSince };
   }
 
   explain(name: string): string {

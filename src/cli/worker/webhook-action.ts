@@ -1,0 +1,54 @@
+// Implements `portal worker webhook`.
+
+import {
+  readWebhook,
+  removeWebhook,
+  setWebhook,
+  testWebhook,
+} from "../../scheduler/alerts/webhook.ts";
+import { check } from "../../scheduler/control/check.ts";
+import { webhookRequestSchema } from "../../scheduler/transfer/operations-api.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments } from "../exit-code.ts";
+import { age } from "./describe.ts";
+import { printText } from "./operation-actions.ts";
+import { isJson, printJson } from "./report-changes.ts";
+import { withAuthor } from "./scheduler-run.ts";
+
+export interface WebhookFlags {
+  readonly off?: boolean;
+  readonly test?: boolean;
+}
+
+export async function webhook(
+  run: CommandRun,
+  [url, ...others]: string[],
+  flags: WebhookFlags,
+): Promise<void> {
+  if (others.length > 0) throw badArguments("specify only one URL");
+  if (flags.off && (url !== undefined || flags.test)) {
+    throw badArguments("--off cannot be combined with a URL or --test");
+  }
+  await withAuthor(run, async (author) => {
+    if (flags.off) {
+      await removeWebhook(author);
+      return isJson(run)
+        ? printJson(run, { removed: true })
+        : printText(run, "The webhook was removed.");
+    }
+    if (url !== undefined)
+      await setWebhook(author, check(webhookRequestSchema, { url }, "The webhook").url);
+    if (flags.test) await testWebhook(author);
+    const view = await readWebhook(author.store);
+    if (isJson(run)) return printJson(run, view);
+    const { origin, changedAt, changedBy, delivered, pending, dropped, lastError } = view;
+    const lines = [
+      `Alerts go to ${origin}, set ${age(changedAt, Date.now())} ago by ${changedBy}.`,
+      `${delivered} delivered, ${pending} pending, ${dropped} dropped.`,
+      lastError && `The last attempt failed: ${lastError}.`,
+      flags.test &&
+        run.cli.spell("A test alert was queued. `portal worker webhook` shows the result."),
+    ];
+    await printText(run, lines.filter(Boolean).join("\n"));
+  });
+}
