@@ -1,22 +1,32 @@
-// A segment that is open for appending. The file is filled with zeros in the background, and
-// records are written only over durable zeros. An append therefore changes no file size or block
-// allocation, which keeps its sync cheap. It also means that a torn write leaves sectors of zeros
+// A segment that is open for appending. The file is extended with zeros in the background, and
+// records are written only over durable zeros. A torn write therefore leaves sectors of zeros
 // instead of a short file, which recovery relies on (see torn-write.ts).
+//
+// The zeros are normally written out. An append then allocates no blocks, so its sync needs no
+// metadata update. That doubles the bytes that the log writes, which for large appends costs more
+// than the metadata does. The WAL then sets `isSparse`, and the file is extended by a hole. Like
+// etcd's `fallocate`, this relies on the file system not exposing a block's old contents after a
+// crash.
 //
 // Invariant: the file is durably at least `zeroedTo` bytes long, and holds only zeros from the end
 // of the log to `zeroedTo`.
 
 import { assert } from "../../base/assert.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
+import { isNoSpace } from "../../io/disk/no-space.ts";
 
 const chunkBytes = 1024 * 1024;
 /** The number of bytes that are preallocated before a new file is used. */
 const firstFillBytes = 256 * 1024;
 const pageBytes = 4096;
+/** A hole is kept short, because small appends that follow large ones have to fill the rest of it. */
+export const maxHoleBytes = 8 * 1024 * 1024;
 const zeros = Buffer.alloc(chunkBytes);
 
 export class SegmentFile {
   path: string;
+  /** Whether further space is added as a hole instead of as written zeros. */
+  isSparse = false;
   readonly #file: DiskFile;
   #zeroedTo: number;
   #target: number;
@@ -95,10 +105,19 @@ export class SegmentFile {
     return this.#file.write(source, 0, length, position);
   }
 
-  /** Overwrites [from, to) with zeros to remove a failed or torn write. */
+  /** Removes a failed or torn write at [from, to). Only zeros may follow it. */
   async erase(from: number, to: number): Promise<void> {
-    for (let at = from; at < to; at += chunkBytes) {
-      await this.#file.write(zeros, 0, Math.min(chunkBytes, to - at), at);
+    try {
+      for (let at = from; at < to; at += chunkBytes) {
+        await this.#file.write(zeros, 0, Math.min(chunkBytes, to - at), at);
+      }
+    } catch (error) {
+      // Writing into a hole needs space, as does any write on a copy-on-write file system.
+      if (!isNoSpace(error)) throw error;
+      this.#target = 0;
+      await this.#fill;
+      await this.#resize(from);
+      this.#zeroedTo = this.#target = from;
     }
   }
 
@@ -107,8 +126,7 @@ export class SegmentFile {
     this.#closed = true;
     await this.#fill;
     try {
-      await this.#file.truncate(sizeBytes);
-      await this.#file.datasync();
+      await this.#resize(sizeBytes);
     } finally {
       await this.#file.close();
     }
@@ -120,17 +138,24 @@ export class SegmentFile {
     await this.#file.close();
   }
 
+  async #resize(sizeBytes: number): Promise<void> {
+    await this.#file.truncate(sizeBytes);
+    await this.#file.datasync();
+  }
+
   async #runFill(): Promise<void> {
     while (this.#zeroedTo < this.#target && !this.#closed) {
-      this.#step = this.#fillChunk(Math.min(this.#target, this.#zeroedTo + chunkBytes));
+      const maxBytes = this.isSparse ? maxHoleBytes : chunkBytes;
+      this.#step = this.#extend(Math.min(this.#target, this.#zeroedTo + maxBytes));
       await this.#step;
     }
     this.#fill = undefined;
   }
 
-  async #fillChunk(end: number): Promise<void> {
+  async #extend(end: number): Promise<void> {
     try {
-      await this.#file.write(zeros, 0, end - this.#zeroedTo, this.#zeroedTo);
+      if (this.isSparse) await this.#resize(end);
+      else await this.#file.write(zeros, 0, end - this.#zeroedTo, this.#zeroedTo);
       this.#zeroedTo = end;
     } catch (error) {
       this.#fillError = error;

@@ -4,7 +4,7 @@
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
-import { SegmentFile } from "./segment-file.ts";
+import { maxHoleBytes, SegmentFile } from "./segment-file.ts";
 
 export class SpareSegment {
   readonly #path: string;
@@ -23,17 +23,19 @@ export class SpareSegment {
   /**
    * Starts preparing the spare file. Does nothing if it was already called since the last `take`.
    */
-  prepare(sizeBytes: number): void {
+  prepare(segmentBytes: number, isSparse: boolean): void {
     if (this.#prepared !== undefined) return;
     const prepared = this.#create().catch(() => undefined);
     this.#prepared = prepared;
-    void prepared.then((file) =>
-      file?.ensure(sizeBytes).catch(() => {
+    void prepared.then((file) => {
+      if (file === undefined) return;
+      file.isSparse = isSparse;
+      file.ensure(isSparse ? Math.min(segmentBytes, maxHoleBytes) : segmentBytes).catch(() => {
         // Free the space, because the database needs it more. If removal fails, the next `#create`
         // removes the file.
         if (this.#prepared === prepared) this.#prepared = this.#remove(file).catch(() => undefined);
-      }),
-    );
+      });
+    });
   }
 
   /**

@@ -29,7 +29,7 @@ import {
   type WalStart,
   type WalTail,
 } from "./recover.ts";
-import { SegmentFile } from "./segment-file.ts";
+import { maxHoleBytes, SegmentFile } from "./segment-file.ts";
 import { SpaceProbe } from "./space-probe.ts";
 import { SpareSegment } from "./spare-segment.ts";
 
@@ -57,6 +57,13 @@ interface Batch {
 }
 
 const resolved = Promise.resolve();
+/**
+ * From this average size of an append, space is preallocated as a hole. Allocating the blocks during
+ * the append then writes fewer bytes of metadata than the zeros would take.
+ */
+const minSparseAppendBytes = 32 * 1024;
+/** Weight of the latest append in the moving average of their sizes. */
+const appendWeight = 1 / 64;
 
 export class Wal {
   readonly #disk: Disk;
@@ -77,6 +84,7 @@ export class Wal {
   readonly #records = new RecordEncoder();
   #lastCall = Promise.resolve();
   #pendingCalls = 0;
+  #averageAppendBytes = 0;
   readonly #spare: SpareSegment;
   #finishing: Promise<void> = Promise.resolve();
   #failure: WalFailedError | undefined;
@@ -341,6 +349,7 @@ export class Wal {
     this.#snapshotIndex = Math.max(this.#snapshotIndex, snapshot?.index ?? 0);
     this.#hardState = hardState ?? this.#hardState;
     this.#deferredState = undefined;
+    this.#averageAppendBytes += (records.length - this.#averageAppendBytes) * appendWeight;
     this.#preallocate();
   }
 
@@ -436,14 +445,19 @@ export class Wal {
   /**
    * Preallocates space ahead of the write position. The segment grows by a factor of four whenever
    * half of its preallocated space is used, so a member with few writes uses little disk space. The
-   * next segment is prepared when this one is half full.
+   * next segment is prepared when this one is half full. While appends are large, only a hole is
+   * kept ahead of them.
    */
   #preallocate(): void {
-    const { zeroedTo } = this.#tail;
-    if (this.#position > zeroedTo / 2) {
-      this.#tail.fillTo(Math.min(this.#segmentBytes, zeroedTo * 4));
-    }
+    const tail = this.#tail;
+    const { zeroedTo } = tail;
+    tail.isSparse = this.#averageAppendBytes >= minSparseAppendBytes;
+    const isLow = tail.isSparse
+      ? zeroedTo - this.#position < maxHoleBytes / 2
+      : this.#position > zeroedTo / 2;
+    const wantedBytes = tail.isSparse ? this.#position + maxHoleBytes : zeroedTo * 4;
+    if (isLow) tail.fillTo(Math.min(this.#segmentBytes, wantedBytes));
     if (this.#position < this.#segmentBytes / 2 || this.#closed) return;
-    this.#spare.prepare(this.#segmentBytes);
+    this.#spare.prepare(this.#segmentBytes, tail.isSparse);
   }
 }
