@@ -74,6 +74,12 @@ export class WriteTxn {
    * packed delete.
    */
   #otherCounts: KeyCounts | undefined;
+  /**
+   * The last lookup, kept until the next change. A compare-and-swap looks its key up for the
+   * comparison and again for the write.
+   */
+  #lastKey: string | undefined;
+  #lastMeta: KeyMeta | undefined;
 
   /** The store creates one instance and reopens it for each command. */
   constructor(state: StoreState, packAfterBytes: number, finish: FinishListener) {
@@ -132,7 +138,7 @@ export class WriteTxn {
     needsPrevious: boolean,
   ): Uint8Array | undefined {
     const state = this.#state;
-    const replaced = state.reader.meta(keyText);
+    const replaced = this.meta(keyText);
     const previous = needsPrevious && replaced ? state.reader.load(replaced) : undefined;
     const sub = this.#changeCount;
     const change = state.active.put(keyText, source, start, end, this.#main, sub, lease, replaced);
@@ -147,7 +153,7 @@ export class WriteTxn {
   /** Deletes one key, given as a latin1 string. Returns the number of keys deleted, 0 or 1. */
   deleteKey(keyText: string, onPrevious?: BytesVisitor): number {
     const { reader } = this.#state;
-    const meta = reader.meta(keyText);
+    const meta = this.meta(keyText);
     if (!meta) return 0;
     if (onPrevious) reader.loadInto(meta, onPrevious);
     this.#delete(keyText, meta);
@@ -209,12 +215,16 @@ export class WriteTxn {
 
   /** Returns the metadata of a live key, given as a latin1 string, without reading its value. */
   meta(keyText: string): KeyMeta | undefined {
-    return this.#state.reader.meta(keyText);
+    if (keyText !== this.#lastKey) {
+      this.#lastMeta = this.#state.reader.meta(keyText);
+      this.#lastKey = keyText;
+    }
+    return this.#lastMeta;
   }
 
   /** Returns the encoded KeyValue of a live key, including this transaction's changes. */
   get(key: Buffer): Uint8Array | undefined {
-    const meta = this.#state.reader.meta(key.latin1Slice(0, key.length));
+    const meta = this.meta(key.latin1Slice(0, key.length));
     return meta && this.#state.reader.load(meta);
   }
 
@@ -245,6 +255,7 @@ export class WriteTxn {
     const revision = this.revision;
     this.#isOpen = false;
     this.#otherCounts = undefined;
+    this.#forgetLookup();
     this.#finish(this.changes);
     this.#changes = noChanges;
     this.#changeCount = 0;
@@ -266,8 +277,13 @@ export class WriteTxn {
   #record(change: Change): void {
     this.#state.visibleRevision = this.#main;
     this.#changeCount++;
+    this.#forgetLookup();
     if (this.#changes === noChanges) this.#changes = [change];
     else (this.#changes as Change[]).push(change);
+  }
+
+  #forgetLookup(): void {
+    this.#lastKey = this.#lastMeta = undefined;
   }
 
   #swapCounts(): void {
@@ -323,6 +339,7 @@ export class WriteTxn {
     state.active.deletePacked(keys, this.#main, this.#changeCount, metas);
     state.visibleRevision = this.#main;
     this.#changeCount += keys.length;
+    this.#forgetLookup();
     for (let i = 0; i < keys.length; i++)
       this.#recordDeletion(keys[i] as string, metas[i] as KeyMeta);
   }
