@@ -13,6 +13,7 @@ import type { WatchableEvent } from "./watch-event.ts";
 const minBufferBytes = 64;
 /** A buffer that has grown beyond this size is released on reset instead of being reused. */
 const maxReusedBufferBytes = 64 * 1024;
+const maxExpectedBytes = 2 * maxReusedBufferBytes;
 const maxIdleRuns = 64;
 
 const eventsTag = 0x5a; // WatchResponse.events = 11
@@ -26,6 +27,8 @@ export class EventRun {
   readonly revisions: number[] = [];
   /** The sub-revision of the first event of the last revision. */
   firstSubOfLast = 0;
+  /** The size at the last reset. Under a steady load, the next run is about as large. */
+  #previousBytes = 0;
 
   get count(): number {
     return this.ends.length;
@@ -99,6 +102,7 @@ export class EventRun {
   }
 
   reset(): void {
+    this.#previousBytes = this.sizeBytes;
     this.ends.length = 0;
     this.revisions.length = 0;
     if (this.isLarge) {
@@ -108,7 +112,9 @@ export class EventRun {
 
   #reserve(size: number): void {
     if (size <= this.buffer.length) return;
-    const grown = Buffer.allocUnsafe(Math.max(size, this.buffer.length * 2));
+    // Growing in one step avoids copying a large run several times.
+    const expectedBytes = Math.min(maxExpectedBytes, this.#previousBytes + size);
+    const grown = Buffer.allocUnsafe(Math.max(size, this.buffer.length * 2, expectedBytes));
     this.buffer.copy(grown, 0, 0, this.sizeBytes);
     this.buffer = grown;
   }
