@@ -52,7 +52,7 @@ export class BatchRows {
     numbers[at + Column.replaced] = replacedBytes;
     this.#used = copyRange(key, 0, key.length, slab, this.#used);
     this.#used = copyRange(copied, 0, copied.length, slab, this.#used);
-    this.#isSorted &&= row === 0 || this.#compare(row - 1, row) < 0;
+    this.#isSorted &&= row === 0 || this.#compare(row - 1, row, 0) < 0;
     const maxShared = row === 0 ? key.length : Math.min(key.length, this.#commonBytes);
     this.#commonBytes = sharedBytes(this.#slabOf(0), 0, key, 0, maxShared);
   }
@@ -85,7 +85,7 @@ export class BatchRows {
       if ((row + 1) % rowsPerStep === 0) yield;
     }
     const compare = (a: number, b: number): number => {
-      if (ranks[a] === ranks[b]) return this.#compare(a, b);
+      if (ranks[a] === ranks[b]) return this.#compare(a, b, this.#commonBytes);
       return (ranks[a] as number) < (ranks[b] as number) ? -1 : 1;
     };
     const order = yield* sortNumbersInSteps(rows, compare);
@@ -109,12 +109,20 @@ export class BatchRows {
     return rank;
   }
 
-  #compare(a: number, b: number): number {
+  /** Compares the keys of two rows, whose first `from` bytes are known to be equal. */
+  #compare(a: number, b: number, from: number): number {
     const aStart = this.#number(a, Column.start);
     const bStart = this.#number(b, Column.start);
     const aEnd = aStart + this.#number(a, Column.keyLength);
     const bEnd = bStart + this.#number(b, Column.keyLength);
-    return compareRanges(this.#slabOf(a), aStart, aEnd, this.#slabOf(b), bStart, bEnd);
+    return compareRanges(
+      this.#slabOf(a),
+      aStart + from,
+      aEnd,
+      this.#slabOf(b),
+      bStart + from,
+      bEnd,
+    );
   }
 
   #slabOf(row: number): Uint8Array {

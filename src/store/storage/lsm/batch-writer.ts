@@ -1,9 +1,10 @@
 // Writes one commit's batch as new SSTables, in time slices. This is the LSM tree's flush: the
 // batch comes from mvcc's memtable, and the member's WAL has already made its changes durable.
 //
-// A typical batch becomes one file with one SSTable for each table that it touches. A large batch
-// is split into SSTables and files of the size that compactions produce, because file offsets have
-// 32 bits and an SSTable's Bloom filter is built in memory.
+// A small batch becomes one file with one SSTable for each table that it touches. Megabytes of
+// history get a file of their own. A large batch is split into SSTables and files of the size that
+// compactions produce, because file offsets have 32 bits and an SSTable's Bloom filter is built in
+// memory.
 //
 // A table's rows extend one sorted run for as long as they ascend. A part of the batch that starts
 // at or below the previous key starts a newer run. All files enter the manifest in one edit, so the
@@ -18,7 +19,7 @@ import type { BatchRows, RowSlot } from "../batch-rows.ts";
 import { FileWriter } from "./format/file-writer.ts";
 import { SSTableWriter } from "./format/sstable-writer.ts";
 import { type SortedRun, type SSTable, sstableOf, sumOf, versionOf } from "./format/version.ts";
-import type { Tuning } from "./tuning.ts";
+import { minMovedBytes, type Tuning } from "./tuning.ts";
 import type { Edit, VersionSet } from "./version-set.ts";
 
 /**
@@ -76,7 +77,10 @@ export class BatchWriter {
     try {
       for (const part of batch.parts()) {
         if (part !== batch) await pace.rest();
-        for (const [table, rows] of part.tables) await this.#writeRows(table, rows, number, pace);
+        for (const [table, rows] of part.tables) {
+          await this.#writeRows(table, rows, number, pace);
+          if (part === batch && this.#isMovable(table)) await this.#endFile(number);
+        }
       }
       await this.#endFile(number);
     } catch (error) {
@@ -149,6 +153,14 @@ export class BatchWriter {
   get #isFileFull(): boolean {
     const { targetFileBytes, maxSSTableRows } = this.#tuning;
     return this.#sstables.rows >= maxSSTableRows || this.#file.offset >= targetFileBytes;
+  }
+
+  /**
+   * Returns whether the file ends with enough history for compactions to move it without rewriting
+   * it. They do so only if no other table takes much of the file.
+   */
+  #isMovable(table: TableName): boolean {
+    return table === "history" && this.#file.offset >= minMovedBytes(this.#tuning);
   }
 
   #endSSTable(): void {

@@ -85,7 +85,7 @@ test("deleted rows stop counting as in use immediately, and the compaction threa
 test("a large commit is split into files of bounded size that form one run and survive a restart", async () => {
   const { databases, backend } = await inMemory({
     targetFileBytes: 200_000,
-    l0CompactionFiles: 100,
+    l0CompactionCommits: 100,
   });
   await write(backend, 0, 2000, 1000);
   const [run, ...others] = backend.versions.current.history;
@@ -309,7 +309,7 @@ test("the compaction budget shrinks to its minimum while WAL writes are slow, an
   ]);
 });
 
-test("a large history SSTable is moved without rewriting, unless other tables take much of its file", async () => {
+test("a large history SSTable is moved without rewriting, however much its commit wrote to other tables", async () => {
   const { backend } = await inMemory({ targetFileBytes: 1_000_000 });
   for (const [at, otherBytes] of [10, 50_000].entries()) {
     const batch = new WriteBatch();
@@ -319,7 +319,8 @@ test("a large history SSTable is moved without rewriting, unless other tables ta
   }
   await backend.defragment();
   expect(backend.versions.files.names).toContain("1-0");
-  expect(backend.versions.files.names).not.toContain("2-0");
+  expect(backend.versions.files.names).toContain("2-0");
+  expect(backend.versions.files.names).not.toContain("1-1");
   expect(countRows(backend)).toBe(2);
 });
 
@@ -400,7 +401,7 @@ test("the compaction thread stays alive between the L0 compactions of a slow wri
   for (let round = 0; round < 2; round++) {
     await worker.run(job, new AbortController().signal);
     // Simulate one flush per second.
-    vi.advanceTimersByTime(defaultTuning.l0CompactionFiles * 1000 + 2000);
+    vi.advanceTimersByTime(defaultTuning.l0CompactionCommits * 1000 + 2000);
     expect(worker.isRunning).toBe(true);
   }
   vi.advanceTimersByTime(10_000);

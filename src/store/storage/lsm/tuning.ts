@@ -11,10 +11,10 @@ export interface Tuning {
   readonly targetFileBytes: number;
   readonly maxSSTableRows: number;
   /**
-   * Number of L0 files that triggers an L0 compaction. Commits stall when six times as many commits
-   * are in L0.
+   * Number of commits in L0 that triggers an L0 compaction, as do twice as many files. Commits stall
+   * when six times as many are in L0.
    */
-  readonly l0CompactionFiles: number;
+  readonly l0CompactionCommits: number;
   /**
    * Amounts below this are negligible: too small to keep as a separate run or to reclaim as
    * garbage. A compaction must copy four times as much to start the thread.
@@ -34,13 +34,18 @@ export interface Tuning {
   readonly dataCacheBytes: number;
 }
 
+/** Returns the size from which a compaction may move an SSTable instead of rewriting it. */
+export function minMovedBytes({ targetFileBytes }: Tuning): number {
+  return targetFileBytes / 32;
+}
+
 const mebibyte = 1024 * 1024;
 
 export const defaultTuning: Tuning = {
   blockBytes: 4096,
   targetFileBytes: 64 * mebibyte,
   maxSSTableRows: 1_000_000,
-  l0CompactionFiles: 8,
+  l0CompactionCommits: 8,
   smallBytes: 256 * 1024,
   minWastedRows: 100_000,
   indexCacheBytes: 64 * mebibyte,

@@ -7,7 +7,7 @@ export const tinyTuning: Tuning = {
   blockBytes: 128,
   targetFileBytes: 6000,
   maxSSTableRows: 48,
-  l0CompactionFiles: 3,
+  l0CompactionCommits: 3,
   smallBytes: 200,
   minWastedRows: 500,
   indexCacheBytes: 32 * 1024,

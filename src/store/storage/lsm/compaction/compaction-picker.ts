@@ -75,7 +75,8 @@ export function countL0Commits(version: Version): number {
 export function isL0CompactionDue(state: PickerState): boolean {
   const { version, tuning } = state;
   const l0Runs = allRuns(version).filter((run) => run.isFresh);
-  if (filesOf(l0Runs).size >= tuning.l0CompactionFiles) return true;
+  if (countL0Commits(version) >= tuning.l0CompactionCommits) return true;
+  if (filesOf(l0Runs).size >= 2 * tuning.l0CompactionCommits) return true;
   if (
     exceedsGarbageLimit(
       l0Runs.reduce((sum, run) => sum + run.garbageBytes, 0),

@@ -170,7 +170,7 @@ export class LsmCompactor {
     const runs = Math.max(...Object.values(version).map(({ length }) => length));
     return Math.max(
       runs / maxHealthyRuns,
-      countL0Commits(version) / (2 * this.#tuning.l0CompactionFiles),
+      countL0Commits(version) / (2 * this.#tuning.l0CompactionCommits),
     );
   }
 

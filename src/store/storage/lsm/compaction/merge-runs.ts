@@ -12,7 +12,7 @@ import { filesOf, type SortedRun, type SSTable, sstableOf, sumOf } from "../form
 import { MergingIterator } from "../read/merging-iterator.ts";
 import { OpenFiles } from "../read/open-files.ts";
 import { compareKeys, RunCursor } from "../read/run-cursor.ts";
-import type { Tuning } from "../tuning.ts";
+import { minMovedBytes, type Tuning } from "../tuning.ts";
 
 export interface MergeInput {
   /** Adjacent runs of one table, newest first. */
@@ -98,7 +98,7 @@ function isWorthMoving(sstable: SSTable, input: MergeInput, tuning: Tuning): boo
     sumOf(input.runs, "bytes") / targetSSTableCount,
   );
   return (
-    sstable.bytes >= Math.max(targetFileBytes / 32, wantedBytes) ||
+    sstable.bytes >= Math.max(minMovedBytes(tuning), wantedBytes) ||
     3 * sstable.rows >= maxSSTableRows
   );
 }
