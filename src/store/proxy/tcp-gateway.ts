@@ -7,6 +7,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import type { HostPort } from "../../base/text/address.ts";
 import { formatAddress } from "../../base/text/address.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
+import { splice } from "../../io/net/splice.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { bindHost } from "../config/bind-host.ts";
 import { EndpointPicker, type GatewayEndpoint } from "./endpoint-picker.ts";
@@ -131,25 +132,8 @@ export class TcpGateway {
 
   #join(client: Connection, server: Connection): void {
     this.#connections.add(server);
-    this.#forward(client, server);
-    this.#forward(server, client);
+    splice(client, server, (closed) => this.#connections.delete(closed));
     client.resume();
-  }
-
-  /** Forwards one direction of a connection, with backpressure. */
-  #forward(from: Connection, to: Connection): void {
-    from.handler = {
-      onData: (chunk) => {
-        if (!to.write(chunk)) from.pause();
-      },
-      // The write buffer of `from` has drained, so reading from `to` can resume.
-      onWritable: () => to.resume(),
-      onEnd: () => to.end(),
-      onClose: () => {
-        this.#connections.delete(from);
-        to.destroy();
-      },
-    };
   }
 
   #retry(): void {
