@@ -313,7 +313,8 @@ test("a large history SSTable is moved without rewriting, however much its commi
   const { backend } = await inMemory({ targetFileBytes: 1_000_000 });
   for (const [at, otherBytes] of [10, 50_000].entries()) {
     const batch = new WriteBatch();
-    batch.put("history", key(at), Buffer.alloc(200_000, at));
+    for (const row of [2 * at, 2 * at + 1])
+      batch.put("history", key(row), Buffer.alloc(100_000, row));
     batch.put("meta", key(0), Buffer.alloc(otherBytes));
     await backend.commit(batch);
   }
@@ -321,7 +322,7 @@ test("a large history SSTable is moved without rewriting, however much its commi
   expect(backend.versions.files.names).toContain("1-0");
   expect(backend.versions.files.names).toContain("2-0");
   expect(backend.versions.files.names).not.toContain("1-1");
-  expect(countRows(backend)).toBe(2);
+  expect(countRows(backend)).toBe(4);
 });
 
 test("a compaction fails before it fills the disk", async () => {
