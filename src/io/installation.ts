@@ -11,6 +11,7 @@ import { pathToFileURL } from "node:url";
 export type OwnProgram = "agent/guard-process" | "worker/run-threads" | "worker/run-cluster";
 /** The entry modules of worker threads. */
 export type OwnThread =
+  | "io/net/threads/io-thread"
   | "scheduler/worker/thread-entry"
   | "store/storage/lsm/compaction/compaction-thread";
 

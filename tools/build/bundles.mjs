@@ -22,6 +22,7 @@ export const entries = Object.values(manifest.exports).flatMap(
  * runs share one `worker` object.
  */
 export const threads = [
+  "src/io/net/threads/io-thread",
   "src/scheduler/worker/thread-entry",
   "src/store/storage/lsm/compaction/compaction-thread",
 ];

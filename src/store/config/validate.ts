@@ -24,11 +24,6 @@ export function validate(config: ServerConfig, settings: FlagSettings, texts: Fl
   checkDiscovery(settings.discovery, texts.get("initial-cluster") ?? "");
   checkTls(config);
   checkPeerTls(config);
-  if (config.ioThreads !== 0) {
-    throw new ConfigError("--io-threads must be 0 in this version", {
-      hint: "Remove the flag. The main thread serves all connections.",
-    });
-  }
   const warnings = [
     ...plainUrlWarnings(config),
     ...tlsWarnings(config.tls),

@@ -3,7 +3,9 @@
 // certificates are reloaded when their files change.
 
 import type { Logger } from "../../base/log/logger.ts";
+import { type Network, systemNetwork } from "../../io/net/network.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
+import type { ThreadedNetwork } from "../../io/net/threads/threaded-network.ts";
 import type { TlsRules } from "../../io/net/tls-accept.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Keepalive, PingEnforcement } from "../../rpc/grpc/keepalive.ts";
@@ -28,6 +30,8 @@ export class ClientListeners {
     readonly listener: Pick<Listener, "setSecureContext" | "close">;
     readonly secure: boolean;
   }[] = [];
+  /** Undefined unless the listeners run on I/O threads. */
+  #threads: ThreadedNetwork | undefined;
   #tls: ServerTls | undefined;
   #certificates: FileReloader<ServerTls> | undefined;
 
@@ -55,9 +59,13 @@ export class ClientListeners {
    * ports, or rejects with the first failure.
    */
   async open(): Promise<readonly string[]> {
-    const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = this.#config;
+    const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls, ioThreads } = this.#config;
     const { grpc, http } = this.#services;
     const servesHttp = listenClientHttpUrls.length === 0;
+    if (ioThreads > 0) {
+      const { ThreadedNetwork } = await import("../../io/net/threads/threaded-network.ts");
+      this.#threads = new ThreadedNetwork(ioThreads);
+    }
     const ports = new Map<ListenUrl, number>();
     for (const group of groupByAddress(listenClientUrls)) {
       const { port } = await this.#listen(group, {
@@ -107,7 +115,12 @@ export class ClientListeners {
     this.#certificates?.close();
     this.#services.endStreams();
     await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)));
+    await this.#threads?.close();
     await this.#services.closeTracing();
+  }
+
+  get #network(): Network {
+    return this.#threads ?? systemNetwork;
   }
 
   #tlsOf({ secure, plain }: ListenGroup) {
@@ -121,7 +134,10 @@ export class ClientListeners {
   async #listenNative(group: ListenGroup): Promise<NativeListener> {
     const { native } = this.#services;
     const listener = await bindTarget(group.target, this.#config, (address) =>
-      NativeListener.open({ ...address, ...this.#tlsOf(group), ...native }),
+      NativeListener.open(
+        { ...address, ...this.#tlsOf(group), ...native },
+        { network: this.#network },
+      ),
     );
     this.#listeners.push({ listener, secure: group.secure });
     return listener;
@@ -144,7 +160,7 @@ export class ClientListeners {
       sessionEvents: { onPing: (session) => this.#onPing(session) },
     };
     const listener = await bindTarget(group.target, this.#config, (address) =>
-      listen({ ...address, ...options }),
+      listen({ ...address, ...options }, { network: this.#network }),
     );
     this.#listeners.push({ listener, secure: group.secure });
     return listener;

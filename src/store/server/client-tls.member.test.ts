@@ -131,18 +131,21 @@ test("serves HTTP/2 by ALPN, and HTTP/1.1 with or without ALPN, on one port", as
   expect(await handshake(url, {}, { ALPNProtocols: [] })).toBe("none");
 });
 
-test("admits only certificates signed by the trusted CA, and logs rejections", async () => {
-  const [url = ""] = (await start(mutual)).clientUrls;
-  expect(await handshake(url, client)).toBe("h2");
-  expect(await handshake(url, {})).not.toBe("h2");
-  expect(await handshake(url, await stranger.issue("client"))).not.toBe("h2");
-  await expect
-    .poll(rejections)
-    .toEqual([
-      expect.stringMatching(/^tls: peer did not return a certificate/),
-      expect.stringMatching(/^tls: failed to verify certificate/),
-    ]);
-});
+test.each(["0", "1"])(
+  "admits only certificates signed by the trusted CA, and logs rejections (%s I/O threads)",
+  async (threads) => {
+    const [url = ""] = (await start({ ...mutual, "io-threads": threads })).clientUrls;
+    expect(await handshake(url, client)).toBe("h2");
+    expect(await handshake(url, {})).not.toBe("h2");
+    expect(await handshake(url, await stranger.issue("client"))).not.toBe("h2");
+    await expect
+      .poll(rejections)
+      .toEqual([
+        expect.stringMatching(/^tls: peer did not return a certificate/),
+        expect.stringMatching(/^tls: failed to verify certificate/),
+      ]);
+  },
+);
 
 test("admits only the allowed host names or common names", async () => {
   const names = { "client-cert-allowed-hostname": "a.host,client.host" };
@@ -157,19 +160,24 @@ test("admits only the allowed host names or common names", async () => {
   expect(rejections()).toEqual(Array(4).fill("client certificate authentication failed"));
 });
 
-test("rejects a revoked certificate over HTTP/2 and HTTP/1.1 as soon as the list changes", async () => {
-  await writeFile(path("crl"), await authority.revoke(other.serial));
-  const [url = ""] = (await start({ ...mutual, "client-crl-file": path("crl") })).clientUrls;
-  expect(await handshake(url, client)).toBe("h2");
-  expect(await handshake(url, other)).not.toBe("h2");
-  expect(await handshake(url, other, { ALPNProtocols: ["http/1.1"] })).not.toBe("http/1.1");
-  expect(rejections()[0]).toBe(
-    `transport: certificate serial ${other.serial.replace(/^0+/, "")} revoked`,
-  );
-  await writeFile(path("crl"), await authority.revoke(client.serial));
-  expect(await handshake(url, client)).not.toBe("h2");
-  expect(await handshake(url, other)).toBe("h2");
-});
+test.each(["0", "1"])(
+  "rejects a revoked certificate over HTTP/2 and HTTP/1.1 as soon as the list changes (%s I/O threads)",
+  async (threads) => {
+    await writeFile(path("crl"), await authority.revoke(other.serial));
+    const [url = ""] = (
+      await start({ ...mutual, "io-threads": threads, "client-crl-file": path("crl") })
+    ).clientUrls;
+    expect(await handshake(url, client)).toBe("h2");
+    expect(await handshake(url, other)).not.toBe("h2");
+    expect(await handshake(url, other, { ALPNProtocols: ["http/1.1"] })).not.toBe("http/1.1");
+    expect(rejections()[0]).toBe(
+      `transport: certificate serial ${other.serial.replace(/^0+/, "")} revoked`,
+    );
+    await writeFile(path("crl"), await authority.revoke(client.serial));
+    expect(await handshake(url, client)).not.toBe("h2");
+    expect(await handshake(url, other)).toBe("h2");
+  },
+);
 
 test("does not resume TLS sessions, which would skip the revocation check", async () => {
   await writeFile(path("crl"), await authority.revoke());
@@ -235,6 +243,15 @@ test("reloads certificates, CAs and keys without a restart, and ignores half-wri
   expect(await held()).toContain("200 OK");
 });
 
+test("reloads the CAs of a listener on an I/O thread", async () => {
+  const [url = ""] = (await start({ ...mutual, "io-threads": "1" })).clientUrls;
+  const guest = await stranger.issue("guest");
+  expect(await handshake(url, guest)).not.toBe("h2");
+  writeFileSync(path("ca.pem"), stranger.cert);
+  await expect.poll(() => handshake(url, guest)).toBe("h2");
+  expect(await handshake(url, client)).not.toBe("h2");
+});
+
 /** Opens a connection and returns a function that sends one more request over it. */
 async function keepOpen(url: string): Promise<() => Promise<string>> {
   const { hostname: host, port } = new URL(url);
@@ -274,29 +291,36 @@ test("enforces the configured TLS versions and cipher suites", async () => {
   );
 });
 
-test("serves http and https on a shared port, alongside unix and unixs sockets", async () => {
-  const port = await freePort();
-  const unix = path("plain.sock");
-  const unixs = path("secure.sock");
-  const urls = [
-    `http://127.0.0.1:${port}`,
-    `https://127.0.0.1:${port}`,
-    `unix://${unix}`,
-    `unixs://${unixs}`,
-    "http://127.0.0.1:0",
-  ];
-  const server = await start({ ...mutual, "listen-client-urls": urls.join(",") });
-  const bound = server.clientUrls;
-  expect(bound.slice(0, -1).every((url) => !url.endsWith(":0"))).toBe(true);
-  expect(await handshake(`https://127.0.0.1:${port}`, client)).toBe("h2");
-  expect(await handshake(`https://127.0.0.1:${port}`, {})).not.toBe("h2");
-  expect(await get({ port })).toContain("ok");
-  expect(await get({ socketPath: unix })).toContain("ok");
-  expect(await handshake(`unixs://${unixs}`, client)).toBe("h2");
-  const alone = bound.find((url) => url.startsWith("http:") && !url.endsWith(`:${port}`)) ?? "";
-  expect(await get({ port: new URL(alone).port })).toContain("ok");
-  expect(await handshake(alone.replace("http:", "https:"), client)).not.toBe("h2");
-});
+test.each(["0", "1"])(
+  "serves http and https on a shared port, alongside unix and unixs sockets (%s I/O threads)",
+  async (threads) => {
+    const port = await freePort();
+    const unix = path("plain.sock");
+    const unixs = path("secure.sock");
+    const urls = [
+      `http://127.0.0.1:${port}`,
+      `https://127.0.0.1:${port}`,
+      `unix://${unix}`,
+      `unixs://${unixs}`,
+      "http://127.0.0.1:0",
+    ];
+    const server = await start({
+      ...mutual,
+      "io-threads": threads,
+      "listen-client-urls": urls.join(","),
+    });
+    const bound = server.clientUrls;
+    expect(bound.slice(0, -1).every((url) => !url.endsWith(":0"))).toBe(true);
+    expect(await handshake(`https://127.0.0.1:${port}`, client)).toBe("h2");
+    expect(await handshake(`https://127.0.0.1:${port}`, {})).not.toBe("h2");
+    expect(await get({ port })).toContain("ok");
+    expect(await get({ socketPath: unix })).toContain("ok");
+    expect(await handshake(`unixs://${unixs}`, client)).toBe("h2");
+    const alone = bound.find((url) => url.startsWith("http:") && !url.endsWith(`:${port}`)) ?? "";
+    expect(await get({ port: new URL(alone).port })).toContain("ok");
+    expect(await handshake(alone.replace("http:", "https:"), client)).not.toBe("h2");
+  },
+);
 
 test("a silent connection on a shared http and https port does not block shutdown", async () => {
   const port = await freePort();

@@ -111,7 +111,7 @@ export const serverFlags = {
   ioThreads: number(
     "io-threads",
     0,
-    "Reserved for a number of connection threads. It must be 0: the main thread serves all connections. Portal only.",
+    "Number of threads that read, write and encrypt client connections, at most one per listen address. They relieve the main thread if the machine has idle cores. Portal only.",
   ),
   unsafeNoFsync: boolean(
     "unsafe-no-fsync",
