@@ -110,6 +110,21 @@ test("reclaim frees the space of the last deletes in a series", async () => {
   expect(countRows(backend)).toBe(950);
 });
 
+test("leaves a little garbage in place, unless the disk is nearly full", async () => {
+  const { backend, databases } = await inMemory({ smallBytes: 1024 });
+  await write(backend, 0, 2000, 1000);
+  await backend.defragment();
+  const [whole] = backend.versions.current.history;
+  await write(backend, 0, 400);
+  backend.reclaim();
+  // Further commits give a compaction the time to finish.
+  for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");
+  expect(backend.versions.current.history).toContain(whole);
+  vi.spyOn(databases, "freeBytes").mockResolvedValue(3_000_000);
+  backend.reclaim();
+  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_700_000);
+});
+
 test("a series of deletes triggers only one full compaction, at its end", async () => {
   const { backend } = await inMemory({ smallBytes: 1024 });
   await write(backend, 0, 2000, 1000);

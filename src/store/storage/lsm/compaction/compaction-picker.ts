@@ -40,6 +40,8 @@ export interface PickerState {
   readonly due: ReadonlySet<TableName>;
   /** Whether a series of deletes, such as an MVCC compaction, is in progress. */
   readonly isDeleting: boolean;
+  /** Whether the disk has too little free space to let garbage accumulate. */
+  readonly isSpaceScarce: boolean;
   readonly tuning: Tuning;
 }
 
@@ -49,8 +51,13 @@ const minTierRuns = 4;
  * newer runs.
  */
 const tierRatio = 1.5;
-/** Share of the database's bytes that may be garbage before a full compaction starts. */
-const maxGarbageShare = 0.08;
+/**
+ * Share of the database's bytes that may be garbage before a full compaction starts. Under random
+ * updates, that compaction copies all live data, so this share costs two copied bytes for each
+ * byte that is freed. The share for a nearly full disk costs twelve.
+ */
+const maxGarbageShare = 1 / 3;
+const maxScarceShare = 0.08;
 /**
  * The garbage threshold during a series of deletes. Each compaction then halves the data, so all of
  * them together copy it only once.
@@ -168,9 +175,10 @@ function pickTier(table: TableName, { version, busy }: PickerState): TableCompac
 
 export function exceedsGarbageLimit(
   bytes: number,
-  { version, tuning, isDeleting }: PickerState,
+  { version, tuning, isDeleting, isSpaceScarce }: PickerState,
 ): boolean {
-  const share = isDeleting ? maxDeferredShare : maxGarbageShare;
+  const usualShare = isSpaceScarce ? maxScarceShare : maxGarbageShare;
+  const share = isDeleting ? maxDeferredShare : usualShare;
   return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
 }
 

@@ -13,7 +13,7 @@ import type { Disk } from "../../../../io/disk/disk.ts";
 import type { Clock, Timer } from "../../../../io/time/clock.ts";
 import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import { allRuns, garbageOf, type SortedRun, type SSTable } from "../format/version.ts";
+import { allRuns, garbageOf, type SortedRun, type SSTable, sumOf } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import type { VersionSet } from "../version-set.ts";
 import { CompactionBudget, Throttle } from "./compaction-budget.ts";
@@ -47,6 +47,8 @@ const maxConcurrentCompactions = 2;
  * three times as many, commits stall.
  */
 const maxHealthyRuns = 28;
+/** Space is scarce if less than this multiple of the database's size is free. */
+const minFreeRatio = 2;
 const minBackoffMs = 500;
 const maxBackoffMs = 60_000;
 
@@ -69,6 +71,7 @@ export class LsmCompactor {
   #l0Compaction: Promise<void> | undefined;
   #isCompactingAll = false;
   #isDeleting = false;
+  #isSpaceScarce = false;
   #wastedSinceSchedule = 0;
   #backoffTimer: Timer | undefined;
   #backoffMs = minBackoffMs;
@@ -123,7 +126,10 @@ export class LsmCompactor {
    */
   async reclaim(): Promise<void> {
     this.#isDeleting = false;
-    const leftBytes = garbageOf(allRuns(this.#dependencies.versions.current));
+    const { versions, freeBytes } = this.#dependencies;
+    const totalBytes = sumOf(allRuns(versions.current), "bytes");
+    this.#isSpaceScarce = (await freeBytes(versions.folder)) < minFreeRatio * totalBytes;
+    const leftBytes = garbageOf(allRuns(versions.current));
     if (!exceedsGarbageLimit(this.#compactedGarbageBytes + leftBytes, this.#pickerState())) return;
     // An L0 compaction in progress may not include the last commit, so wait for it and run another.
     // `#onFailed` logs any failures.
@@ -182,6 +188,7 @@ export class LsmCompactor {
       wasted: this.#wasted,
       due: this.#due,
       isDeleting: this.#isDeleting,
+      isSpaceScarce: this.#isSpaceScarce,
       tuning: this.#tuning,
     };
   }
