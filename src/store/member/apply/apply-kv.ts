@@ -104,7 +104,10 @@ export class KvApplier {
 
   txn(source: Buffer, start: number, end: number, term: number): ApplyResult {
     if (end - start > maxInlineTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
-    if (this.#gate.isDisabled && this.#flatTxn.read(source, start, end)) {
+    if (
+      this.#flatTxn.read(source, start, end) &&
+      this.#gate.permitsFlatTxn(this.#flatTxn, source)
+    ) {
       const store = this.#store;
       const txn = store.begin();
       const result = runFlatTxn(this.#flatTxn, source, txn, this.#lessor, store.stepKeys);

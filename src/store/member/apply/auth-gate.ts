@@ -5,6 +5,7 @@
 import { runSteps, StepCounter, type Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
+import type { FlatList, FlatOperation, FlatTxnView } from "../../../wire/flat-txn.ts";
 import type {
   DeleteRangeRequest,
   PutRequest,
@@ -28,11 +29,6 @@ export class AuthGate {
   constructor(auth: AuthStore, lessor: Lessor) {
     this.#auth = auth;
     this.#lessor = lessor;
-  }
-
-  /** True when authentication is disabled, so that every command is permitted. */
-  get isDisabled(): boolean {
-    return !this.#auth.enabled;
   }
 
   /** Checks a put. `key` is a latin1 string, as produced by `latin1Key`. */
@@ -61,6 +57,34 @@ export class AuthGate {
   txn(request: TxnRequest): Steps<Outcome> | undefined {
     if (!this.#auth.enabled) return undefined;
     return checkTxn(this.#auth, this.#lessor, this.principal, request);
+  }
+
+  /**
+   * Returns true if `txn` would permit the flat transaction without further steps. Otherwise the
+   * caller must decode the request and call `txn`, which finds the refusal that etcd reports.
+   */
+  permitsFlatTxn({ compares, success, failure }: FlatTxnView, source: Buffer): boolean {
+    const auth = this.#auth;
+    if (!auth.enabled) return true;
+    for (let i = 0; i < compares.length; i++) {
+      const { keyStart, keyEnd } = compares.at(i);
+      if (auth.checkRangeText(this.principal, source.latin1Slice(keyStart, keyEnd))) return false;
+    }
+    return this.#permitsAll(success, source) && this.#permitsAll(failure, source);
+  }
+
+  #permitsAll(operations: FlatList<FlatOperation>, source: Buffer): boolean {
+    for (let i = 0; i < operations.length; i++) {
+      const { kind, keyStart, keyEnd, lease } = operations.at(i);
+      const key = source.latin1Slice(keyStart, keyEnd);
+      // A delete needs the same permission as a put without a lease.
+      const check =
+        kind === "get"
+          ? this.#auth.checkRangeText(this.principal, key)
+          : this.put(key, lease, false);
+      if (check) return false;
+    }
+    return true;
   }
 
   leaseRevoke(id: bigint): ApplyResult {
