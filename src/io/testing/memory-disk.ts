@@ -4,12 +4,17 @@
 //
 // Directory changes are ordered as in a journaling file system: a crash keeps a prefix of the
 // unsynced ones.
+//
+// The disk also enforces Windows' rules for open files (see disk/sharing-retries.ts), so that code
+// which passes its tests works on every system. Paths may use either separator.
 
-import { dirname } from "node:path";
+import { dirname, sep } from "node:path";
 import { Random } from "../../base/random.ts";
 import type { Disk, DiskFile, OpenMode } from "../disk/disk.ts";
 
 const sectorBytes = 512;
+/** Number of microtasks for which an operation waits for brief readers, as the real disk does. */
+const maxSharingWaits = 200;
 
 type Operation = "open" | "write" | "datasync" | "truncate" | "rename" | "remove" | "syncFolder";
 
@@ -22,6 +27,8 @@ interface Content {
   durable: Buffer;
   /** The ranges of `visible` that were written since the last sync. */
   dirty: { start: number; end: number }[];
+  /** Number of open files with this content. */
+  openCount: number;
 }
 
 type NameChange = { readonly names: ReadonlyMap<string, Content> };
@@ -41,6 +48,8 @@ export class MemoryDisk implements Disk {
   #names = new Map<string, Content>();
   #durableNames = new Map<string, Content>();
   #unsyncedNames: NameChange[] = [];
+  /** The files that were removed while open. Their names are unusable until they are closed. */
+  readonly #pendingRemovals = new Map<string, Content>();
   #folders = new Set<string>(["/", "."]);
   /**
    * Number of crashes so far. Files that were opened before the last crash can no longer be used.
@@ -56,21 +65,25 @@ export class MemoryDisk implements Disk {
     return this.#dead;
   }
 
-  async open(path: string, mode: OpenMode): Promise<DiskFile> {
+  async open(givenPath: string, mode: OpenMode): Promise<DiskFile> {
+    const path = withSlashes(givenPath);
+    for (let waits = 0; this.#isPending(path); waits++) await waitOrFail(waits, path);
     this.#check("open", path);
     let content = this.#names.get(path);
     if (mode.startsWith("create")) {
       if (content !== undefined) throw systemError("EEXIST", path);
       if (!this.#folders.has(dirname(path))) throw systemError("ENOENT", path);
-      content = { visible: Buffer.alloc(0), durable: Buffer.alloc(0), dirty: [] };
+      content = { visible: Buffer.alloc(0), durable: Buffer.alloc(0), dirty: [], openCount: 0 };
       this.#names.set(path, content);
       this.#recordNameChange();
     }
     if (content === undefined) throw systemError("ENOENT", path);
+    content.openCount++;
     return new MemoryFile(this, path, content, mode, this.#epoch);
   }
 
-  async list(folder: string): Promise<string[]> {
+  async list(givenFolder: string): Promise<string[]> {
+    const folder = withSlashes(givenFolder);
     this.#check(undefined, folder);
     const prefix = `${folder}/`;
     const found = new Set<string>();
@@ -80,19 +93,27 @@ export class MemoryDisk implements Disk {
     return [...found].sort();
   }
 
-  async exists(path: string): Promise<boolean> {
+  async exists(givenPath: string): Promise<boolean> {
+    const path = withSlashes(givenPath);
     this.#check(undefined, path);
     return this.#names.has(path) || this.#folders.has(path);
   }
 
   async makeFolder(folder: string): Promise<void> {
     this.#check(undefined, folder);
-    for (let at = folder; !this.#folders.has(at); at = dirname(at)) this.#folders.add(at);
+    for (let at = withSlashes(folder); !this.#folders.has(at); at = dirname(at))
+      this.#folders.add(at);
   }
 
-  async rename(from: string, to: string): Promise<void> {
+  async rename(givenFrom: string, givenTo: string): Promise<void> {
+    const [from, to] = [withSlashes(givenFrom), withSlashes(givenTo)];
+    const isBlocked = () =>
+      this.#names.get(to)?.openCount || this.#isPending(to) || this.#hasOpenFileIn(from);
+    for (let waits = 0; isBlocked(); waits++) await waitOrFail(waits, `${from} -> ${to}`);
     this.#check("rename", from);
     if (!this.#names.has(from) && !this.#folders.has(from)) throw systemError("ENOENT", from);
+    // Windows does not replace a directory, even an empty one.
+    if (this.#folders.has(to)) throw systemError("EPERM", to);
     const renamed = new Map<string, Content>();
     const moved = (path: string) =>
       path === from || path.startsWith(`${from}/`) ? to + path.slice(from.length) : path;
@@ -102,8 +123,12 @@ export class MemoryDisk implements Disk {
     this.#recordNameChange();
   }
 
-  async remove(path: string): Promise<void> {
+  async remove(givenPath: string): Promise<void> {
+    const path = withSlashes(givenPath);
+    for (let waits = 0; this.#hasOpenFileIn(path); waits++) await waitOrFail(waits, path);
     this.#check("remove", path);
+    const removed = this.#names.get(path);
+    if (removed?.openCount) this.#pendingRemovals.set(path, removed);
     for (const name of [...this.#names.keys()]) {
       if (name === path || name.startsWith(`${path}/`)) this.#names.delete(name);
     }
@@ -117,7 +142,8 @@ export class MemoryDisk implements Disk {
    * Makes all directory changes durable, as a journal commit does. With `reordersNames`, it affects
    * only this directory.
    */
-  async syncFolder(folder: string): Promise<void> {
+  async syncFolder(givenFolder: string): Promise<void> {
+    const folder = withSlashes(givenFolder);
     this.#check("syncFolder", folder);
     if (!this.#folders.has(folder)) throw systemError("ENOENT", folder);
     if (this.reordersNames) this.#persistNames((path) => dirname(path) === folder);
@@ -137,6 +163,7 @@ export class MemoryDisk implements Disk {
     }
     this.#names = new Map(this.#durableNames);
     this.#unsyncedNames = [];
+    this.#pendingRemovals.clear();
     for (const content of this.#names.values()) this.#applyCrash(content);
     for (const path of this.#names.keys()) {
       for (let at = dirname(path); !this.#folders.has(at); at = dirname(at)) this.#folders.add(at);
@@ -148,14 +175,15 @@ export class MemoryDisk implements Disk {
 
   /** Returns the live bytes of a file, for a test to inspect or corrupt. */
   bytesOf(path: string): Buffer {
-    const content = this.#names.get(path);
+    const content = this.#names.get(withSlashes(path));
     if (content === undefined) throw systemError("ENOENT", path);
     return content.visible;
   }
 
   /** Replaces the bytes of a file, durably. */
-  replace(path: string, bytes: Buffer): void {
-    this.#names.set(path, { visible: bytes, durable: Buffer.from(bytes), dirty: [] });
+  replace(givenPath: string, bytes: Buffer): void {
+    const path = withSlashes(givenPath);
+    this.#names.set(path, { visible: bytes, durable: Buffer.from(bytes), dirty: [], openCount: 0 });
     this.#durableNames.set(path, this.#names.get(path) as Content);
   }
 
@@ -171,6 +199,23 @@ export class MemoryDisk implements Disk {
     let used = 0;
     for (const content of this.#names.values()) used += content.visible.length;
     return Math.max(0, Math.min(wanted, this.capacityBytes - used));
+  }
+
+  /** Called when a file is closed. A crash has already closed the files of earlier epochs. */
+  release(content: Content, epoch: number): void {
+    if (epoch === this.#epoch) content.openCount--;
+  }
+
+  #isPending(path: string): boolean {
+    if (this.#pendingRemovals.get(path)?.openCount === 0) this.#pendingRemovals.delete(path);
+    return this.#pendingRemovals.has(path);
+  }
+
+  #hasOpenFileIn(folder: string): boolean {
+    if (!this.#folders.has(folder)) return false;
+    return [...this.#names, ...this.#pendingRemovals].some(
+      ([path, { openCount }]) => openCount > 0 && path.startsWith(`${folder}/`),
+    );
   }
 
   #check(operation: Operation | undefined, path: string): void {
@@ -208,6 +253,7 @@ export class MemoryDisk implements Disk {
         if (from < to) content.visible.copy(after, from, from, to);
       }
     }
+    content.openCount = 0;
     content.visible = after;
     content.durable = Buffer.from(after);
     content.dirty = [];
@@ -283,6 +329,7 @@ class MemoryFile implements DiskFile {
   }
 
   async close(): Promise<void> {
+    if (!this.#closed) this.#disk.release(this.#content, this.#epoch);
     this.#closed = true;
   }
 
@@ -307,6 +354,15 @@ class MemoryFile implements DiskFile {
     }
     content.dirty = [];
   }
+}
+
+/** Lets other work run for one microtask, or fails as Windows does if the file stays open. */
+async function waitOrFail(waits: number, path: string): Promise<void> {
+  if (waits >= maxSharingWaits) throw systemError("EPERM", `${path} (Windows: a file is open)`);
+}
+
+function withSlashes(path: string): string {
+  return sep === "/" ? path : path.replaceAll(sep, "/");
 }
 
 /** Creates an error like those of Node's system calls. */

@@ -5,7 +5,7 @@
 // Invariant: the position, checksum and last index always describe durable data. A failed batch
 // changes none of them.
 
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -138,7 +138,7 @@ export class Wal {
     const folderExists = await disk.exists(folder);
     const stagingFolder = folderExists
       ? join(folder, "first.tmp")
-      : `${folder.replace(/\/+$/, "")}.tmp`;
+      : join(dirname(folder), `${basename(folder)}.tmp`);
     await disk.remove(stagingFolder);
     await disk.makeFolder(stagingFolder);
     const name = { sequence: 0, firstIndex: 0 };
@@ -147,21 +147,17 @@ export class Wal {
     header.openingCrc();
     header.metadata({ nodeId, clusterId });
     header.snapshot({ index: 0, term: 0, confState: Buffer.alloc(0) });
-    const tail = await SegmentFile.create(disk, join(stagingFolder, fileName));
-    try {
-      await tail.write(header.buffer, header.length, 0);
-      await disk.syncFolder(stagingFolder);
-      if (folderExists) {
-        await disk.rename(tail.path, join(folder, fileName));
-        await disk.syncFolder(folder);
-        await disk.remove(stagingFolder);
-      } else await disk.rename(stagingFolder, folder);
-      await disk.syncFolder(dirname(folder));
-    } catch (error) {
-      await tail.close();
-      throw error;
-    }
-    tail.path = join(folder, fileName);
+    const staged = await SegmentFile.create(disk, join(stagingFolder, fileName));
+    // The file is closed for the move, because Windows cannot rename a directory with an open file.
+    await staged.write(header.buffer, header.length, 0).finally(() => staged.close());
+    await disk.syncFolder(stagingFolder);
+    if (folderExists) {
+      await disk.rename(staged.path, join(folder, fileName));
+      await disk.syncFolder(folder);
+      await disk.remove(stagingFolder);
+    } else await disk.rename(stagingFolder, folder);
+    await disk.syncFolder(dirname(folder));
+    const tail = await SegmentFile.open(disk, join(folder, fileName));
     const at = { segments: [name], position: header.length, tornEnd: 0, crc: header.crc };
     return new Wal(
       options,

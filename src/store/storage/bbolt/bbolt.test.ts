@@ -242,8 +242,10 @@ describe("a corrupt file", () => {
       await disk.syncFolder("/d");
       const raw = await disk.open(path, "create-exclusive");
       await raw.write(bytes, 0, bytes.length, 0);
+      await raw.close();
+      let file: BboltFile | undefined;
       try {
-        const file = await BboltFile.open({ disk, path });
+        file = await BboltFile.open({ disk, path });
         await file.get("key", Buffer.from("x"));
         for (const name of file.bucketNames()) {
           for await (const batch of file.scan(name)) expect(batch.count).toBeGreaterThan(0);
@@ -254,6 +256,7 @@ describe("a corrupt file", () => {
         expect(error.code).toBe(Status.DATA_LOSS);
         refused++;
       }
+      await file?.close();
     }
     expect(refused).toBeGreaterThan(rounds / 2);
   });

@@ -302,7 +302,7 @@ test("a database replaced by a rename stays readable and does not overwrite the 
   await write(next, 7, 9, 10);
   await expect(write(backend, 0, 1, 10)).rejects.toThrow("closed");
   expect(countRows(backend)).toBe(5);
-  await next.close();
+  await Promise.all([next.close(), backend.close()]);
   expect(await disk.list("/m/tables")).toEqual(["2"]);
   expect(countRows(await databases.open("/m/db"))).toBe(9);
 });

@@ -39,6 +39,8 @@ export class LsmDatabaseFiles implements DatabaseFiles {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #open = new Map<string, LsmBackend>();
+  /** The databases that have open files, and whether a rename has durably replaced each. */
+  readonly #isReplaced = new Map<LsmBackend, boolean>();
   #lastId = 0;
 
   constructor(tuning: Partial<Tuning> = {}, dependencies: LsmDatabaseFilesDependencies = {}) {
@@ -68,10 +70,14 @@ export class LsmDatabaseFiles implements DatabaseFiles {
       freeBytes: (folder) => this.freeBytes(folder),
       onClosed: async () => {
         if (this.#open.get(versions.path) === backend) this.#open.delete(versions.path);
-        if (!isStored && !versions.isWritten) await this.#removeTables(path, versions.id);
+        const isReplaced = this.#isReplaced.get(backend);
+        this.#isReplaced.delete(backend);
+        if (isReplaced || (!isStored && !versions.isWritten))
+          await this.#removeTables(path, versions.id);
       },
     });
     this.#open.set(path, backend);
+    this.#isReplaced.set(backend, false);
     try {
       await versions.files.open(filesOf(allRuns(manifest.version)));
     } catch (error) {
@@ -98,7 +104,8 @@ export class LsmDatabaseFiles implements DatabaseFiles {
 
   async rename(from: string, to: string): Promise<void> {
     // Stop the database that is being replaced, or its next manifest write would undo the rename.
-    await this.#open.get(to)?.retire();
+    const old = this.#open.get(to);
+    await old?.retire();
     const replaced = await this.#idOf(to);
     const backend = this.#open.get(from);
     await (backend ? backend.versions.rename(to) : this.#disk.rename(from, to));
@@ -106,7 +113,10 @@ export class LsmDatabaseFiles implements DatabaseFiles {
     this.#open.delete(to);
     if (backend) this.#open.set(to, backend);
     await this.#disk.syncFolder(dirname(to));
-    if (replaced !== undefined) await this.#removeTables(to, replaced);
+    // Windows cannot remove a directory with open files, so a database that is still being read
+    // keeps its SSTables until it is closed.
+    if (old && this.#isReplaced.has(old)) this.#isReplaced.set(old, true);
+    else if (replaced !== undefined) await this.#removeTables(to, replaced);
   }
 
   async remove(path: string): Promise<void> {
