@@ -5,6 +5,7 @@
 import type { ServerExit, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
 import { installation } from "./io/installation.ts";
+import { platform } from "./io/platform/platform.ts";
 import { closeDeadTerminalsOnExit, ignoresHangups } from "./io/runtime/hangup.ts";
 import { setProcessName } from "./io/runtime/process-name.ts";
 import type { ServerInterceptor } from "./rpc/grpc/types.ts";
@@ -13,7 +14,20 @@ import type { Program } from "./store/config/server-config.ts";
 const [command, ...rest] = process.argv.slice(2);
 
 // If the parent opened an IPC channel, as `npm start` does, shut down when the parent exits.
-if (process.send) process.once("disconnect", () => process.kill(process.pid, "SIGTERM"));
+if (process.send) process.once("disconnect", () => platform.raise("SIGTERM"));
+
+// On Windows, Ctrl-C reaches every process of the console at once. `npm start` must stop its children
+// in order, so it asks them to ignore that and sends the signal's name as a message.
+const getsSignalsAsMessages = process.env.PORTAL_SIGNALS === "messages";
+delete process.env.PORTAL_SIGNALS;
+if (getsSignalsAsMessages) {
+  process.on("SIGINT", () => {});
+  process.on("message", (signal) => {
+    // A command that does not listen for SIGINT yet must stop too.
+    const isInterrupt = signal === "SIGINT" && process.listenerCount(signal) > 1;
+    platform.raise(isInterrupt ? "SIGINT" : "SIGTERM");
+  });
+}
 
 closeDeadTerminalsOnExit();
 const outlivesTerminal = ignoresHangups(process.env);
@@ -87,6 +101,7 @@ function processIo(): ServerIo {
     stderr: process.stderr,
     tool: tool(),
     onSignal: (signal, listener) => {
+      if (signal === "SIGINT" && getsSignalsAsMessages) return;
       if (signal !== "SIGHUP" || !outlivesTerminal) process.on(signal, listener);
     },
     uptimeMs: () => process.uptime() * 1000,
@@ -103,5 +118,5 @@ function finish(end: ServerExit): void {
   // PID 1 in a container ignores signals for which it has no handler.
   if (process.pid === 1) process.exit(0);
   process.removeAllListeners(end.signal);
-  process.kill(process.pid, end.signal);
+  platform.raise(end.signal);
 }

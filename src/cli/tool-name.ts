@@ -2,7 +2,8 @@
 // and hints are written with "portal", which is replaced by that command when they are printed.
 
 import { readFileSync, realpathSync, statSync } from "node:fs";
-import { delimiter, join, relative, resolve, sep } from "node:path";
+import { delimiter, isAbsolute, join, relative, resolve, sep } from "node:path";
+import { platform } from "../io/platform/platform.ts";
 
 export interface Invocation {
   /** Path of the executable. */
@@ -13,6 +14,7 @@ export interface Invocation {
 }
 
 const projectCommands = join("node_modules", ".bin");
+const launcher = `portal${platform.launcherSuffix}`;
 const maxShimBytes = 16 * 1024;
 
 /**
@@ -20,19 +22,19 @@ const maxShimBytes = 16 * 1024;
  */
 export function toolName({ path, environment, folder = "." }: Invocation): string {
   if (environment.PORTAL_TOOL) return environment.PORTAL_TOOL;
-  const found = permanentPathEntries(environment).find((one) => realPathOf(join(one, "portal")));
-  if (found !== undefined && runsExecutable(join(found, "portal"), path)) return "portal";
+  const found = permanentPathEntries(environment).find((one) => realPathOf(join(one, launcher)));
+  if (found !== undefined && runsExecutable(join(found, launcher), path)) return "portal";
   // Package managers change to the project directory and put the user's directory in INIT_CWD.
   const here = realPathOf(environment.INIT_CWD ?? folder);
   if (here === undefined) return shellWord(path);
   const installed = join(projectCommands, "portal");
-  if (runsExecutable(resolve(here, installed), path)) {
+  if (runsExecutable(resolve(here, projectCommands, launcher), path)) {
     // Suggest npx only inside the project. Elsewhere it would download an unrelated package named
     // "portal".
     return environment.npm_command === "exec" ? "npx portal" : installed;
   }
   const near = relative(here, path);
-  if (near.startsWith("..")) return shellWord(path);
+  if (near.startsWith("..") || isAbsolute(near)) return shellWord(path);
   return shellWord(near.includes(sep) ? near : `.${sep}${near}`);
 }
 
@@ -47,14 +49,14 @@ export function spellQuotedCommands(text: string, tool: string): string {
 }
 
 export function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return platform.shellWord(word);
 }
 
 /**
  * Returns the PATH entries without those that a package manager adds for one run, which a new shell
  * will not have.
  */
-function permanentPathEntries({ PATH = "" }: Invocation["environment"]): string[] {
+function permanentPathEntries({ Path = "", PATH = Path }: Invocation["environment"]): string[] {
   return PATH.split(delimiter).filter((one) => one !== "" && !one.endsWith(projectCommands));
 }
 
@@ -66,7 +68,7 @@ function runsExecutable(file: string, path: string): boolean {
   try {
     if (realpathSync(file).replace(/\.cjs$/, "") === realpathSync(path)) return true;
     const isShort = statSync(file).size <= maxShimBytes;
-    return isShort && readFileSync(file, "utf8").includes("portal-kv/bin/portal");
+    return isShort && /portal-kv[\\/]bin[\\/]portal/.test(readFileSync(file, "utf8"));
   } catch {
     return false;
   }

@@ -8,7 +8,11 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /** The programs that an agent starts as separate processes. */
-export type OwnProgram = "agent/guard-process" | "worker/run-threads" | "worker/run-cluster";
+export type OwnProgram =
+  | "agent/guard-process"
+  | "agent/wrapper-process"
+  | "worker/run-threads"
+  | "worker/run-cluster";
 /** The entry modules of worker threads. */
 export type OwnThread =
   | "io/net/threads/io-thread"

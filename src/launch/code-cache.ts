@@ -71,7 +71,11 @@ export class CodeCache {
 }
 
 function chooseDirectory(environment: Environment, programFolder?: string): string | undefined {
-  const { NODE_COMPILE_CACHE, XDG_CACHE_HOME = "", HOME = "" } = environment;
+  const {
+    NODE_COMPILE_CACHE,
+    XDG_CACHE_HOME = "",
+    HOME = environment.USERPROFILE ?? "",
+  } = environment;
   if (NODE_COMPILE_CACHE) return join(NODE_COMPILE_CACHE, "portal");
   if (programFolder !== undefined && isOwnWritableDirectory(programFolder)) {
     return join(programFolder, ".code-cache");

@@ -62,7 +62,13 @@ function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
 function unpack(code: Buffer, directory: string): ReturnType<Installation["acquireAddon"]> {
   const folder = mkdtempSync(resolve(directory, "portal-"));
   const path = join(folder, "addon.node");
-  const release = () => rmSync(folder, { recursive: true, force: true });
+  const release = () => {
+    try {
+      rmSync(folder, { recursive: true, force: true });
+    } catch {
+      // Windows cannot delete a library while it is loaded.
+    }
+  };
   try {
     writeFileSync(path, code, { mode: 0o500 });
     accessSync(path, constants.X_OK);

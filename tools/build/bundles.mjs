@@ -28,6 +28,7 @@ export const threads = [
 ];
 export const agentPrograms = [
   "src/scheduler/agent/guard-process",
+  "src/scheduler/agent/wrapper-process",
   "src/scheduler/worker/run-cluster",
   "src/scheduler/worker/run-threads",
 ];

@@ -159,9 +159,12 @@ async function copyDatabase(source: string, copy: string): Promise<void> {
     await copyTree(pathIn(source), pathIn(copy));
   }
   await copyTree(tablesFolderOf(databasePath(source)), tablesFolderOf(databasePath(copy)));
-  // Conversion only reads an etcd database, so a symbolic link is enough.
+  // Conversion only reads an etcd database, so a symbolic link is enough. Windows lets only
+  // administrators create one.
   await disk.makeFolder(dirname(etcdDatabasePath(copy)));
-  await symlink(resolve(etcdDatabasePath(source)), etcdDatabasePath(copy));
+  await symlink(resolve(etcdDatabasePath(source)), etcdDatabasePath(copy)).catch(() =>
+    copyTree(etcdDatabasePath(source), etcdDatabasePath(copy)),
+  );
 }
 
 /** Unlike `fs.cp`, this creates writable directories even if the source is read-only. */

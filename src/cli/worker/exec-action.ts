@@ -2,11 +2,12 @@
 // directory and user. By default the command runs locally, attached to the terminal. With --remote,
 // an agent runs it as a one-off job, which is deleted afterwards.
 
-import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { StatusError } from "../../base/status.ts";
+import { platform } from "../../io/platform/platform.ts";
+import { spawnForeground } from "../../io/process/foreground.ts";
 import { commandAs, findUser } from "../../io/process/run-as.ts";
 import { requireDirectory, requireProgram } from "../../io/process/spawn-checks.ts";
 import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
@@ -45,8 +46,8 @@ export async function exec(
   if (name === undefined || (words.length === 0 && (flags.remote || !stdin.isTTY))) {
     throw badArguments("exec needs a worker and a command", "portal worker exec demo -- env");
   }
-  const requested = flags.shell ? ["/bin/sh", "-c", words.join(" ")] : words;
-  const command = words.length > 0 ? requested : [env.SHELL ?? "/bin/sh"];
+  const requested = flags.shell ? platform.shellCommand(words.join(" ")) : words;
+  const command = words.length > 0 ? requested : [platform.interactiveShell(env)];
   const exitCode = await withAuthor(run, async (author) => {
     const found = await findWorker(author.store, name);
     if (!found) throw noSuchWorker(name);
@@ -87,12 +88,15 @@ async function runLocally(
     const environment = { ...inherit(run.cli.io.env, runsAs.uid !== undefined), ...variables };
     if (directory !== undefined) requireDirectory(directory);
     requireProgram({ command, environment, directory });
-    const { command: whole, ...asUser } = commandAs(runsAs, command, environment);
-    const [file = "", ...args] = whole;
-    const child = spawn(file, args, { stdio: "inherit", cwd: directory, ...asUser });
+    const { command: whole, env, ...asUser } = commandAs(runsAs, command, environment);
+    using running = spawnForeground(
+      { command: whole, environment: env, directory },
+      { stdio: "inherit", ...asUser },
+    );
+    const { child, stop } = running;
     // The terminal sends Ctrl-C to the child directly, and a child such as a shell may survive it.
     // Ignore SIGINT here, and forward only SIGTERM.
-    const forwardSignal = (signal: NodeJS.Signals) => signal === "SIGTERM" && child.kill(signal);
+    const forwardSignal = (signal: NodeJS.Signals) => signal === "SIGTERM" && stop();
     process.on("SIGINT", forwardSignal).on("SIGTERM", forwardSignal);
     const [code, signal] = await once(child, "exit").finally(() =>
       process.off("SIGINT", forwardSignal).off("SIGTERM", forwardSignal),

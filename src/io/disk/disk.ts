@@ -5,7 +5,10 @@
 import * as fs from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
+import { platform } from "../platform/platform.ts";
+import { systemClock } from "../time/clock.ts";
 import { GradualRemover } from "./gradual-remover.ts";
+import { withSharingRetries } from "./sharing-retries.ts";
 
 /**
  * In a "durable" mode, a write resolves only when it has reached the disk, as if `datasync`
@@ -55,8 +58,15 @@ export interface Disk {
   exists(path: string): Promise<boolean>;
   /** Creates the directory and its parents with mode 0700. */
   makeFolder(folder: string): Promise<void>;
+  /**
+   * Replaces a file at `to`. For Windows' sake, the caller must not keep that file open, or any file
+   * in a directory that it renames. A file that is open may be renamed.
+   */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or a directory and its contents. Does nothing if the path does not exist. */
+  /**
+   * Removes a file, or a directory and its contents. Does nothing if the path does not exist. On
+   * Windows, an open file may keep its name, and so its directory, until it is closed.
+   */
   remove(path: string): Promise<void>;
   /**
    * Like `remove`, for a large file that is no longer being read. Its space is freed gradually, so
@@ -67,12 +77,11 @@ export interface Disk {
   syncFolder(folder: string): Promise<void>;
 }
 
-const durableFlag = process.platform === "linux" ? fs.constants.O_DSYNC : 0;
+const durableFlag = platform.hasDurableOpenFlag ? fs.constants.O_DSYNC : 0;
 
 const removal = new GradualRemover();
 
-/** The real file system. */
-export const systemDisk: Disk = {
+const plainDisk: Disk = {
   async open(path, mode) {
     const durable = mode === "read-write-durable" || mode === "create-exclusive-durable";
     let flags = mode === "read" ? fs.constants.O_RDONLY : fs.constants.O_RDWR;
@@ -120,17 +129,30 @@ export const systemDisk: Disk = {
     );
   },
   async syncFolder(folder) {
-    if (process.platform === "win32") return; // Windows cannot open directories.
     // Only the sync waits for the disk, so open and close are synchronous. Each thread pool round
     // trip would cost a busy member one event loop iteration.
-    const descriptor = fs.openSync(folder, "r");
+    const { flags, unsupported } = platform.directorySync;
+    let descriptor: number | undefined;
     try {
-      await settleVoid((done) => fs.fsync(descriptor, done));
+      descriptor = fs.openSync(folder, flags);
+      await settleVoid((done) => fs.fsync(descriptor as number, done));
+    } catch (error) {
+      if (!unsupported.includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
     } finally {
-      fs.closeSync(descriptor);
+      if (descriptor !== undefined) fs.closeSync(descriptor);
     }
   },
 };
+
+/** The real file system. */
+export const systemDisk: Disk = platform.hasSharingRules
+  ? // Gentle removal keeps the file open, and with it its name.
+    {
+      ...plainDisk,
+      ...withSharingRetries(plainDisk, systemClock),
+      removeGently: (path) => systemDisk.remove(path),
+    }
+  : plainDisk;
 
 /** Uses a raw descriptor and callbacks, because a FileHandle adds about 10 µs to each operation. */
 class SystemFile implements DiskFile {

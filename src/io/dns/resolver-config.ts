@@ -5,6 +5,7 @@
 
 import { isIP } from "node:net";
 import { nodeFs, nodeOs } from "../node-modules.ts";
+import { platform } from "../platform/platform.ts";
 
 /** The contents of each file, or undefined if it cannot be read. */
 export interface ResolverFiles {
@@ -17,11 +18,10 @@ export interface ResolverFiles {
 }
 
 export function readResolverFiles(): ResolverFiles {
-  const { platform, env } = process;
-  if (platform === "win32") {
-    const hosts = readText(`${env.SystemRoot ?? "C:\\Windows"}\\System32\\drivers\\etc\\hosts`);
+  const { env } = process;
+  const hosts = readText(platform.hostsPath());
+  if (platform.resolver === "none")
     return { hosts, resolvConf: undefined, nsswitchConf: undefined };
-  }
   // The last line of each kind wins. The order therefore lets the file override the default, and
   // the environment override the file.
   const resolvConf = [
@@ -31,11 +31,13 @@ export function readResolverFiles(): ResolverFiles {
     `options ${env.RES_OPTIONS ?? ""}`,
   ].join("\n");
   return {
-    hosts: readText("/etc/hosts"),
+    hosts,
     resolvConf,
     // Without this file, glibc and musl use the hosts file and DNS.
     nsswitchConf:
-      platform === "linux" ? readText("/etc/nsswitch.conf", "hosts: files dns") : undefined,
+      platform.resolver === "nsswitch.conf"
+        ? readText("/etc/nsswitch.conf", "hosts: files dns")
+        : undefined,
   };
 }
 

@@ -8,6 +8,7 @@
 
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
 import { nodeChildProcess, nodeDns, nodeFs } from "../node-modules.ts";
+import { platform } from "../platform/platform.ts";
 import type { Clock } from "../time/clock.ts";
 import { type Answer, toAnswer } from "./dns-query.ts";
 
@@ -96,7 +97,7 @@ export const systemCalls: SystemCalls = {
   },
   inChildProcess() {
     // Under Node's permission model, both looking for the program and starting it may be forbidden.
-    const mayStart = process.platform === "linux" && process.permission === undefined;
+    const mayStart = platform.resolver === "nsswitch.conf" && process.permission === undefined;
     return mayStart && nodeFs().existsSync(getent) ? askGetent : undefined;
   },
   hasOneThread() {

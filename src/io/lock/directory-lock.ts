@@ -13,6 +13,7 @@
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { Status, StatusError } from "../../base/status.ts";
+import { platform } from "../platform/platform.ts";
 import { isLocked } from "./file-locks.ts";
 import { takeFlock } from "./flock.ts";
 import { lockByOpening } from "./open-lock.ts";
@@ -36,7 +37,7 @@ export const lockFileName = "LOCK";
  */
 export async function lockDirectory(folder: string, inner?: string): Promise<DirectoryLock> {
   const file = join(folder, lockFileName);
-  const lock = await (process.platform === "linux"
+  const lock = await (platform.directoryLock === "flock"
     ? lockOnLinux(folder, file, inner)
     : lockByOpening({ folder, file, inner }));
   if (lock === undefined) {

@@ -3,6 +3,7 @@
 
 import { execFile } from "node:child_process";
 import { readFile, stat } from "node:fs/promises";
+import { platform } from "../platform/platform.ts";
 
 /**
  * Returns true if a process on this machine holds a lock on the file. Returns false if that cannot
@@ -33,7 +34,7 @@ const recordLockScript = `
  * /proc/locks omits. That check asks the kernel through Perl, if Perl is installed.
  */
 export async function hasRecordLock(path: string): Promise<boolean> {
-  if (process.platform !== "linux" || !(await stat(path).catch(() => undefined))) return false;
+  if (platform.processes !== "proc" || !(await stat(path).catch(() => undefined))) return false;
   if (await isLocked(path)) return true;
   return new Promise((resolve) => {
     const args = ["-e", recordLockScript, "--", path];

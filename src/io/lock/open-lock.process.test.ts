@@ -7,6 +7,9 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { macos } from "../platform/macos.ts";
+import type { Platform } from "../platform/types.ts";
+import { windows as onWindows } from "../platform/windows.ts";
 import { lockByOpening, type OpenLockSystem } from "./open-lock.ts";
 
 let root: string;
@@ -25,7 +28,7 @@ function fail(code: string): never {
   throw Object.assign(new Error(code), { code });
 }
 
-function locking(platform: string, flag: number, busyCode: string): OpenLockSystem {
+function locking(platform: Platform, flag: number, busyCode: string): OpenLockSystem {
   return {
     platform,
     open(path, flags) {
@@ -39,13 +42,13 @@ function locking(platform: string, flag: number, busyCode: string): OpenLockSyst
   };
 }
 
-const bsd = locking("darwin", 0x20 | fs.constants.O_NONBLOCK, "EAGAIN");
-const windows = locking("win32", 0x1000_0000, "EBUSY");
+const bsd = locking(macos, 0x20 | 0x4, "EAGAIN");
+const windows = locking(onWindows, 0x1000_0000, "EBUSY");
 const ignoring: OpenLockSystem = {
-  platform: "darwin",
+  platform: macos,
   open: (path, flags) => fs.openSync(path, flags),
 };
-const refusing: OpenLockSystem = { platform: "freebsd", open: () => fail("ENOTSUP") };
+const refusing: OpenLockSystem = { platform: macos, open: () => fail("ENOTSUP") };
 
 const lock = (system: OpenLockSystem, at = folder) =>
   lockByOpening({ folder: at, file: join(at, "LOCK"), inner: join(at, "member") }, system);
@@ -70,6 +73,14 @@ describe.runIf(process.platform === "linux").each([
     expect(Number(fs.readFileSync(file, "utf8"))).toBe(process.pid);
     await held[0]?.release();
     expect(fs.readdirSync(folder)).toEqual(["member"]);
+  });
+
+  test("ignores a PID file from before the last boot", async () => {
+    fs.writeFileSync(file, String(process.ppid));
+    fs.utimesSync(file, 1, 1);
+    const held = await lock(system);
+    expect(held).toBeDefined();
+    await held?.release();
   });
 
   test("respects the PID file of an earlier release while its process is alive", async () => {

@@ -16,7 +16,10 @@
 // lock, and means nothing once that lock is free: it may have been reused.
 
 import fs from "node:fs";
+import { uptime } from "node:os";
 import { Status, StatusError } from "../../base/status.ts";
+import { platform } from "../platform/platform.ts";
+import type { Platform } from "../platform/types.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
 import { type HeldLock, type HeldSocket, holdSocketName, lockBySocket } from "./socket-lock.ts";
@@ -33,24 +36,15 @@ export interface LockPaths {
 }
 
 export interface OpenLockSystem {
-  readonly platform: string;
+  readonly platform: Pick<Platform, "lockOnOpenFlags" | "hasSharingRules">;
   open(path: string, flags: number): number;
 }
 
 const thisSystem: OpenLockSystem = {
-  platform: process.platform,
+  platform,
   open: (path, flags) => fs.openSync(path, flags, 0o644),
 };
 
-/** fs.constants has neither flag. The values are those of <sys/fcntl.h> and <uv/win.h>. */
-const bsdLock = 0x20 | fs.constants.O_NONBLOCK;
-const lockFlags: Readonly<Record<string, number>> = {
-  darwin: bsdLock,
-  freebsd: bsdLock,
-  netbsd: bsdLock,
-  openbsd: bsdLock,
-  win32: 0x1000_0000,
-};
 const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
 /**
  * Windows also refuses a file for a moment while a virus scanner has it open, or while its removal
@@ -90,7 +84,7 @@ async function acquire(
   system: OpenLockSystem,
   onRelease: (step: () => void | Promise<void>) => void,
 ): Promise<boolean> {
-  const isWindows = system.platform === "win32";
+  const isWindows = system.platform.hasSharingRules;
   // On Windows, a directory that is open without sharing cannot be listed.
   const directory = inner && !isWindows ? openLocked(inner, O_RDONLY, system) : "unavailable";
   if (directory === "busy") return false;
@@ -131,14 +125,14 @@ async function lockFile(file: string, system: OpenLockSystem): Promise<Opened> {
     let opened = openLocked(file, O_RDWR | O_CREAT, system);
     // A file that cannot be written, as on a read-only disk, can still be locked.
     if (opened === "unavailable") opened = openLocked(file, O_RDONLY, system);
-    const isFinal = typeof opened === "number" || system.platform !== "win32";
+    const isFinal = typeof opened === "number" || !system.platform.hasSharingRules;
     if (isFinal || attempt === maxWindowsAttempts) return opened;
     await delay(systemClock, windowsRetryMs);
   }
 }
 
 function openLocked(path: string, access: number, system: OpenLockSystem): Opened {
-  const flags = lockFlags[system.platform];
+  const flags = system.platform.lockOnOpenFlags;
   if (flags === undefined) return "unavailable";
   const open = (): Opened => {
     try {
@@ -152,7 +146,7 @@ function openLocked(path: string, access: number, system: OpenLockSystem): Opene
   if (typeof first !== "number") return first;
   // The previous holder may have removed the file after this call found it and before it took the
   // lock.
-  if (system.platform !== "win32" && !isFileAt(path, first)) {
+  if (!system.platform.hasSharingRules && !isFileAt(path, first)) {
     fs.closeSync(first);
     return "busy";
   }
@@ -200,6 +194,8 @@ function refuseLivePid(
   const buffer = Buffer.alloc(32);
   const text = buffer.toString("latin1", 0, fs.readSync(descriptor, buffer, 0, buffer.length, 0));
   if (isEnforced && text.endsWith("\n")) return;
+  // A PID from before the last boot may belong to any process now.
+  if (fs.fstatSync(descriptor).mtimeMs < Date.now() - uptime() * 1000) return;
   const pid = Number(text);
   if (!(pid > 0 && isAlive(pid))) return;
   throw new StatusError(

@@ -13,6 +13,7 @@ import { mkdtemp, open, readdir, rename, rm, symlink } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { resolve as absolute, join } from "node:path";
+import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
 
@@ -155,8 +156,8 @@ async function withShortPath<Result>(
 ): Promise<Result> {
   const fits = (path: string) => Buffer.byteLength(path) <= maxDirectoryBytes;
   if (fits(folder)) return use(folder);
-  if (process.platform === "win32") return use(undefined);
-  if (process.platform === "linux" && existsSync("/proc/self/fd")) {
+  if (platform.pipePrefix !== undefined) return use(undefined);
+  if (platform.processes === "proc" && existsSync("/proc/self/fd")) {
     const handle = await open(folder, "r");
     return use(`/proc/self/fd/${handle.fd}`).finally(() => handle.close());
   }

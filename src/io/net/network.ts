@@ -10,6 +10,7 @@ import { nodeTls } from "../node-modules.ts";
 import { followClusterWorker } from "./cluster-worker.ts";
 import { keepDescriptorReserve } from "./descriptor-reserve.ts";
 import { abortReason, dial, tcpKeepAliveMs, wrapOrClose } from "./dial.ts";
+import { requireSocketPath } from "./socket-path.ts";
 import {
   describeRejected,
   detectTls,
@@ -162,6 +163,7 @@ export const systemNetwork: Network = {
   },
 
   async connect({ host = "127.0.0.1", port = 0, path, tls: secure, signal, unref }) {
+    if (path !== undefined) requireSocketPath(path);
     const target = path !== undefined ? { path } : { host, port };
     const tunnel = secure?.socket as net.Socket | undefined;
     const socket =
@@ -176,6 +178,7 @@ export const systemNetwork: Network = {
 async function listenTarget(options: NetworkListenOptions): Promise<net.ListenOptions> {
   const { path, backlog = defaultBacklog, exclusive } = options;
   if (path !== undefined) {
+    requireSocketPath(path);
     return { path, backlog, exclusive, writableAll: options.isOpenToAll === true };
   }
   const host = await addressToBind(options.host ?? "127.0.0.1");

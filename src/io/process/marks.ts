@@ -7,6 +7,7 @@
 // getrlimit(2)). That limit is reset by some logins and cannot exceed a hard limit.
 
 import { randomInt } from "node:crypto";
+import { platform } from "../platform/platform.ts";
 
 export const markVariable = "PORTAL_RUN";
 /**
@@ -26,7 +27,7 @@ const minMark = 2 ** 47;
  * the limit might be enforced.
  */
 export const setMarkScript =
-  process.platform === "linux" ? `ulimit -S -m "$${markVariable}" 2>/dev/null; ` : "";
+  platform.processes === "proc" ? `ulimit -S -m "$${markVariable}" 2>/dev/null; ` : "";
 
 export function randomMark(): string {
   return String(randomInt(minMark, 2 * minMark));

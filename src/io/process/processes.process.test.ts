@@ -7,7 +7,7 @@ import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from 
 import { measureStretch } from "../../../test/support/stretch.ts";
 import { patience, patienceMs } from "../../base/testing/patience.ts";
 import { groupMembers } from "../testing/group-members.ts";
-import { parsePs, parseStat } from "./process-table.ts";
+import { parseStat } from "./proc-table.ts";
 import { type HeldProcess, parseStatus, type SpawnOptions, systemProcesses } from "./processes.ts";
 import { commandAs, findUser } from "./run-as.ts";
 
@@ -173,7 +173,7 @@ describe("a command", () => {
   });
 });
 
-test("parses /proc/PID/stat and the output of ps", () => {
+test("parses /proc/PID/stat", () => {
   const rest = "S 1 42 42 0 -1 4194304 1 0 0 0 5 6 7 8 20 0 1 0 98765 1000000 250 99";
   expect(parseStat(7, `7 (a) b) ${rest}`, 4_096)).toEqual({
     pid: 7,
@@ -186,20 +186,4 @@ test("parses /proc/PID/stat and the output of ps", () => {
     memoryBytes: 1_024_000,
   });
   expect(parseStat(7, `7 (gone) ${rest.replace("S", "Z")}`, 4_096)).toBeUndefined();
-  const lines = [
-    "  501     1   501 Ss   1-02:03:04.50   2048 Mon Jan  5 10:20:30 2026",
-    "  502   501   501 Z        0:00.00      0 Mon Jan  5 10:20:31 2026",
-  ];
-  expect(parsePs(lines.join("\n"))).toEqual([
-    {
-      pid: 501,
-      name: "",
-      parent: 1,
-      group: 501,
-      session: 501,
-      startTime: "Mon Jan  5 10:20:30 2026",
-      cpuMs: 93_784_500,
-      memoryBytes: 2_097_152,
-    },
-  ]);
 });

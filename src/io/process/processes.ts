@@ -1,19 +1,14 @@
 // Starts, signals and inspects processes. Each program runs in its own process group, so that it
 // outlives its parent and can be stopped together with its children. Tests use MemoryProcesses
-// (io/testing/memory-processes.ts).
+// (io/testing/memory-processes.ts). This file has the implementation for Unix, and windows/ has the
+// one for Windows.
 //
 // A program starts in two steps. `spawn` creates a process that waits, and `release` lets it run.
 // Between the two, the caller records the PID where a successor can find it. If the caller dies
 // before `release`, the waiting process exits, so no unrecorded program ever runs.
 
 import { Status, StatusError } from "../../base/status.ts";
-import {
-  isSameProcess,
-  type ProcessTable,
-  readBootId,
-  readProcessRow,
-  readProcessTable,
-} from "./process-table.ts";
+import type { ProcessTable, TableReader } from "./process-table.ts";
 import { findUser, type RunsAs } from "./run-as.ts";
 import {
   type CommandOptions,
@@ -25,60 +20,15 @@ import {
   spawnHeld,
 } from "./spawn.ts";
 import { requireDirectory, requireProgram } from "./spawn-checks.ts";
+import type { HeldProcess, Processes, ProcessIdentity } from "./types.ts";
+import { unixTable } from "./unix-table.ts";
+import { WindowsProcesses } from "./windows/windows-processes.ts";
 
 /**
  * Converts any error from preparing a process into the StatusError with which `spawn` would reject.
  */
 export { toStartError } from "./spawn.ts";
-export type { CommandOptions, ExitStatus, SpawnOptions };
-
-/** Identifies one process until the machine reboots. */
-export interface ProcessIdentity {
-  readonly pid: number;
-  /** An opaque value that distinguishes processes with the same PID. */
-  readonly startTime: string;
-}
-
-/** A process that has been spawned and waits for `release`. It does not keep this process alive. */
-export interface HeldProcess extends ProcessIdentity {
-  /** The mark that all its descendants inherit. See marks.ts. */
-  readonly mark: string;
-  /**
-   * True if this process is the shell that writes the status file, and the program is its child.
-   */
-  readonly isWrapper: boolean;
-  /** Lets the program run. */
-  release(): void;
-  readonly ended: Promise<ExitStatus>;
-}
-
-export interface Processes {
-  /** Returns an ID that changes with every boot of the machine. */
-  bootId(): Promise<string>;
-  /**
-   * Spawns a held process. Rejects with a StatusError that says what to fix. The code is
-   * FAILED_PRECONDITION if the options cannot be satisfied, and RESOURCE_EXHAUSTED if the machine
-   * is out of disk space, memory, processes or descriptors.
-   */
-  spawn(options: SpawnOptions): Promise<HeldProcess>;
-  /** Runs a command to completion. After `timeoutMs`, it is killed together with its children. */
-  run(options: CommandOptions & { readonly timeoutMs: number }): Promise<CommandResult>;
-  /**
-   * Returns the start time of the process with this PID, or undefined if there is none. This method
-   * and the following ones fail if they cannot find out, for example for lack of descriptors. The
-   * caller must not treat that as the death of a process.
-   */
-  startTimeOf(pid: number): Promise<string | undefined>;
-  /** Signals every process in the group that `pid` leads. Returns false if the group is empty. */
-  signalGroup(pid: number, signal: NodeJS.Signals): boolean;
-  /**
-   * Signals exactly this process, and does nothing if it has exited. Returns false if it belongs to
-   * another user and may not be signalled.
-   */
-  signal(target: ProcessIdentity, signal: NodeJS.Signals): boolean;
-  /** Returns the current process table. Concurrent callers share one scan. */
-  table(): Promise<ProcessTable>;
-}
+export type { CommandOptions, ExitStatus, HeldProcess, Processes, ProcessIdentity, SpawnOptions };
 
 /**
  * Parses the contents of the file at `statusPath`. Returns undefined while the program runs, or if
@@ -90,19 +40,24 @@ export function parseStatus(text: string): ExitStatus | undefined {
 
 /** Returns the implementation for real processes. */
 export function systemProcesses(): Processes {
-  return new SystemProcesses();
+  return unixTable === undefined ? new WindowsProcesses() : new UnixProcesses(unixTable);
 }
 
-class SystemProcesses implements Processes {
+class UnixProcesses implements Processes {
+  readonly #reader: TableReader;
   #bootId: Promise<string> | undefined;
   #lastTable: ProcessTable | undefined;
   readonly #table = new CoalescedScan(async () => {
-    this.#lastTable = await readProcessTable(this.#lastTable);
+    this.#lastTable = await this.#reader.table(this.#lastTable);
     return this.#lastTable;
   });
 
+  constructor(reader: TableReader) {
+    this.#reader = reader;
+  }
+
   bootId(): Promise<string> {
-    this.#bootId ??= readBootId();
+    this.#bootId ??= this.#reader.bootId();
     return this.#bootId;
   }
 
@@ -124,7 +79,7 @@ class SystemProcesses implements Processes {
   }
 
   async startTimeOf(pid: number): Promise<string | undefined> {
-    return (await readProcessRow(pid))?.startTime;
+    return (await this.#reader.row(pid))?.startTime;
   }
 
   signalGroup(pid: number, signal: NodeJS.Signals): boolean {
@@ -133,7 +88,9 @@ class SystemProcesses implements Processes {
   }
 
   signal({ pid, startTime }: ProcessIdentity, signal: NodeJS.Signals): boolean {
-    return pid > 1 && (!isSameProcess(pid, startTime) || send(pid, signal) !== "refused");
+    return (
+      pid > 1 && (!this.#reader.isSameProcess(pid, startTime) || send(pid, signal) !== "refused")
+    );
   }
 
   table(): Promise<ProcessTable> {

@@ -4,7 +4,7 @@
 
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { preconditionError } from "./spawn-checks.ts";
+import { noOtherUsers, preconditionError } from "./spawn-checks.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -36,6 +36,7 @@ case $(setpriv --help 2>&1) in *--reuid*) command -v setpriv;; esac`;
  * switch to it.
  */
 export async function findUser(user: string): Promise<RunsAs> {
+  if (process.getuid === undefined) throw noOtherUsers(user);
   if (!/^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$/.test(user))
     throw preconditionError(`"${user}" is not a valid user name`);
   const { stdout } = await promisify(execFile)("/bin/sh", ["-c", lookupScript, "sh", user]).catch(
@@ -44,7 +45,7 @@ export async function findUser(user: string): Promise<RunsAs> {
     },
   );
   const [uid, gid, groups = "", home = "", setpriv = ""] = stdout.trim().split("\n");
-  const own = process.getuid?.();
+  const own = process.getuid();
   if (own === Number(uid)) return {};
   if (own !== 0) {
     throw preconditionError(

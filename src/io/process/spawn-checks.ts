@@ -4,6 +4,7 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { isAbsolute, join, resolve } from "node:path";
 import { Status, StatusError } from "../../base/status.ts";
+import { platform } from "../platform/platform.ts";
 
 const defaultPath = "/usr/local/bin:/usr/bin:/bin";
 
@@ -20,6 +21,8 @@ export function requireProgram(options: {
   readonly environment: Readonly<Record<string, string>>;
   readonly directory?: string | undefined;
 }): void {
+  // On Windows, `platform.toSpawn` searches for the program and reports the same errors.
+  if (platform.processes === "jobs") return;
   const name = options.command[0] ?? "";
   const directory = options.directory ?? ".";
   if (name.includes("/")) {
@@ -42,6 +45,12 @@ export function isProgram(path: string): boolean {
   } catch {
     return false;
   }
+}
+
+export function noOtherUsers(user: string): StatusError {
+  return preconditionError(
+    `on Windows, processes cannot be started as another user: remove that setting, and run the agent as ${user}`,
+  );
 }
 
 export function preconditionError(what: string, cause?: unknown): StatusError {

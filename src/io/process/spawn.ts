@@ -10,6 +10,7 @@ import { dirname, join } from "node:path";
 import type { Writable } from "node:stream";
 import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../disk/no-space.ts";
+import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
 import { markVariable, randomMark, setMarkScript } from "./marks.ts";
@@ -128,6 +129,15 @@ export async function runCommand(
   runsAs: RunsAs,
 ): Promise<CommandResult> {
   const child = start(options, runsAs, ["ignore", "pipe", "pipe"]);
+  return collectResult(child, options.timeoutMs, () => killGroup(child.pid as number));
+}
+
+/** Waits for a command that has just been spawned. `killAll` kills it and its descendants. */
+export async function collectResult(
+  child: ChildProcess,
+  timeoutMs: number,
+  killAll: () => void,
+): Promise<CommandResult> {
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream?.on("data", (chunk: Buffer) => {
@@ -135,21 +145,20 @@ export async function runCommand(
     });
   }
   const ended = waitForExit(child);
-  let pid: number;
   try {
-    pid = await pidOf(child);
+    await pidOf(child);
   } catch (error) {
     throw toStartError(error);
   }
   let timedOut = false;
   const timer = setTimeout(() => {
     timedOut = true;
-    killGroup(pid);
-  }, options.timeoutMs);
+    killAll();
+  }, timeoutMs);
   const closed = once(child, "close");
   const end = await ended;
   clearTimeout(timer);
-  killGroup(pid); // Kill any children that it left behind.
+  killAll(); // Kill any children that it left behind.
   // Wait only briefly for the last output, because a process that left the group could keep the
   // pipes open indefinitely.
   await Promise.race([closed, delay(systemClock, lastOutputMs)]);
@@ -196,10 +205,10 @@ function pidOf(child: ChildProcess): Promise<number> {
  */
 export function fromShellStatus(status: number): ExitStatus {
   const found = Object.entries(signalNumbers).find(([, number]) => number === status - 128);
-  return found === undefined ? { exitCode: status } : { signal: found[0] };
+  return found === undefined || !platform.hasSignals ? { exitCode: status } : { signal: found[0] };
 }
 
-function waitForExit(child: ChildProcess): Promise<ExitStatus> {
+export function waitForExit(child: ChildProcess): Promise<ExitStatus> {
   return new Promise((resolve) => {
     child.once("exit", (exitCode, signal) => {
       resolve(signal === null ? { exitCode: exitCode ?? 0 } : { signal });

@@ -4,6 +4,7 @@
 
 import { closeSync, fstatSync } from "node:fs";
 import { nodeTty } from "../node-modules.ts";
+import { platform } from "../platform/platform.ts";
 
 /**
  * Returns true if the process should ignore SIGHUP. Call it at startup, while the terminal still
@@ -14,7 +15,7 @@ export function ignoresHangups(environment: Record<string, string | undefined>):
   delete environment.PORTAL_SIGHUP;
   if (fromLauncher !== undefined) return fromLauncher === "ignored";
   // nohup redirects output away from the terminal, and on Linux it redirects input too.
-  return !(process.platform === "linux" ? [0, 1, 2] : [1, 2]).some(isTerminal);
+  return !platform.nohupDescriptors.some(isTerminal);
 }
 
 /**

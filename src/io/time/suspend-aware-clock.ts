@@ -2,7 +2,7 @@
 // monotonic clock stops during a suspend, but leases still expire. With that clock, a process that
 // resumed would believe that it still held them.
 
-import { readFileSync } from "node:fs";
+import { platform } from "../platform/platform.ts";
 import { type Clock, systemClock } from "./clock.ts";
 
 /**
@@ -23,11 +23,10 @@ const skipCheckMs = 0.1;
 
 /**
  * Returns the milliseconds since boot, which are the same for all processes. Time spent suspended
- * is included on Linux only. Throws if no file descriptor is available.
+ * is included. Throws if no file descriptor is available.
  */
 export function uptimeMs(): number {
-  if (process.platform !== "linux") return Number(process.hrtime.bigint() / 1000n) / 1000;
-  return Number.parseFloat(readFileSync("/proc/uptime", "latin1")) * 1000;
+  return platform.uptimeMs();
 }
 
 /**

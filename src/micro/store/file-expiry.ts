@@ -2,7 +2,7 @@
 // stores its expiry in system uptime, which all processes share and which cannot be set. The wall
 // clock applies after a reboot and on other machines.
 
-import { readBootId } from "../../io/process/process-table.ts";
+import { unixTable } from "../../io/process/unix-table.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 
@@ -43,8 +43,8 @@ export class FileExpiry {
   /** Returns undefined if the system has no boot id or a custom clock is in use. */
   #readBootId(): Promise<string | undefined> {
     this.#bootId ??=
-      this.#clock === systemClock
-        ? readBootId().catch(() => undefined)
+      this.#clock === systemClock && unixTable !== undefined
+        ? unixTable.bootId().catch(() => undefined)
         : Promise.resolve(undefined);
     return this.#bootId;
   }

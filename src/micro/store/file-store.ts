@@ -8,6 +8,12 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import {
+  ignoresCase,
+  renameEntries,
+  withCaseTag,
+  withoutCaseTag,
+} from "../../io/disk/letter-case.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { ComponentRules } from "../component-rules.ts";
@@ -66,7 +72,10 @@ export class FileStore implements Store {
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #expiry: FileExpiry;
-  readonly #folder: string;
+  /** The store's directory, and the names of the service and the table as file names. */
+  readonly #place: readonly [string, string, string];
+  #isCaseBlind = false;
+  #prepared: Promise<void> | undefined;
 
   constructor(rawOptions: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
     const options = rules.read(withNullNames(rawOptions));
@@ -77,10 +86,11 @@ export class FileStore implements Store {
     this.#disk = dependencies.disk ?? systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
     this.#expiry = new FileExpiry(this.#clock);
-    this.#folder = join(folder, toFileName(service), toFileName(table));
+    this.#place = [folder, toFileName(service), toFileName(table)];
   }
 
   async read(key: string): Promise<StoreRecord | undefined> {
+    await this.#prepare();
     // Read in this order, because a file only ever moves from the first path to the second.
     const record =
       (await this.#readFile(this.#pathOf(key))) ??
@@ -95,6 +105,11 @@ export class FileStore implements Store {
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
     const { bytes, ttlMs } = checkRecord(key, value, options);
+    this.#pathOf(key); // Rejects an overlong key before the directory is created.
+    if (!(await this.#prepare())) {
+      await this.#disk.makeFolder(this.#place[0]);
+      await this.#prepare();
+    }
     const path = this.#pathOf(key);
     const text = Buffer.from(bytes).toString("base64");
     const record: FileRecord = { value: text, ...(await this.#expiry.after(ttlMs)) };
@@ -113,6 +128,7 @@ export class FileStore implements Store {
   }
 
   async delete(key: string): Promise<void> {
+    await this.#prepare();
     // Remove the parked file first, because it is older and must not become visible. Remove it
     // again at the end, because a reader may have just parked the record.
     for (const one of [parkedSuffix, recordSuffix, parkedSuffix])
@@ -125,6 +141,7 @@ export class FileStore implements Store {
 
   async records(rawOptions: ListOptions = {}): Promise<readonly StoreRecord[]> {
     const options = listRules.read(rawOptions);
+    await this.#prepare();
     const files = await this.#disk.list(this.#folder);
     const keys = [...new Set(files.flatMap((file) => this.#keyOf(file) ?? []))];
     const { limit = defaultListLimit } = options;
@@ -147,6 +164,46 @@ export class FileStore implements Store {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  get #folder(): string {
+    const [folder, service, table] = this.#place;
+    return join(folder, this.#tagged(service), this.#tagged(table));
+  }
+
+  /** Returns false if the store's directory does not exist yet. */
+  async #prepare(): Promise<boolean> {
+    if (this.#prepared === undefined && !(await this.#disk.exists(this.#place[0]))) return false;
+    this.#prepared ??= this.#adoptNames().catch((error) => {
+      this.#prepared = undefined;
+      throw error;
+    });
+    await this.#prepared;
+    return true;
+  }
+
+  /**
+   * Renames the files that an earlier release wrote, or that were copied from a file system that
+   * treats letter case differently.
+   */
+  async #adoptNames(): Promise<void> {
+    const [folder, service, table] = this.#place;
+    this.#isCaseBlind = await ignoresCase(this.#disk, folder);
+    const only = (own: string) => (name: string) =>
+      withoutCaseTag(name).toLowerCase() === own.toLowerCase()
+        ? this.#tagged(withoutCaseTag(name))
+        : name;
+    await renameEntries(this.#disk, folder, only(service));
+    await renameEntries(this.#disk, join(folder, this.#tagged(service)), only(table));
+    await renameEntries(this.#disk, this.#folder, (name) => {
+      const [, stem, suffix] = /^(.*)(\.record|\.parked)$/.exec(name) ?? [];
+      return stem === undefined ? name : this.#tagged(withoutCaseTag(stem)) + suffix;
+    });
+  }
+
+  /** A name that is close to the limit gets a shorter tag, so that every key stays valid. */
+  #tagged(name: string): string {
+    return this.#isCaseBlind ? withCaseTag(name).slice(0, maxNameBytes) : name;
   }
 
   async #readFile(path: string): Promise<FileRecord | undefined> {
@@ -184,7 +241,7 @@ export class FileStore implements Store {
     const suffix = [recordSuffix, parkedSuffix].find((one) => file.endsWith(one));
     if (suffix === undefined) return undefined;
     try {
-      const key = decodeURIComponent(file.slice(0, -recordSuffix.length));
+      const key = decodeURIComponent(withoutCaseTag(file.slice(0, -recordSuffix.length)));
       return this.#pathOf(key, suffix) === join(this.#folder, file) ? key : undefined;
     } catch {
       return undefined;
@@ -193,7 +250,7 @@ export class FileStore implements Store {
 
   #pathOf(key: string, suffix = recordSuffix): string {
     checkKey(key);
-    return join(this.#folder, `${toFileName(key)}${suffix}`);
+    return join(this.#folder, `${this.#tagged(toFileName(key))}${suffix}`);
   }
 }
 

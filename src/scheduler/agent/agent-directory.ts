@@ -13,6 +13,12 @@
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import {
+  ignoresCase,
+  renameEntries,
+  withCaseTag,
+  withoutCaseTag,
+} from "../../io/disk/letter-case.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { scrubRunRecord } from "../instance/compat/scrub-run-record.ts";
 import { runFileName } from "../instance/run-record.ts";
@@ -64,6 +70,7 @@ export class AgentDirectory {
   readonly #disk: Disk;
   readonly #maxRetired: number;
   readonly #bootId: string;
+  #isCaseBlind = false;
   /** Directories of instances that are no longer in use, oldest first. */
   readonly #retired = new Set<string>();
   /**
@@ -94,6 +101,9 @@ export class AgentDirectory {
       disk,
       await loadIdentity(options.path, disk, randomId),
     );
+    const instances = join(options.path, instancesFolderName);
+    folder.#isCaseBlind = await ignoresCase(disk, options.path);
+    await renameEntries(disk, instances, (name) => folder.#nameOf(withoutCaseTag(name)));
     for (const path of await folder.#instanceFolders()) {
       folder.#retired.add(path);
       // If the disk is full, the next start retries.
@@ -135,7 +145,11 @@ export class AgentDirectory {
   }
 
   instanceFolder(worker: string, slot: string): string {
-    return join(this.path, instancesFolderName, worker, slot);
+    return join(this.path, instancesFolderName, this.#nameOf(worker), slot);
+  }
+
+  #nameOf(worker: string): string {
+    return this.#isCaseBlind ? withCaseTag(worker) : worker;
   }
 
   /** Marks the instance's directory as unused, and prunes the unused directories. */
@@ -153,7 +167,10 @@ export class AgentDirectory {
       for (const folder of this.#retired.size > this.#maxRetired ? this.#evictionOrder() : []) {
         if (this.#retired.size <= this.#maxRetired) break;
         if (await this.#removeRetired(folder))
-          removed.push({ worker: basename(dirname(folder)), slot: basename(folder) });
+          removed.push({
+            worker: withoutCaseTag(basename(dirname(folder))),
+            slot: basename(folder),
+          });
       }
       return removed;
     });

@@ -103,5 +103,6 @@ async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
 
 async function isReplaced(dataFolder: string): Promise<boolean> {
   const current = parseGuard(await readTextFile(systemDisk, join(dataFolder, guardFileName)));
-  return current?.pid !== process.pid;
+  // On Windows, the recorded process is the wrapper that started this one.
+  return current?.pid !== process.pid && current?.pid !== process.ppid;
 }

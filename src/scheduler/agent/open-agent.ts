@@ -4,10 +4,11 @@
 import { randomBytes } from "node:crypto";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../base/log/logger.ts";
-import { allowTraversal, restrictToOwner } from "../../io/disk/directory-access.ts";
+import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
+import { socketFolder } from "../../io/net/socket-folder.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -19,7 +20,7 @@ import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
 import { OrphanReaper } from "./orphan-reaper.ts";
-import { channelsIn } from "./worker-channel.ts";
+import { channelsIn, socketNameLength } from "./worker-channel.ts";
 
 export interface OpenAgentOptions extends AgentOptions {
   /** Data directory, created if missing. Only one agent can use it at a time. */
@@ -56,8 +57,13 @@ export async function openAgent(
     const randomId = () => randomBytes(12).toString("hex");
     const bootId = await processes.bootId();
     const folder = await AgentDirectory.open({ path: dataFolder, bootId }, { disk, randomId });
+    const sockets = await socketFolder({
+      wanted: channels,
+      secret: folder.secret,
+      nameBytes: socketNameLength,
+    });
     const openChannel = channelsIn(
-      { folder: channels, secret: folder.secret },
+      { folder: sockets.path, secret: folder.secret },
       { network: systemNetwork, disk },
     );
     const common = { clock, disk, processes };
@@ -75,11 +81,12 @@ export async function openAgent(
       guard: new GuardSupervisor({ dataFolder }, common),
       orphans: new OrphanReaper(dataFolder, { ...common, log }),
       openChannel: async (channel) => {
+        await sockets.ensure();
         // Workers that run as other users must be able to traverse the directories above their
         // sockets.
-        if (channel.isForOthers) await Promise.all([dataFolder, channels].map(allowTraversal));
+        if (channel.isForOthers) await Promise.all([dataFolder, sockets.path].map(allowTraversal));
         const opened = await openChannel(channel);
-        if (!channel.isForOthers) await restrictToOwner(opened.path);
+        if (!channel.isForOthers) await sockets.restrict(opened.path);
         return opened;
       },
       createInstance: createInstances(
@@ -87,7 +94,7 @@ export async function openAgent(
         { ...common, network: systemNetwork },
       ),
     });
-    const unlock = () => void lock.release();
+    const unlock = () => void Promise.all([sockets.close(), lock.release()]);
     agent.ended.then(unlock, unlock);
     return agent;
   } catch (error) {

@@ -1,4 +1,4 @@
-// The Unix socket on which an instance's processes talk to the agent, with one JSON object per line
+// The Unix socket, or the named pipe on Windows, on which an instance's processes talk to the agent, with one JSON object per line
 // in both directions. Any client of the socket is trusted to be the instance, so each instance has
 // its own socket with an unguessable name.
 
@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
+import { platform } from "../../io/platform/platform.ts";
 import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
 
 export interface ChannelOptions {
@@ -48,16 +49,15 @@ const messageSchema = z.union([
   }),
 ]);
 
+export const socketNameLength = 22;
 const maxLineBytes = 64 * 1024;
 const maxConnections = 64;
 /** Maximum amount of output that is queued for a worker that does not read. */
 const maxUnreadBytes = 1024 * 1024;
-/** The operating system's limit for a socket path, excluding the terminating zero byte. */
-const maxPathBytes = process.platform === "linux" ? 107 : 103;
 
 /**
- * Returns a function that opens sockets in `folder`. `secret` makes their names unguessable. Throws
- * if the directory's path is too long for a socket.
+ * Returns a function that opens sockets in `folder`, which comes from `socketFolder`. `secret` makes
+ * their names unguessable.
  */
 export function channelsIn(
   options: { readonly folder: string; readonly secret: string },
@@ -65,13 +65,8 @@ export function channelsIn(
 ): OpenChannel {
   const pathOf = (name: string): string => {
     const digest = createHash("sha256").update(`${options.secret}\n${name}`).digest("base64url");
-    return join(options.folder, digest.slice(0, 22));
+    return join(options.folder, digest.slice(0, socketNameLength));
   };
-  if (Buffer.byteLength(pathOf("")) > maxPathBytes) {
-    throw new Error(
-      `Cannot open sockets for workers: the path ${options.folder} is too long. Choose a shorter --data-dir`,
-    );
-  }
   return async (channel) => {
     const path = pathOf(channel.name);
     const open = new SocketChannel(path, channel, dependencies.disk);
@@ -96,7 +91,7 @@ class SocketChannel implements WorkerChannel {
 
   async listen(network: Network): Promise<void> {
     // Remove any socket that a killed agent left behind.
-    await this.#disk.remove(this.path);
+    await this.#removeFile();
     const { path } = this;
     const isOpenToAll = this.#options.isForOthers;
     this.#listener = await network.listen({ path, isOpenToAll, exclusive: true }, (connection) => {
@@ -122,7 +117,11 @@ class SocketChannel implements WorkerChannel {
   async close(): Promise<void> {
     for (const peer of this.#peers) peer.close();
     await this.#listener?.close();
-    await this.#disk.remove(this.path);
+    await this.#removeFile();
+  }
+
+  async #removeFile(): Promise<void> {
+    if (platform.pipePrefix === undefined) await this.#disk.remove(this.path);
   }
 }
 

@@ -2,6 +2,7 @@
 // program ever runs without a record.
 
 import { errorText } from "../../base/error-text.ts";
+import { platform } from "../../io/platform/platform.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -126,7 +127,7 @@ export function commandOf(
   ports: Ports = {},
 ): string[] {
   const { run, restart } = spec;
-  if ("shell" in run) return ["/bin/sh", "-c", run.shell];
+  if ("shell" in run) return platform.shellCommand(run.shell);
   // A shell expands the variables itself.
   const expand = (word: string) => expandPorts(word, portVariables(ports));
   if ("command" in run) return run.command.map(expand);

@@ -5,6 +5,7 @@
 // of the run's first process (the leader), the run's mark or control group, or a parent that
 // belongs. Names, command lines and users are ignored.
 
+import { platform } from "../../io/platform/platform.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { ProcessRow, ProcessTable } from "../../io/process/process-table.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
@@ -133,6 +134,8 @@ export class ProcessTree {
     signal: NodeJS.Signals,
     { isUnderPrimary, isUnderShell }: ProgramParents,
   ): Promise<number[]> {
+    if (!platform.hasSignals && signal !== "SIGKILL")
+      throw new Error("the agent runs on Windows, where the only signal is SIGKILL");
     const living = await this.find();
     const childrenOf = (row: ProcessRow) => living.filter(({ parent }) => parent === row.pid);
     let rows = this.#mainOf(living);

@@ -2,6 +2,7 @@
 // restarted agent. The file exists as long as any process of the run may be alive. It omits the
 // environment, which contains secrets. The parser uses no libraries, to keep the guard small.
 
+import { upgradeStartTime } from "../../io/process/ps-table.ts";
 import type { Ports } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
@@ -98,7 +99,7 @@ function pick(record: RunRecord): RunRecord {
     restarts,
     restartsAsked,
     pid,
-    startTime,
+    startTime: upgradeStartTime(startTime),
     bootId,
     startedAt,
     ...(readySince !== undefined && { readySince }),

@@ -10,6 +10,7 @@ import type { ChildProcess } from "node:child_process";
 import { constants } from "node:os";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
+import { platform } from "../../io/platform/platform.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { describeMs } from "../instance/describe.ts";
 import { RestartPolicy } from "../instance/restart-policy.ts";
@@ -93,7 +94,8 @@ export class ProcessSet {
     }
     this.#isStopping = true;
     this.#changed.wake();
-    for (const member of this.#living) askToStop(member, signal);
+    // On Windows, the Ctrl-C that caused this call has reached the children too.
+    for (const member of this.#living) askToStop(member, platform.hasSignals ? signal : undefined);
   }
 
   /**
@@ -237,10 +239,10 @@ export class ProcessSet {
   }
 }
 
-function askToStop(member: Member, signal: NodeJS.Signals): void {
+function askToStop(member: Member, signal: NodeJS.Signals | undefined): void {
   const { process } = member.child;
   const { message } = member.program.rules.stop;
   member.isAskedToStop = true;
   if (message !== undefined && process.connected) process.send(message);
-  else process.kill(signal);
+  else if (signal !== undefined) process.kill(platform.hasSignals ? signal : "SIGKILL");
 }

@@ -1,9 +1,9 @@
 // Defines `portal lock`, which holds a distributed lock until interrupted or while a command runs.
 
-import { spawn } from "node:child_process";
 import { type Command, Option } from "commander";
 import type { Client } from "../../../client/client.ts";
 import type { Lock } from "../../../client/recipes/lock.ts";
+import { spawnForeground } from "../../../io/process/foreground.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { plainRange } from "../../output/printer.ts";
@@ -88,20 +88,18 @@ async function holdUntil(
 async function runHolding(
   run: CommandRun,
   held: Lock,
-  [file = "", ...commandArgs]: readonly string[],
+  command: readonly string[],
   interrupted: AbortSignal,
 ): Promise<void> {
-  const child = spawn(file, commandArgs, {
-    stdio: ["inherit", "inherit", "inherit"],
-    env: {
-      ...run.cli.io.env,
-      PORTAL_LOCK_KEY: held.key,
-      PORTAL_LOCK_REV: String(held.revision),
-      ETCD_LOCK_KEY: held.key,
-      ETCD_LOCK_REV: String(held.header.revision),
-    },
-  });
-  const stop = () => child.kill("SIGTERM");
+  const environment = {
+    ...run.cli.io.env,
+    PORTAL_LOCK_KEY: held.key,
+    PORTAL_LOCK_REV: String(held.revision),
+    ETCD_LOCK_KEY: held.key,
+    ETCD_LOCK_REV: String(held.header.revision),
+  };
+  using running = spawnForeground({ command, environment }, { stdio: "inherit" });
+  const { child, stop } = running;
   // Only SIGTERM is forwarded. The command is in the same process group, so it receives Ctrl-C
   // directly.
   const onInterrupted = () => {
@@ -115,7 +113,7 @@ async function runHolding(
   });
   interrupted.removeEventListener("abort", onInterrupted);
   if (ended instanceof Error) {
-    throw new CommandError(ExitCode.error, `cannot run ${file}: ${ended.message}`);
+    throw new CommandError(ExitCode.error, `cannot run ${command[0]}: ${ended.message}`);
   }
   if (held.signal.aborted) {
     const message = `the lock was lost, so the command was stopped (exit code ${ended})`;

@@ -1,7 +1,7 @@
 // Runs a command for a watch event and waits for it to exit.
 
-import { spawn } from "node:child_process";
 import type { WatchBatch, WatchEvent } from "../../../client/watch/watch-event.ts";
+import { spawnForeground } from "../../../io/process/foreground.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
 import { goQuote } from "../../text/go-quote.ts";
 
@@ -12,11 +12,11 @@ export async function runForEvent(
   batch: WatchBatch,
   env: Readonly<Record<string, string | undefined>>,
 ): Promise<void> {
-  const [file = "", ...args] = words;
-  const child = spawn(file, args, {
-    stdio: ["ignore", "inherit", "inherit"],
-    env: { ...env, ...eventVariables(event, batch) },
-  });
+  using running = spawnForeground(
+    { command: words, environment: { ...env, ...eventVariables(event, batch) } },
+    { stdio: ["ignore", "inherit", "inherit"] },
+  );
+  const { child } = running;
   const problem = await new Promise<string>((resolve) => {
     child.on("error", (error) => resolve(error.message));
     child.on("exit", (code, signal) => {

@@ -116,8 +116,10 @@ async function restore(options: RestoreOptions, source: RestoreSource) {
       clock: systemClock,
       lookUpHost: async (name) => (await systemHostNames.addressesOf(name))[0] as string,
     });
-    // Link the WAL into the data directory, so that the server finds it without --wal-dir.
-    if (walDir !== undefined) await symlink(resolve(walDir), join(dataDir, "member", "wal"));
+    // Link the WAL into the data directory, so that the server finds it without --wal-dir. On
+    // Windows, a junction needs no privilege. Other systems ignore the type.
+    if (walDir !== undefined)
+      await symlink(resolve(walDir), join(dataDir, "member", "wal"), "junction");
     return restored;
   } catch (error) {
     if (error instanceof DatabaseDamagedError) {

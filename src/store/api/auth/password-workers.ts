@@ -6,6 +6,7 @@ import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 import { Status, StatusError } from "../../../base/status.ts";
 import { installation } from "../../../io/installation.ts";
+import { platform } from "../../../io/platform/platform.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { VerifiedPasswords } from "./verified-passwords.ts";
@@ -121,7 +122,7 @@ class BcryptWorker {
     this.#worker = new Worker(workerCode, {
       eval: true,
       env: {},
-      workerData: { library: library.path, niceness },
+      workerData: { library: library.path, niceness: platform.hasThreadPriority ? niceness : 0 },
     });
     this.#worker.unref();
     this.#worker.once("message", library.release).once("exit", library.release);
@@ -167,7 +168,7 @@ const workerCode = `
 const { parentPort, workerData } = require("node:worker_threads");
 const os = require("node:os");
 const bcrypt = require(workerData.library);
-if (process.platform === "linux") {
+if (workerData.niceness > 0) {
   try { os.setPriority(0, workerData.niceness); } catch {}
 }
 parentPort.on("message", (question) => {

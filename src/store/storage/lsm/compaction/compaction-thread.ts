@@ -5,6 +5,7 @@ import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { blockingDisk } from "../../../../io/disk/blocking-disk.ts";
 import { freeBytesIn } from "../../../../io/disk/no-space.ts";
+import { platform } from "../../../../io/platform/platform.ts";
 import { systemClock } from "../../../../io/time/clock.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { Throttle } from "./compaction-budget.ts";
@@ -18,7 +19,7 @@ const running = new Map<number, AbortController>();
 // On Linux, the priority applies to the calling thread only. It is not set to the minimum, because
 // compactions must keep up on a busy machine.
 try {
-  if (process.platform === "linux") setPriority(Math.min(19, getPriority() + 7));
+  if (platform.hasThreadPriority) setPriority(Math.min(19, getPriority() + 7));
 } catch {
   // If the priority cannot be changed, the rate limit alone restrains compactions.
 }
