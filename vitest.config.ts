@@ -1,10 +1,12 @@
 // Configures the tests that need only Node (see docs/internals/testing.md). By default, Vitest runs
 // the sources, with one process per file. `npm test` builds first and passes `--mode=compiled`,
 // which is several times faster.
+import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { patience } from "./src/base/testing/patience.ts";
+import { withSlashes } from "./tools/platform.mjs";
 import { root } from "./tools/support.mjs";
 import { compiledModules } from "./tools/test/compiled-modules.mjs";
 import { isolationOf, isTestFile } from "./tools/test/kinds.mjs";
@@ -12,7 +14,11 @@ import { LongestFirst } from "./tools/test/longest-first.mjs";
 import { Repository } from "./tools/test/repository.mjs";
 
 const repository = new Repository(root);
-const tests = repository.files.filter(isTestFile);
+// On Windows, the runner passes its selection in a file, because a command line is too short for it.
+const { PORTAL_TEST_LIST } = process.env;
+const tests = PORTAL_TEST_LIST
+  ? readFileSync(PORTAL_TEST_LIST, "utf8").split("\n")
+  : repository.files.filter(isTestFile);
 
 const common = {
   pool: "forks",
@@ -21,7 +27,9 @@ const common = {
   hookTimeout: 300_000,
   expect: { poll: patience },
   chaiConfig: { truncateThreshold: 400 },
-  server: { deps: { external: [new RegExp(`^${join(root, "dist/").replace(/\W/g, "\\$&")}`)] } },
+  server: {
+    deps: { external: [new RegExp(`^${withSlashes(join(root, "dist/")).replace(/\W/g, "\\$&")}`)] },
+  },
 };
 
 function project(name: "shared" | "alone" | "source") {

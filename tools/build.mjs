@@ -23,10 +23,10 @@ import {
   formatDuration,
   isInstalled,
   lockHash,
-  packageCommand,
   requireNode,
   root,
   say,
+  toolCommand,
 } from "./support.mjs";
 
 const stamp = join(root, "dist/.stamp");
@@ -91,20 +91,20 @@ function newestIn(folder) {
 function build(force) {
   say("building dist/ ...");
   const started = performance.now();
-  runOrFail(process.execPath, ["tools/codegen.mjs", ...(force ? ["--force"] : [])], "codegen");
+  runOrFail([process.execPath, "tools/codegen.mjs", ...(force ? ["--force"] : [])], "codegen");
   // Take the timestamp before tsc reads the sources, so that a file changed during the build
   // triggers another build. Take it after codegen, whose output must not trigger one.
   const startedAt = new Date();
   if (force) rmSync(join(root, "dist/.tsbuildinfo"), { force: true });
-  runOrFail(packageCommand("tsc"), ["-p", "tsconfig.build.json"], "the TypeScript build");
+  runOrFail(toolCommand("tsc", "-p", "tsconfig.build.json"), "the TypeScript build");
   for (const folder of ["dist/src", "dist/sim"]) removeOrphans(join(root, folder));
-  runOrFail(process.execPath, ["tools/build/runtime.mjs"], "bundling");
-  runOrFail(process.execPath, ["tools/build/page.mjs"], "the dashboard build");
+  runOrFail([process.execPath, "tools/build/runtime.mjs"], "bundling");
+  runOrFail([process.execPath, "tools/build/page.mjs"], "the dashboard build");
   writeStamp(startedAt);
   say(`built in ${formatDuration(performance.now() - started)}`);
 }
 
-function runOrFail(command, args, what) {
+function runOrFail([command, ...args], what) {
   const result = spawnSync(command, args, { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
   if (result.status !== 0) {
     rmSync(lock, { force: true });

@@ -7,11 +7,12 @@
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, relative, resolve } from "node:path";
+import { isAbsolute, join, relative, resolve, sep } from "node:path";
 import { parseArgs } from "node:util";
 import { ensureRunnable } from "./build.mjs";
 import { LocalCluster } from "./cluster/local-cluster.mjs";
 import { Screen, screenLines } from "./cluster/screen.mjs";
+import { isWindows, toolName } from "./platform.mjs";
 import { onShutdown } from "./shutdown.mjs";
 import { fail, requireNode, say } from "./support.mjs";
 
@@ -100,7 +101,7 @@ class InteractiveView {
     const { members, events } = cluster;
     const uptimeMs = performance.now() - startedMs;
     const facts = { members, events, selected: this.#selected, uptimeMs };
-    this.#screen.draw(screenLines({ ...facts, folder: shown(folder), tool: "bin/portal" }, paint));
+    this.#screen.draw(screenLines({ ...facts, folder: shown(folder), tool: toolName }, paint));
   }
 
   close() {
@@ -139,7 +140,9 @@ class PlainView {
     if (this.#hasPrintedUsage || !isWhole || !cluster.leader) return;
     this.#hasPrintedUsage = true;
     console.log(`ready: etcdctl --endpoints=${cluster.endpoints.join(",")} put greeting hello`);
-    console.log(`data and logs in ${shown(folder)}; SIGTERM or Ctrl-C stops all members`);
+    console.log(
+      `data and logs in ${shown(folder)}; ${isWindows ? "" : "SIGTERM or "}Ctrl-C stops all members`,
+    );
   }
 
   close() {}
@@ -175,7 +178,7 @@ function readArguments(words) {
 /** Formats a path relative to the working directory if it is inside it. */
 function shown(path) {
   const short = relative(process.cwd(), path);
-  return short.startsWith("..") ? path : `./${short}`;
+  return short.startsWith("..") || isAbsolute(short) ? path : `.${sep}${short}`;
 }
 
 function style(on, off) {

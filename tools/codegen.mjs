@@ -17,8 +17,8 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { grpcDescriptors } from "./codegen/grpc-descriptors.mjs";
 import { jsonTables } from "./codegen/json-tables.mjs";
+import { root, toolCommand } from "./support.mjs";
 
-const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 const protoFolder = join(root, "proto");
 const output = join(root, "src/wire/generated");
 const stamp = join(output, ".stamp");
@@ -68,16 +68,20 @@ function generate() {
       },
     ],
   };
-  const buf = join(root, "node_modules/.bin/buf");
-  execFileSync(buf, ["generate", "--template", JSON.stringify(template), "--include-imports"], {
-    cwd: root,
-    stdio: ["ignore", "inherit", "inherit"],
-    env: { ...process.env, BUF_CACHE_DIR: join(root, "node_modules/.cache/buf") },
-  });
+  const [buf, ...script] = toolCommand("buf");
+  execFileSync(
+    buf,
+    [...script, "generate", "--template", JSON.stringify(template), "--include-imports"],
+    {
+      cwd: root,
+      stdio: ["ignore", "inherit", "inherit"],
+      env: { ...process.env, BUF_CACHE_DIR: join(root, "node_modules/.cache/buf") },
+    },
+  );
   for (const file of readdirSync(output, { recursive: true })) {
     if (file.endsWith(".ts")) adjustDecoders(join(output, file));
   }
-  const image = execFileSync(buf, ["build", "proto", "-o", "-#format=json"], {
+  const image = execFileSync(buf, [...script, "build", "proto", "-o", "-#format=json"], {
     cwd: root,
     stdio: ["ignore", "pipe", "inherit"],
     maxBuffer: 16 * 1024 * 1024,

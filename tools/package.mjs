@@ -3,8 +3,10 @@
 // that runs this script.
 //
 //     npm run package [-- --out DIRECTORY]     The default is dist/package.
+
 import { execFileSync } from "node:child_process";
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -16,6 +18,7 @@ import {
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { ensureBuilt } from "./build.mjs";
+import { isWindows } from "./platform.mjs";
 import { fail, requireNode, root, say } from "./support.mjs";
 
 const out = resolve(readOptions().out ?? join(root, "dist/package"));
@@ -27,9 +30,11 @@ const { writeExecutable } = await import("./package/executable.mjs");
 const { manPage } = await import("./package/man-page.mjs");
 
 say(`building the executable with Node ${process.versions.node} ...`);
-const portal = place("bin/portal");
+const portal = place(isWindows ? "bin/portal.exe" : "bin/portal");
 const licenses = await writeExecutable(portal);
-symlinkSync("portal", place("bin/etcd"));
+// On Windows, only administrators may create symbolic links, and FAT has no hard links.
+if (isWindows) copyFileSync(portal, place("bin/etcd.exe"));
+else symlinkSync("portal", place("bin/etcd"));
 const completion = (shell) => execFileSync(portal, ["completion", shell]);
 const files = {
   "share/man/man1/portal.1": await manPage(),
@@ -41,7 +46,9 @@ const files = {
 for (const [name, content] of Object.entries(files)) writeFileSync(place(name), content);
 say(`${relative(".", portal)} is ready, ${Math.round(statSync(portal).size / 1e6)} MB`);
 say(
-  `to install it with the etcd alias, man page and completions: cp -RP ${relative(".", out)}/* /usr/local/`,
+  isWindows
+    ? `to install it with etcd.exe, add ${join(out, "bin")} to your Path`
+    : `to install it with the etcd alias, man page and completions: cp -RP ${relative(".", out)}/* /usr/local/`,
 );
 
 function readOptions() {
@@ -64,7 +71,7 @@ function place(name) {
 }
 
 function nodeLicense() {
-  const file = ["../LICENSE", "../share/doc/nodejs/LICENSE"]
+  const file = (isWindows ? ["LICENSE"] : ["../LICENSE", "../share/doc/nodejs/LICENSE"])
     .map((name) => join(dirname(process.execPath), name))
     .find(existsSync);
   const address = `https://github.com/nodejs/node/blob/${process.version}/LICENSE`;

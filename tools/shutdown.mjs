@@ -1,16 +1,20 @@
 // Detects when `npm start` and `npm run cluster` should stop: on a signal, or when npm exits. Under
 // nohup, they outlive the terminal.
+import { isWindows } from "./platform.mjs";
+
 const startedBy = process.ppid;
+const hadLiveParent = startedBy > 0 && exists(startedBy);
 
 /** Calls `end` with the signal to forward to child processes. It requires a built dist/. */
 export async function onShutdown(end) {
   // npm exits on a signal without forwarding it, so watch for the parent process to disappear.
   const parentWatch = setInterval(() => {
-    if (process.ppid === startedBy) return;
+    if (isParentAlive()) return;
     clearInterval(parentWatch);
     end("SIGTERM");
   }, 500).unref();
-  for (const signal of ["SIGINT", "SIGTERM", "SIGQUIT"]) process.on(signal, () => end(signal));
+  for (const signal of ["SIGINT", "SIGTERM", "SIGQUIT", "SIGBREAK"])
+    process.on(signal, () => end(signal));
   const { ignoresHangups, closeDeadTerminalsOnExit } = await import(
     "../dist/src/io/runtime/hangup.js"
   );
@@ -18,4 +22,18 @@ export async function onShutdown(end) {
   const outlivesTerminal = ignoresHangups(process.env);
   // SIGHUP terminates npm even under nohup, so stop watching the parent in that case.
   process.on("SIGHUP", () => (outlivesTerminal ? clearInterval(parentWatch) : end("SIGTERM")));
+}
+
+/** Unix gives an orphan a new parent. Windows keeps reporting the PID of the one that has exited. */
+function isParentAlive() {
+  if (!isWindows) return process.ppid === startedBy;
+  return !hadLiveParent || exists(startedBy);
+}
+
+function exists(pid) {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return error.code !== "ESRCH";
+  }
 }

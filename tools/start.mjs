@@ -8,8 +8,9 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { constants } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, join, sep } from "node:path";
 import { ensureRunnable } from "./build.mjs";
+import { isWindows, requestStop, stoppableEnvironment, toolName } from "./platform.mjs";
 import { onShutdown } from "./shutdown.mjs";
 import { fail, requireNode, root, say, servingFlags } from "./support.mjs";
 
@@ -26,7 +27,7 @@ const usage = `Usage: npm start [-- FLAGS]
   --transfer-listen H:P     where the dashboard listens
 
 Other flags go to the member, such as --data-dir DIR or --listen-client-urls http://127.0.0.1:2479.
-\`bin/portal server --help\` lists them.`;
+\`${toolName} server --help\` lists them.`;
 
 requireNode();
 if (process.argv.some((word) => word === "--help" || word === "-h")) {
@@ -55,7 +56,7 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     if (!isRunning(scheduler)) process.exit(code);
     isEnding = true;
     scheduler.on("exit", () => process.exit(code));
-    scheduler.kill("SIGTERM");
+    requestStop(scheduler, "SIGTERM");
   });
 
   function startScheduler(args) {
@@ -92,9 +93,11 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
   function end(signal) {
     const isFirst = !isEnding;
     isEnding = true;
-    if (!isRunning(scheduler)) member.kill(signal);
-    else if (isFirst) scheduler.on("exit", () => member.kill(signal));
-    if (isRunning(scheduler)) scheduler.kill(signal === "SIGINT" ? signal : "SIGTERM");
+    const stopMember = () => requestStop(member, signal);
+    if (!isRunning(scheduler)) return stopMember();
+    if (isFirst) scheduler.on("exit", stopMember);
+    if (isWindows && !isFirst) scheduler.kill();
+    else requestStop(scheduler, signal === "SIGINT" ? signal : "SIGTERM");
   }
 
   await onShutdown(end);
@@ -102,14 +105,14 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
 
 /**
  * Spawns a child in its own process group. Ctrl-C then reaches only this process, which stops the
- * children in order.
+ * children in order. On Windows that would cost the child its console, so it ignores Ctrl-C instead.
  */
 function run(args, environment = {}) {
   return spawn(process.execPath, args, {
     stdio: ["ignore", "inherit", "inherit", "ipc"],
-    detached: true,
+    detached: !isWindows,
     // PORTAL_TOOL is the name by which printed hints refer to the command.
-    env: { ...ownEnvironment(), PORTAL_TOOL: "bin/portal", ...environment },
+    env: { ...ownEnvironment(), PORTAL_TOOL: toolName, ...stoppableEnvironment, ...environment },
   });
 }
 
@@ -118,11 +121,13 @@ function run(args, environment = {}) {
  * under any other agent.
  */
 function ownEnvironment() {
-  const isNpms = (name) => /^(npm_|INIT_CWD$)/.test(name);
-  const own = Object.fromEntries(Object.entries(process.env).filter(([name]) => !isNpms(name)));
-  const folders = (own.PATH ?? "").split(delimiter);
-  const isNpmsFolder = (folder) => /node_modules\/\.bin$|node-gyp-bin$/.test(folder);
-  return { ...own, PATH: folders.filter((folder) => !isNpmsFolder(folder)).join(delimiter) };
+  // Windows ignores the case of these names, and usually spells the last one "Path".
+  const omitted = new RegExp("^(npm_|INIT_CWD$|PATH$)", isWindows ? "i" : "");
+  const own = Object.entries(process.env).filter(([name]) => !omitted.test(name));
+  const folders = (process.env.PATH ?? "").split(delimiter);
+  const isNpmsFolder = (folder) => /node_modules[\\/]\.bin$|node-gyp-bin$/.test(folder);
+  const PATH = folders.filter((folder) => !isNpmsFolder(folder)).join(delimiter);
+  return { ...Object.fromEntries(own), PATH };
 }
 
 function isRunning(child) {
@@ -169,7 +174,7 @@ function withDefaults(userArguments) {
     if (settingOf(flag) === undefined) defaults.push(`--${flag}`, value);
   };
   const address = "http://127.0.0.1:2379";
-  setDefault("data-dir", "./portal-data");
+  setDefault("data-dir", `.${sep}portal-data`);
   setDefault("listen-client-urls", address);
   // The agent runs commands that it reads from the store, so web pages open in a local browser must
   // not be able to write to it.

@@ -1,10 +1,12 @@
 // Helpers that the scripts share: the repository root, checks of the installed packages, and
-// running commands. It imports only node: modules, because it runs before anything is installed.
+// running commands. It imports no package, because it runs before anything is installed.
+
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, lstatSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { isWindows, npmCommand } from "./platform.mjs";
 
 export const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 
@@ -72,21 +74,23 @@ export function ensureInstalled() {
   }
   say("installing packages (npm ci) ...");
   const started = performance.now();
-  const npm = process.platform === "win32" ? "npm.cmd" : "npm";
   // NODE_ENV=production or an `omit` setting would otherwise skip the compiler or its native
   // binary.
   const everything = ["--include=dev", "--include=optional"];
-  const result = spawnSync(
-    npm,
-    ["ci", ...everything, "--no-audit", "--no-fund", "--loglevel=error"],
-    {
-      cwd: root,
-      // Skip the build in the prepare script, so that a compile error is not reported as a registry
-      // failure.
-      env: { ...process.env, PORTAL_BUILD_FOLLOWS: "1" },
-      stdio: ["ignore", "inherit", "inherit"],
-    },
-  );
+  const [npm, ...words] = npmCommand([
+    "ci",
+    ...everything,
+    "--no-audit",
+    "--no-fund",
+    "--loglevel=error",
+  ]);
+  const result = spawnSync(npm, words, {
+    cwd: root,
+    // Skip the build in the prepare script, so that a compile error is not reported as a registry
+    // failure.
+    env: { ...process.env, PORTAL_BUILD_FOLLOWS: "1" },
+    stdio: ["ignore", "inherit", "inherit"],
+  });
   if (result.error?.code === "ENOENT") fail("npm was not found; it comes with Node.");
   if (result.status !== 0) {
     fail(
@@ -127,7 +131,22 @@ export function run(command, args, options = {}) {
   });
 }
 
-/** Returns the path of a command that an installed package provides. */
+const commandScripts = {
+  tsc: "typescript/bin/tsc",
+  biome: "@biomejs/biome/bin/biome",
+  buf: "@bufbuild/buf/bin/buf",
+};
+
+/**
+ * Returns the command line that runs one of the build tools. On Windows, node_modules/.bin has only
+ * batch files, so Node runs the package's script directly.
+ */
+export function toolCommand(name, ...words) {
+  if (!isWindows) return [packageCommand(name), ...words];
+  return [process.execPath, join(root, "node_modules", commandScripts[name]), ...words];
+}
+
+/** Returns the path of a command that an installed package provides. Windows cannot start it. */
 export function packageCommand(name) {
   return join(root, "node_modules/.bin", name);
 }

@@ -1,11 +1,14 @@
 // The runner behind `npm test` and its variants. It installs and builds whatever is missing, checks
 // the sources and runs the tests that need only Node. Its last line has the totals, even after an
 // interruption. See docs/internals/testing.md.
+
 import { constants } from "node:os";
 import { ensureBuilt } from "./build.mjs";
+import { isWindows } from "./platform.mjs";
 import { fail, formatDuration, requireNode, root, say } from "./support.mjs";
 import { runChecks } from "./test/checks.mjs";
 import { makePlan, UsageError, usage } from "./test/plan.mjs";
+import { withoutPosixTests } from "./test/posix-tests.mjs";
 import { Repository } from "./test/repository.mjs";
 import { RunScope } from "./test/run-scope.mjs";
 import { runVitest } from "./test/run-vitest.mjs";
@@ -23,7 +26,8 @@ function planOrExit(words) {
     process.exit(0);
   }
   try {
-    return makePlan(words, new Repository(root));
+    const whole = makePlan(words, new Repository(root));
+    return isWindows ? { ...whole, ...withoutPosixTests(whole.files) } : whole;
   } catch (error) {
     if (error instanceof UsageError) fail(error.message);
     throw error;
@@ -43,6 +47,8 @@ async function runPlan() {
     });
   }
   say(`${plan.title}\n        ${plan.length} length, on Node ${process.versions.node}`);
+  for (const note of plan.notes ?? []) say(note);
+  if (plan.files.length === 0) fail("none of the selected tests can run on this system.");
   await Promise.all([runChecks(plan.checks, scope, tally), runVitest(plan, scope, tally)]);
 
   const { lines, passed, failed } = tally.summary({ isInterrupted: interruption !== undefined });

@@ -1,6 +1,8 @@
 // Collects the licences of bundled packages, which must be distributed with their code.
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 
 const dashboardPackages = ["preact", "uplot"].map((name) => join(root, "node_modules", name));
@@ -11,7 +13,10 @@ const dashboardPackages = ["preact", "uplot"].map((name) => join(root, "node_mod
  */
 export function licensesOf(files) {
   const folderOf = (file) => /^[^\0]*\/node_modules\/(@[^/]+\/)?[^/.][^/]*/.exec(file)?.[0] ?? [];
-  const folders = new Set([...files.flatMap(folderOf), ...dashboardPackages]);
+  const folders = new Set([
+    ...files.map(withSlashes).flatMap(folderOf),
+    ...dashboardPackages.map(withSlashes),
+  ]);
   return [...folders].map(licenseOf).sort().join("\n\n");
 }
 

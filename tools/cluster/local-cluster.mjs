@@ -1,13 +1,17 @@
 // Starts, stops and monitors the members of a local cluster, one process each. The ports and the
 // number of members are stored with the data, because a cluster identifies its members by address.
+
 import { spawn } from "node:child_process";
 import { createWriteStream, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { root } from "../support.mjs";
+import { isWindows, requestStop, stoppableEnvironment } from "../platform.mjs";
+import { root, servingFlags } from "../support.mjs";
 
-const portal = join(root, "bin/portal");
+const [portal, ...launcherArguments] = isWindows
+  ? [process.execPath, ...servingFlags, join(root, "bin/portal.cjs")]
+  : [join(root, "bin/portal")];
 const layoutName = "cluster.json";
 const portStep = 2;
 const statusTimeoutMs = 400;
@@ -150,6 +154,7 @@ class LocalMember {
     const child = spawn(
       portal,
       [
+        ...launcherArguments,
         "server",
         `--name=${name}`,
         `--data-dir=${dataDir}`,
@@ -160,7 +165,10 @@ class LocalMember {
         `--initial-cluster=${initialCluster}`,
         ...this.#facts.serverArguments,
       ],
-      { stdio: ["ignore", "pipe", "pipe"] },
+      {
+        stdio: ["ignore", "pipe", "pipe", ...(isWindows ? ["ipc"] : [])],
+        env: { ...process.env, ...stoppableEnvironment },
+      },
     );
     const log = createWriteStream(join(folder, `${name}.log`), { flags: "a" });
     child.stdout.pipe(log, { end: false });
@@ -199,12 +207,13 @@ class LocalMember {
 
   /** Stops the member gracefully with SIGTERM. */
   terminate() {
-    this.#child?.kill("SIGTERM");
+    if (this.#child) requestStop(this.#child, "SIGTERM");
   }
 
   /** Pauses the member with SIGSTOP, or resumes it. */
   togglePause() {
     if (!this.#child) return;
+    if (isWindows) return this.#report("Windows has no signal that pauses a process");
     this.#isPaused = !this.#isPaused;
     this.#child.kill(this.#isPaused ? "SIGSTOP" : "SIGCONT");
     this.#report(`${this.name} ${this.#isPaused ? "is paused" : "resumes"}`);
@@ -242,7 +251,7 @@ class LocalMember {
     if (!child) return;
     const ended = new Promise((resolve) => child.once("close", resolve));
     if (this.#isPaused) child.kill("SIGCONT");
-    child.kill("SIGTERM");
+    requestStop(child, "SIGTERM");
     await Promise.race([ended, sleep(stopTimeoutMs, undefined, { ref: false })]);
     if (child.exitCode === null && child.signalCode === null) child.kill("SIGKILL");
     await ended;

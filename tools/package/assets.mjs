@@ -1,5 +1,6 @@
 // Collects the executable's assets, under the names that src/launch/executable-installation.ts
 // looks up.
+
 import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -11,10 +12,14 @@ import {
   threads,
 } from "../build/bundles.mjs";
 import { licensesOf } from "../build/licenses.mjs";
+import { isWindows, withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 
 const require = createRequire(import.meta.url);
 const installation = join(root, "src/launch/executable-installation.ts");
+
+/** On Windows, the agent also needs ffi-rs (see src/io/process/windows/win32.ts). */
+const addons = isWindows ? [...nativePackages, "ffi-rs"] : nativePackages;
 
 const withOwnInstallation = {
   name: "with-own-installation",
@@ -46,12 +51,12 @@ export async function gatherAssets() {
     ...chunks.map(({ fileName, code }) => [fileName, code]),
     ...(await Promise.all(threads.map(threadAsset))),
     ...["package.json", ...page].map((path) => [path, readFileSync(join(root, path))]),
-    ...nativePackages.map((name) => [`addons/${name}`, readFileSync(addonOf(name))]),
+    ...addons.map((name) => [`addons/${name}`, readFileSync(addonOf(name))]),
   ]);
   assets.set("assets.json", JSON.stringify([...assets.keys()]));
   const sources = [
     ...chunks.flatMap((chunk) => chunk.moduleIds),
-    ...nativePackages.map((name) => require.resolve(name)),
+    ...addons.map((name) => require.resolve(name)),
   ];
   return { main: main.code, assets, licenses: licensesOf(sources) };
 }
@@ -66,6 +71,6 @@ async function threadAsset(name) {
 function addonOf(name) {
   require(name);
   return Object.keys(require.cache).find(
-    (path) => path.endsWith(".node") && path.includes(`/${name}`),
+    (path) => path.endsWith(".node") && withSlashes(path).includes(`/${name}`),
   );
 }

@@ -1,14 +1,14 @@
 // The source checks that run alongside the tests. They omit the type check of src/ and sim/, which
 // the build performs.
-import { packageCommand, say } from "../support.mjs";
+import { say, toolCommand } from "../support.mjs";
 
-const tsc = (project) => [packageCommand("tsc"), "--noEmit", "-p", project];
+const tsc = (project) => toolCommand("tsc", "--noEmit", "-p", project);
 
 const checks = {
   tidy: { title: "tidy", command: [process.execPath, "tools/tidy/tidy.mjs"], script: "tidy" },
   lint: {
     title: "lint and format",
-    command: [packageCommand("biome"), "check", "--error-on-warnings"],
+    command: toolCommand("biome", "check", "--error-on-warnings"),
     script: "format",
   },
   pageTypes: {

@@ -1,7 +1,9 @@
 // Orders test files with the long ones first, so that none runs alone at the end. Files that share
 // a process are adjacent, because Vitest reuses a process only if the next file can use it.
+
 import { relative } from "node:path";
 import { BaseSequencer } from "vitest/node";
+import { withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 
 /**
@@ -27,6 +29,8 @@ export class LongestFirst extends BaseSequencer {
 }
 
 function rankOf({ moduleId, project }) {
-  const rank = longTests.findIndex((start) => relative(root, moduleId).startsWith(start));
+  const rank = longTests.findIndex((start) =>
+    withSlashes(relative(root, moduleId)).startsWith(start),
+  );
   return rank >= 0 ? rank : longTests.length + (project.config.isolate ? 0 : 1);
 }

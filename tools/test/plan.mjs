@@ -2,6 +2,7 @@
 //
 // `npm test` and `--rest` together always cover `--all`, because the selection for `--rest` does
 // not depend on git.
+import { withSlashes } from "../platform.mjs";
 import { isTestFile, kindOf } from "./kinds.mjs";
 import { testsReaching } from "./reach.mjs";
 
@@ -69,7 +70,9 @@ function parseWords(words) {
 
 function named(paths, tests, { root }) {
   const files = paths.flatMap((path) => {
-    const part = path.replace(`${root}/`, "").replace(/^\.\//, "");
+    const part = withSlashes(path)
+      .replace(`${withSlashes(root)}/`, "")
+      .replace(/^\.\//, "");
     const found = tests.filter((test) => test.includes(part));
     if (found.length > 0) return found;
     throw new UsageError(`no test file has "${part}" in its path; --all --list shows them.`);

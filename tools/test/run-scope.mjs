@@ -3,11 +3,13 @@
 // A process group is not enough, because agents, guards and workers deliberately leave theirs and
 // outlive their parents. They all inherit TMPDIR, however, which is unique to this run. Without
 // /proc, only the process groups are killed.
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { isWindows } from "../platform.mjs";
 import { root, say } from "../support.mjs";
 
 export class RunScope {
@@ -28,10 +30,11 @@ export class RunScope {
     const stream = capture ? "pipe" : "inherit";
     const child = spawn(program, words, {
       cwd: root,
-      env: { ...process.env, ...env, TMPDIR: this.folder },
+      env: { ...process.env, ...env, TMPDIR: this.folder, ...(isWindows && { TEMP: this.folder }) },
       stdio: ["ignore", stream, stream],
       // Only the runner may receive Ctrl-C. Servers that received it would fail their tests.
-      detached: true,
+      // On Windows, a detached process would lose the console that it prints to.
+      detached: !isWindows,
     });
     const chunks = [];
     child.stdout?.on("data", (chunk) => chunks.push(chunk));
@@ -43,6 +46,8 @@ export class RunScope {
 
   endProcesses() {
     this.isEnded = true;
+    // On Windows, each Node process takes its children with it.
+    if (isWindows) return void [...this.#children].map((child) => child.kill());
     const groups = [...this.#children].map(({ pid }) => -pid);
     // Stop all processes before killing them, so that none can spawn another or report another's
     // death.

@@ -1,16 +1,20 @@
 // Runs a plan's files with Vitest, on the current Node, and reads the results from the journal.
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { isWindows } from "../platform.mjs";
 import { root } from "../support.mjs";
 
 export async function runVitest({ files, length, vitestOptions }, scope, tally) {
   const journal = join(scope.folder, "journal");
   writeFileSync(journal, "");
+  const list = join(scope.folder, "list");
+  writeFileSync(list, files.join("\n"));
   const command = [
     process.execPath,
     join(root, "node_modules/vitest/vitest.mjs"),
     "run",
-    ...files.map((file) => join(root, file)),
+    ...(isWindows ? [] : files.map((file) => join(root, file))),
     "--reporter=default",
     `--reporter=${join(root, "tools/test/journal-reporter.mjs")}`,
     "--reporter=json",
@@ -21,6 +25,7 @@ export async function runVitest({ files, length, vitestOptions }, scope, tally) 
   const env = {
     PORTAL_TEST_LENGTH: length,
     PORTAL_TEST_JOURNAL: journal,
+    PORTAL_TEST_LIST: isWindows ? list : undefined,
     // Loading extra CA certificates adds 50 ms to every Node start, and no test connects to other
     // machines.
     NODE_EXTRA_CA_CERTS: undefined,

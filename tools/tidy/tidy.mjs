@@ -4,6 +4,7 @@
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
+import { withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 import { checkKind, isTestFile } from "../test/kinds.mjs";
 import { checkCycles } from "./cycles.mjs";
@@ -20,7 +21,7 @@ const skippedFolders = new Set([
 ]);
 const checkedNames = /\.(?:ts|tsx|mts|mjs|js|md|json|proto|go|sh|ya?ml)$|^[^.]+$/;
 
-const wanted = process.argv.slice(2);
+const wanted = process.argv.slice(2).map(withSlashes);
 const exceptions = JSON.parse(readFileSync(join(root, "tools/tidy/exceptions.json"), "utf8"));
 const files = listFiles().filter(
   (path) => wanted.length === 0 || wanted.some((prefix) => path.startsWith(prefix)),
@@ -58,7 +59,7 @@ function listFiles() {
       if (entry.isDirectory()) {
         if (!skippedFolders.has(entry.name)) walk(path);
       } else if (checkedNames.test(entry.name)) {
-        found.push(relative(root, path));
+        found.push(withSlashes(relative(root, path)));
       }
     }
   };
