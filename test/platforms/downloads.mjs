@@ -1,0 +1,35 @@
+// Installs npm packages for the platform tests, and keeps them between runs.
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../../tools/support.mjs";
+
+export const cacheFolder = join(root, "node_modules/.cache/portal/platforms");
+
+/**
+ * Returns a directory in which `make` has run. The result is reused for the same `key`, so callers
+ * must not change it.
+ */
+export function cached(key, make) {
+  const folder = join(cacheFolder, createHash("sha256").update(key).digest("hex").slice(0, 16));
+  if (existsSync(folder)) return folder;
+  mkdirSync(cacheFolder, { recursive: true });
+  const draft = mkdtempSync(`${folder}-`);
+  try {
+    make(draft);
+    renameSync(draft, folder);
+  } finally {
+    rmSync(draft, { recursive: true, force: true });
+  }
+  return folder;
+}
+
+/** Returns the node_modules directory that `npm install` creates with these arguments. */
+export function installed(words) {
+  const folder = cached(words.join(" "), (cwd) => {
+    writeFileSync(join(cwd, "package.json"), "{}");
+    execFileSync("npm", ["install", "--no-audit", "--no-fund", ...words], { cwd, stdio: "pipe" });
+  });
+  return join(folder, "node_modules");
+}

@@ -1,0 +1,164 @@
+// Runs on Windows, in a built clone: `npm start`, the README's tour, workers, and a crash and restart.
+// It prints one line of JSON for each step, and stops at the first failure.
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { Client, prefix } from "portal-kv";
+
+const stepTimeoutMs = 120_000;
+const folder = mkdtempSync(join(tmpdir(), "portal tour "));
+const [endpoint, peer] = [await freeAddress(), await freeAddress()];
+const env = { ...process.env, PORTAL_ENDPOINTS: endpoint };
+const client = new Client({ endpoints: endpoint });
+let launcher;
+let printed = "";
+
+await step("npm start serves from a new directory, and prints commands for Windows", async () => {
+  await start();
+  assert.match(printed, /bin\\portal put/);
+});
+
+await step("the README's keys, through bin\\portal", async () => {
+  const line = `bin\\portal put greeting hello && bin\\portal put greeting "good bye"`;
+  const { stdout } = await promisify(execFile)(line, { env, shell: true });
+  assert.equal(stdout, "OK\nOK\n");
+  assert.equal((await client.get("greeting")).text, "good bye");
+});
+
+await step("lock and watch pass arguments to a .cmd file as text", async () => {
+  writeFileSync(join(folder, "show.cjs"), "console.log(JSON.stringify(process.argv.slice(2)))");
+  writeFileSync(join(folder, "show.cmd"), '@node "%~dp0show.cjs" %*\r\n');
+  // Wine's cmd.exe expands % repeatedly, so only windows-command.test.ts covers that character.
+  const words = ["a b", 'x"&echo injected', "", "^|<>()!OS!", "c:\\d e\\"];
+  const command = ["--", join(folder, "show"), ...words];
+  assert.deepEqual(JSON.parse(await portal("lock", "nightly", ...command)), words);
+  const args = ["bin/portal.cjs", "watch", "greeting", "--rev", "3", ...command];
+  const watch = spawn(process.execPath, args, { env });
+  let output = "";
+  watch.stdout.on("data", (chunk) => {
+    output += chunk;
+  });
+  await until(() => output.includes(JSON.stringify(words))).finally(() => watch.kill());
+});
+
+await step("the README's worker is restarted, and stops gracefully", async () => {
+  await portal("worker", "create", "demo", "--", "node", "examples/worker/hello.mjs");
+  const first = await readyPid("demo");
+  process.kill(first);
+  await until(async () => ![undefined, first].includes(await readyPid("demo")));
+  await portal("worker", "stop", "demo");
+  assert.match(await portal("worker", "logs", "demo"), /hello from demo\/0[\s\S]*goodbye from/);
+});
+
+const pidFile = join(folder, "pids");
+const pids = () => (existsSync(pidFile) ? readFileSync(pidFile, "utf8") : "");
+const pidOf = (role) => Number(new RegExp(`^${role} (\\d+)`, "m").exec(pids())?.[1]);
+
+await step(
+  "a shell worker passes a command check, and has its own log beside a namesake",
+  async () => {
+    const run = { shell: `node test\\platforms\\windows\\family.cjs "${pidFile}"` };
+    const probe = { command: [join(folder, "show")] };
+    const checks = { ready: { probe, intervalMs: 3_000, timeoutMs: 30_000 } };
+    const file = join(folder, "worker.json");
+    writeFileSync(file, JSON.stringify({ name: "Demo", directory: process.cwd(), run, checks }));
+    await portal("worker", "apply", file);
+    await until(() => pidOf("orphan"));
+    assert.doesNotMatch(await portal("worker", "logs", "Demo"), /hello/);
+  },
+);
+
+await step("a crash loses no acknowledged write, and the new agent adopts the worker", async () => {
+  const before = await readyPid("Demo");
+  let acknowledged = 0;
+  const exited = once(launcher, "exit");
+  for (; acknowledged < 100; acknowledged++) await client.put(`k/${acknowledged}`, "v");
+  // Windows terminates the member and the agent together with their parent.
+  launcher.kill();
+  await exited;
+  await until(() => isFree(endpoint));
+  await start();
+  assert.equal((await client.kv.count(prefix("k/"))).count, acknowledged);
+  assert.equal(await readyPid("Demo"), before);
+  assert.ok(isAlive(pidOf("worker")));
+});
+
+await step("stopping a worker ends its whole process tree", async () => {
+  assert.ok(isAlive(pidOf("orphan")));
+  await portal("worker", "stop", "Demo");
+  await until(() => !isAlive(pidOf("worker")) && !isAlive(pidOf("orphan")));
+});
+process.exit(0);
+
+async function step(name, body) {
+  const late = sleep(stepTimeoutMs).then(() => assert.fail("the step timed out"));
+  const failure = await Promise.race([body(), late]).then(
+    () => undefined,
+    (error) => `${error.stack}\n${error.stdout ?? ""}\n${printed}`,
+  );
+  console.log(JSON.stringify({ name, failure }));
+  if (failure !== undefined) process.exit(1);
+}
+
+async function start() {
+  const flags = [
+    ...["--data-dir", join(folder, "data"), "--listen-native-urls=", "--no-transfer"],
+    ...["--listen-client-urls", `http://${endpoint}`, "--listen-peer-urls", `http://${peer}`],
+  ];
+  printed = "";
+  launcher = spawn(process.execPath, ["tools/start.mjs", ...flags]);
+  for (const stream of [launcher.stdout, launcher.stderr])
+    stream.on("data", (chunk) => {
+      printed += chunk;
+    });
+  await until(() => {
+    assert.equal(launcher.exitCode, null);
+    return /put greeting/.test(printed);
+  });
+  await until(async () => (await client.kv.count(prefix("scheduler/agents/"))).count > 0);
+}
+
+async function portal(...args) {
+  const command = ["bin/portal.cjs", ...args];
+  return (await promisify(execFile)(process.execPath, command, { env })).stdout;
+}
+
+/** Returns the PID of the worker's first instance if that is ready. */
+async function readyPid(worker) {
+  const { instances } = JSON.parse(await portal("worker", "show", worker, "-w", "json"));
+  return instances.find(({ ready }) => ready)?.pid;
+}
+
+async function until(condition) {
+  while (!(await condition())) await sleep(200);
+}
+
+function isAlive(pid) {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
+async function freeAddress() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address();
+  await once(server.close(), "close");
+  return `127.0.0.1:${port}`;
+}
+
+async function isFree(address) {
+  const server = createServer().listen(Number(address.split(":")[1]), "127.0.0.1");
+  return once(server, "listening").then(
+    () => once(server.close(), "close"),
+    () => false,
+  );
+}
