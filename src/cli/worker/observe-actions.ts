@@ -2,6 +2,7 @@
 // `portal agents usage`.
 
 import { check } from "../../scheduler/control/check.ts";
+import { rangeOf } from "../../scheduler/control/log-range.ts";
 import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";
 import { maxLines } from "../../scheduler/control/read-log.ts";
 import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-usage.ts";
@@ -20,6 +21,8 @@ export interface LogFlags {
   readonly follow?: boolean;
   readonly lines?: number;
   readonly all?: boolean;
+  readonly since?: string;
+  readonly timestamps?: boolean;
   readonly search?: string;
   readonly stdout?: boolean;
   readonly stderr?: boolean;
@@ -33,7 +36,7 @@ export interface UsageFlags {
 
 export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
   const [name = "", slot] = onlyName(words, "worker", "portal worker logs demo").split("/");
-  const { follow = false, lines = 100, all, agent, stdout = false, stderr = false } = flags;
+  const { follow = false, lines = 0, timestamps, agent, stdout = false, stderr = false } = flags;
   if (lines > maxLines) {
     throw badArguments(
       `--lines: ${lines} is too large`,
@@ -46,13 +49,14 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
   const { signal } = interruption;
   await withAuthor(run, async ({ store }) => {
     const search = check(logsQuerySchema.shape.search, flags.search, "--search");
+    const range = rangeOf(flags, Date.now());
     const sources = await findLogs(store, name, { slot, agent });
     for await (const chunk of readWorkerLogs(store, sources, {
       slot,
       agent,
       follow,
-      lines,
-      all,
+      ...range,
+      timestamps,
       search,
       stream,
       signal,

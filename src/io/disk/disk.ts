@@ -9,6 +9,7 @@ import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
 import { GradualRemover } from "./gradual-remover.ts";
 import { withSharingRetries } from "./sharing-retries.ts";
+import { watchOnce } from "./watch-once.ts";
 
 /**
  * In a "durable" mode, a write resolves only when it has reached the disk, as if `datasync`
@@ -75,6 +76,13 @@ export interface Disk {
   removeGently?(path: string): Promise<void>;
   /** Syncs a directory, which makes the creation, renaming and removal of its entries durable. */
   syncFolder(folder: string): Promise<void>;
+  /** Returns when a file was last written, in milliseconds since the Unix epoch, if it exists. */
+  modifiedAt?(path: string): Promise<number | undefined>;
+  /**
+   * Calls `onChange` at the next change of a file, and returns a function that cancels this. Returns
+   * undefined if the file cannot be watched, so that the caller has to poll.
+   */
+  watchOnce?(path: string, onChange: () => void): (() => void) | undefined;
 }
 
 const durableFlag = platform.hasDurableOpenFlag ? fs.constants.O_DSYNC : 0;
@@ -119,6 +127,15 @@ const plainDisk: Disk = {
       await mkdir(folder, { mode: 0o700 });
     }
   },
+  async modifiedAt(path) {
+    try {
+      return (await stat(path)).mtimeMs;
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw error;
+    }
+  },
+  watchOnce,
   rename: (from, to) => rename(from, to),
   remove: (path) => rm(path, { recursive: true, force: true }),
   removeGently(path) {

@@ -7,6 +7,7 @@ import { unix } from "./unix.ts";
 export const linux: Platform = {
   ...unix,
   hasDurableOpenFlag: true,
+  reportsWritesToOpenFiles: true,
   directoryLock: "flock",
   lockOnOpenFlags: undefined,
   maxSocketPathBytes: 107,

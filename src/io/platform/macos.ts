@@ -8,6 +8,7 @@ export const macos: Platform = {
   // O_DSYNC and fsync(2) leave the data in the drive's cache. Only fcntl(F_FULLFSYNC) flushes it, and
   // libuv issues that for both fsync and fdatasync (uv__fs_fsync in src/unix/fs.c).
   hasDurableOpenFlag: false,
+  reportsWritesToOpenFiles: true,
   directoryLock: "open",
   // O_EXLOCK | O_NONBLOCK, from <sys/fcntl.h>.
   lockOnOpenFlags: 0x20 | 0x4,

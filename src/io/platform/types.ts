@@ -6,6 +6,8 @@ export interface Platform {
    * durable write is followed by fdatasync.
    */
   readonly hasDurableOpenFlag: boolean;
+  /** Whether `fs.watch` reports a write before the writer closes the file. */
+  readonly reportsWritesToOpenFiles: boolean;
   /** Whether an open file keeps others from replacing it or moving its directory. See sharing-retries.ts. */
   readonly hasSharingRules: boolean;
   /** How to open a directory for fsync, and the error codes that mean that it cannot be synced. */

@@ -6,6 +6,7 @@ import { shellCommand, shellPath, toSpawn } from "./windows-command.ts";
 export const windows: Platform = {
   // Write-through relies on the drive to honour it. fdatasync calls FlushFileBuffers, which does not.
   hasDurableOpenFlag: false,
+  reportsWritesToOpenFiles: false,
   hasSharingRules: true,
   // FlushFileBuffers needs write access. Some file systems and network shares refuse it anyway.
   directorySync: { flags: "r+", unsupported: ["EPERM", "EACCES", "EISDIR", "EINVAL", "ENOTSUP"] },

@@ -1,5 +1,5 @@
 // Tests reading logs and usage from an agent through the store.
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, statSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -13,9 +13,11 @@ import { readLog } from "../control/read-log.ts";
 import { readWorkerUsage } from "../control/read-usage.ts";
 import { signalWorker } from "../control/signal-worker.ts";
 import { readWorkerLogs, type WorkerLogOptions } from "../control/worker-logs.ts";
+import { LogTimes } from "../instance/log-times.ts";
 import { keys, prefixes } from "../model/keys.ts";
-import type { TailRecord } from "../model/records.ts";
+import { logRequestSchema, type TailRecord } from "../model/records.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
+import { RequestServer } from "./request-server.ts";
 import { serveRequests } from "./serve-requests.ts";
 import { UsageHistory } from "./usage-history.ts";
 
@@ -58,6 +60,14 @@ function open(logs = {}) {
     append(file: string, text: string) {
       mkdirSync(dirname(join(path, file)), { recursive: true });
       appendFileSync(join(path, file), text);
+    },
+    /** Appends to a slot's log at the given second since the Unix epoch, and indexes it. */
+    async appendAt(slot: string, second: number, text: string) {
+      const file = join(path, slot, "log");
+      mkdirSync(dirname(file), { recursive: true });
+      appendFileSync(file, text);
+      utimesSync(file, second, second);
+      await new LogTimes(dirname(file), systemDisk).record({ begin: 0, end: statSync(file).size });
     },
     tail(slot: string, agent: string, more: Partial<TailRecord>) {
       put(keys.tail("demo", slot, agent), {
@@ -238,4 +248,45 @@ test("a restarted agent does not send a signal again", async () => {
   await restartAgent(() => put(keys.signalRequest("one", "b"), { ...request, signal: "SIGUSR2" }));
   await expect.poll(() => signalled).toContain("SIGUSR2");
   expect(signalled).toEqual(["SIGHUP", "SIGUSR2"]);
+});
+
+test("merges instances in time order, and selects lines by time", async () => {
+  const { put, appendAt, read } = open();
+  put(keys.claim("demo", "1"), { agent: "one" });
+  await appendAt("1", 1, "one\n");
+  await appendAt("0", 2, "two\nfo");
+  await appendAt("1", 3, "three\n");
+  await appendAt("0", 4, "ur\nfive");
+  expect(await read()).toBe(
+    "demo/1 | one\ndemo/0 | two\ndemo/1 | three\ndemo/0 | four\ndemo/0 | five\n",
+  );
+  expect(await read({ slot: "0" })).toBe("two\nfour\nfive");
+  expect(await read({ since: 3_000, all: true, timestamps: true, search: "R" })).toBe(
+    "demo/1 | 1970-01-01T00:00:03.000Z three\ndemo/0 | 1970-01-01T00:00:04.000Z four\n",
+  );
+  expect(await read({ slot: "0", since: 3_000, all: true })).toBe("four\nfive\n");
+  expect(await read({ slot: "0", since: 1_000, lines: 1 })).toBe("five\n");
+  expect(await read({ since: 2_000, lines: 1, search: "o" })).toBe("demo/0 | four\n");
+  expect(await read({ since: 4_001, all: true })).toBe("");
+  expect(await read({ search: "000" })).toBe("");
+});
+
+test("reads the plain lines of an earlier agent, and fails if they cannot satisfy the query", async () => {
+  const { store, put, signal, appendAt, read } = open();
+  put(keys.agent("old"), {});
+  for (const slot of ["1", "2"]) put(keys.claim("demo", slot), { agent: "old" });
+  const respond = () => [{ bytes: Buffer.from("plain\n") }];
+  const old = new RequestServer(
+    { prefix: keys.logRequest("old", ""), schema: logRequestSchema, respond },
+    { clock: systemClock, log: silentLogger, store: store.client() },
+  );
+  signal.addEventListener("abort", () => void old.close());
+  await appendAt("0", 1, "timed\n");
+  expect(await read({ timestamps: true })).toBe(
+    "demo/1 | - plain\ndemo/2 | - plain\ndemo/0 | 1970-01-01T00:00:01.000Z timed\n",
+  );
+  expect(await read({ since: 1 })).toMatch(
+    /^demo\/0 \| timed\ndemo\/1 \| \(Agent "old" did not send/,
+  );
+  await expect(read({ since: 1, agent: "old" })).rejects.toMatchObject({ code: "conflict" });
 });

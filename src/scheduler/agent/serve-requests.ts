@@ -5,6 +5,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { errorFolderOf } from "../instance/log-files.ts";
 import { LogReader } from "../instance/log-reader.ts";
+import { LogTimes } from "../instance/log-times.ts";
 import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
 import {
@@ -15,6 +16,7 @@ import {
   usageRequestSchema,
 } from "../model/records.ts";
 import type { Delivery } from "../model/signals.ts";
+import { formatTimedLine } from "../model/timed-lines.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import type { Assignment } from "./assignment.ts";
 import { type Chunk, RequestServer, type RequestServerDependencies } from "./request-server.ts";
@@ -97,25 +99,41 @@ async function* serveLog(
   const folder = stderr ? errorFolderOf(own) : own;
   const open = (from: number | undefined, follow: boolean) =>
     new LogReader({ folder, signal, lines, from, follow }, dependencies);
-  const from = position ?? (all ? oldestPosition : undefined);
-  if (!search) {
+  const times = request.times ? new LogTimes(folder, dependencies.disk) : undefined;
+  const { since = 0 } = request;
+  // The index can point into a line, so begin early enough to get all of that line.
+  const oldest = ((await times?.positionAt(since)) ?? oldestPosition) - chunkBytes;
+  const from = position ?? (all ? oldest : undefined);
+  if (!search && !times) {
     const reader = open(from, follow);
     for await (const bytes of reader) yield { bytes, position: reader.position };
     return;
   }
   const start =
-    from === undefined
-      ? await findLast(open(oldestPosition, false), search, lines)
+    search && from === undefined
+      ? await findLast(open(oldest, false), search, lines)
       : { from, skip: 0 };
   const reader = open(start.from, follow);
   const finder = new LineFinder(search);
   let { skip } = start;
-  for await (const chunk of reader) {
-    const found = finder.take(chunk);
-    yield* chunksOf(found.slice(skip).join(""), reader.position - finder.restBytes);
+  let at: number | undefined;
+  const select = (found: readonly string[]): string => {
+    const wanted = (at ?? since) < since ? [] : found.slice(skip);
     skip = Math.max(0, skip - found.length);
+    return wanted.map((text) => formatTimedLine({ at, text })).join("");
+  };
+  for await (const chunk of reader) {
+    const end = reader.position;
+    const begin = end - chunk.length;
+    let [text, offset] = ["", 0];
+    for (const mark of (await times?.marksBetween(begin, end)) ?? [{ position: end, at }]) {
+      at = mark.at;
+      text += select(finder.take(chunk.subarray(offset, mark.position - begin)));
+      offset = mark.position - begin;
+    }
+    yield* chunksOf(text, end - finder.restBytes);
   }
-  if (!follow) yield* chunksOf(finder.finish().slice(skip).join(""));
+  if (!follow) yield* chunksOf(select(finder.finish()));
 }
 
 /**

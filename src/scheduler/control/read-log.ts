@@ -4,6 +4,7 @@ import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { LogRequest, TailRecord } from "../model/records.ts";
+import { formatTimedLine, parseTimedLine, type TimedLine } from "../model/timed-lines.ts";
 import type { Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 import type { LogSource } from "./log-sources.ts";
@@ -12,7 +13,7 @@ import { queryAgent } from "./query-agent.ts";
 type LogLocation = Pick<LogSource, "agent" | "worker" | "slot"> & Partial<LogSource>;
 
 export interface LogOptions
-  extends Pick<LogRequest, "lines" | "follow" | "all" | "stderr" | "search"> {
+  extends Pick<LogRequest, "lines" | "follow" | "all" | "stderr" | "search" | "times" | "since"> {
   readonly signal: AbortSignal;
 }
 
@@ -32,7 +33,7 @@ export async function* readLog(
   options: LogOptions,
 ): AsyncGenerator<Uint8Array, void> {
   const { agent, worker, slot, tail } = location;
-  const { follow, all, stderr, search, signal } = options;
+  const { follow, all, stderr, search, times, since, signal } = options;
   // Agents of earlier releases ignore `all`.
   const lines = all ? maxLines : options.lines;
   if (location.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
@@ -41,14 +42,14 @@ export async function* readLog(
     keyOf: keys.logRequest,
     subject: instanceId(worker, slot),
     signal,
-    request: { worker, slot, lines, follow, all, stderr, search },
+    request: { worker, slot, lines, follow, all, stderr, search, times, since },
     // An idle log that is being followed produces no chunks, so there is no timeout.
     timeoutMs: follow ? undefined : search ? searchTimeoutMs : responseTimeoutMs,
   });
   let hasAnswered = false;
   try {
     // Agents of earlier releases ignore `search`, so filter the lines here as well.
-    for await (const chunk of search ? linesOf(chunks, { search }) : chunks) {
+    for await (const chunk of search && !times ? matchingLines(chunks, search) : chunks) {
       hasAnswered = true;
       yield chunk;
     }
@@ -58,22 +59,50 @@ export async function* readLog(
   }
 }
 
-/** Regroups chunks into whole lines, filters them by `search`, and prefixes each with `label`. */
-export async function* linesOf(
-  chunks: AsyncIterable<Uint8Array>,
-  { search, label = "" }: { readonly search?: string; readonly label?: string },
-): AsyncGenerator<Uint8Array, void> {
-  const finder = new LineFinder(search);
-  const joined = (lines: readonly string[]) =>
-    lines.length > 0 ? [Buffer.from(label + lines.join(label))] : [];
-  for await (const chunk of chunks) yield* joined(finder.take(chunk));
-  yield* joined(finder.finish());
+/**
+ * Like `readLog`, but yields whole lines with their times. Also throws a ControlError if `since` is
+ * set and the agent cannot apply it.
+ */
+export async function* readTimedLines(
+  store: Store,
+  location: LogLocation,
+  options: LogOptions,
+): AsyncGenerator<TimedLine[], void> {
+  const search = options.search?.toLowerCase() ?? "";
+  let at: number | undefined;
+  const parse = (line: string): TimedLine | [] => {
+    const parsed = parseTimedLine(line);
+    // The rest of an overlong line has no time of its own.
+    at = parsed.at ?? at;
+    if (at !== undefined) return { at, text: parsed.text };
+    if (options.since === undefined) return line.toLowerCase().includes(search) ? parsed : [];
+    const message = `Agent "${location.agent}" did not send the times of its log lines`;
+    throw new ControlError("conflict", message, { hint: "upgrade the agent, or omit --since" });
+  };
+  const chunks = readLog(store, location, { ...options, times: true });
+  for await (const lines of linesOf(chunks, "")) yield lines.flatMap(parse);
 }
 
-function textOfTail(tail: TailRecord, { lines, stderr, search }: LogOptions): Uint8Array {
-  const kept = (stderr ? tail.errorLines : tail.lines) ?? [];
+async function* matchingLines(chunks: AsyncIterable<Uint8Array>, search: string) {
+  for await (const lines of linesOf(chunks, search)) {
+    if (lines.length > 0) yield Buffer.from(lines.join(""));
+  }
+}
+
+async function* linesOf(chunks: AsyncIterable<Uint8Array>, search: string) {
+  const finder = new LineFinder(search);
+  for await (const chunk of chunks) yield finder.take(chunk);
+  yield finder.finish();
+}
+
+/** The store has no times for these lines, so they all get the time of the copy. */
+function textOfTail(tail: TailRecord, options: LogOptions): Uint8Array {
+  const { lines, stderr, search, times, since = 0 } = options;
+  const kept = tail.at < since ? [] : ((stderr ? tail.errorLines : tail.lines) ?? []);
   const found = new LineFinder(search).take(Buffer.from(kept.map((line) => `${line}\n`).join("")));
-  const at = new Date(tail.at).toISOString();
-  const note = `portal: agent "${tail.agent}" is unreachable; these are the last lines of its log as of ${at}\n`;
-  return Buffer.from(found.slice(Math.max(0, found.length - lines)).join("") + note);
+  const copied = new Date(tail.at).toISOString();
+  const note = `portal: agent "${tail.agent}" is unreachable; these are the last lines of its log as of ${copied}\n`;
+  const at = times ? tail.at : undefined;
+  const shown = [...found.slice(Math.max(0, found.length - lines)), note];
+  return Buffer.from(shown.map((text) => formatTimedLine({ at, text })).join(""));
 }

@@ -1,21 +1,22 @@
-// Combines the logs of a worker's instances into one stream. With several logs, each line is
-// prefixed with its instance. The logs are output one after another, or interleaved when they are
-// followed.
+// Combines the logs of a worker's instances into one stream. With several logs, the lines are merged
+// in time order, and each is prefixed with its instance.
 
 import { anySignal } from "../../base/async/any-signal.ts";
-import { errorText } from "../../base/error-text.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { claimRecordSchema } from "../model/records.ts";
+import type { TimedLine } from "../model/timed-lines.ts";
 import { recordOf } from "../store/record.ts";
 import type { KeyChange, Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
-import { FollowedLogs, maxLogs } from "./followed-logs.ts";
+import { type LogEntry, LogMerger, maxLogs } from "./log-merger.ts";
 import { isChosen, type LogChoice, type LogSource } from "./log-sources.ts";
-import { type LogOptions, linesOf, readLog } from "./read-log.ts";
+import { type LogOptions, readLog, readTimedLines } from "./read-log.ts";
 
-export interface WorkerLogOptions extends Omit<LogOptions, "stderr">, LogChoice {
+export interface WorkerLogOptions extends Omit<LogOptions, "stderr" | "times">, LogChoice {
+  /** Whether each line is prefixed with its time. */
+  readonly timestamps?: boolean | undefined;
   /** The stream to read. The default is both. */
   readonly stream?: "stdout" | "stderr" | undefined;
 }
@@ -30,8 +31,9 @@ type Log = LogSource & { readonly name: string; readonly stderr: boolean };
 const newInstanceLines = 1_000;
 
 /**
- * Yields the combined logs. With `follow`, the first chunk is empty. Throws a ControlError if one
- * stream is requested but the logs mix both.
+ * Yields the combined logs. With `follow`, the first chunk is empty. A log whose agent does not
+ * respond becomes a line of output. Throws a ControlError if no log can be read, or if one stream is
+ * requested but the logs mix both.
  */
 export async function* readWorkerLogs(
   store: Store,
@@ -40,45 +42,119 @@ export async function* readWorkerLogs(
 ): Chunks {
   const logs = logsOf(sources, options.stream);
   const shown = options.all && !options.follow ? logs : logs.slice(0, maxLogs);
-  const names = new Set(shown.map(({ name }) => name));
-  const width = Math.max(...Array.from(names, ({ length }) => length));
-  const labelOf = ({ name }: Log) =>
-    names.size === 1 && names.has(name) ? "" : `${name.padEnd(width)} | `;
-  const open = (log: Log, more: Partial<LogOptions>) => {
-    const chunks = readLog(store, log, { ...options, ...more, stderr: log.stderr });
-    return logs.length === 1 && log === logs[0] ? chunks : labelled(chunks, labelOf(log));
-  };
-  if (options.follow) yield new Uint8Array(0);
-  const current: Log[] = [];
-  for (const [at, log] of shown.entries()) {
-    const hasMoved = shown.slice(at + 1, at + 3).some(({ name }) => name === log.name);
-    if (options.follow && !hasMoved && !log.isTailOnly) current.push(log);
-    else yield* open(log, { follow: false });
-    if (hasMoved && !log.isTailOnly)
-      yield Buffer.from(`${labelOf(log)}portal: end of the log on agent "${log.agent}"\n`);
-  }
-  const missing = logs.length - shown.length;
-  if (missing > 0)
-    yield Buffer.from(`... and ${missing} more instances: name one to see its log\n`);
-  const last = logs.at(-1);
-  if (!options.follow || !last || options.signal.aborted) return;
   const done = new AbortController();
   const { signal, dispose } = anySignal([options.signal, done.signal]);
-  const followed = new FollowedLogs(signal);
-  const follow = (log: Log, lines: number) =>
-    followed.add(`${log.name} ${log.agent}`, (signal) => open(log, { signal, lines }));
-  for (const log of current) follow(log, options.lines);
-  const onPlaced = (source: LogSource) => {
-    if (!isChosen(source, options)) return;
-    for (const log of logsOf([source], options.stream)) follow(log, newInstanceLines);
+  const reader = new EntryReader(store, shown, options);
+  const missing = logs.length - shown.length;
+  const omitted =
+    missing > 0
+      ? [Buffer.from(`... and ${missing} more instances: name one to see its log\n`)]
+      : [];
+  // The logs that one instance has left on several agents are read one after another.
+  const chains = new Map<string, Log[]>();
+  for (const log of shown) chains.set(log.name, [...(chains.get(log.name) ?? []), log]);
+  const merge = (group: readonly Log[][]) => {
+    const merger = new LogMerger({ follow: options.follow, signal });
+    for (const chain of group)
+      merger.add(keyOf(chain.at(-1)), (signal) => reader.read(chain, { signal }));
+    return merger;
   };
-  if (missing === 0) watchPlacements(store, last, signal, onPlaced);
+  const all = [...chains.values()];
   try {
-    yield* followed;
+    if (!options.follow) {
+      for (let at = 0; at < all.length; at += maxLogs) yield* merge(all.slice(at, at + maxLogs));
+      yield* reader.failureLines();
+      return yield* omitted;
+    }
+    yield new Uint8Array(0);
+    yield* omitted;
+    if (signal.aborted) return;
+    const merger = merge(all);
+    const onPlaced = (source: LogSource) => {
+      if (!isChosen(source, options)) return;
+      for (const log of logsOf([source], options.stream)) {
+        merger.add(keyOf(log), (signal) => reader.read([log], { signal, lines: newInstanceLines }));
+      }
+    };
+    const last = logs.at(-1);
+    if (last && missing === 0) watchPlacements(store, last, signal, onPlaced);
+    yield* merger;
   } finally {
     done.abort();
     dispose();
   }
+}
+
+/** Reads logs as entries that are formatted for output. */
+class EntryReader {
+  readonly #store: Store;
+  readonly #logs: readonly Log[];
+  readonly #options: WorkerLogOptions;
+  readonly #names: ReadonlySet<string>;
+  readonly #width: number;
+  readonly #failures = new Map<Log, ControlError>();
+
+  constructor(store: Store, logs: readonly Log[], options: WorkerLogOptions) {
+    this.#store = store;
+    this.#logs = logs;
+    this.#options = options;
+    this.#names = new Set(logs.map(({ name }) => name));
+    this.#width = logs.reduce((width, { name }) => Math.max(width, name.length), 0);
+  }
+
+  /** Reads the logs of one instance, oldest first. Only the last one is followed. */
+  async *read(chain: readonly Log[], more: Partial<LogOptions>): AsyncGenerator<LogEntry[], void> {
+    for (const log of chain) {
+      const isLast = log === chain.at(-1);
+      const follow = this.#options.follow && isLast && !log.isTailOnly;
+      const options = { ...this.#options, ...more, follow, stderr: log.stderr };
+      const isOnlyLog = this.#logs.length === 1 && log === this.#logs[0];
+      if (isOnlyLog && !options.timestamps && options.since === undefined) {
+        // A single log is passed on byte for byte, including an unfinished last line.
+        for await (const output of readLog(this.#store, log, options))
+          yield [{ at: Date.now(), output }];
+        return;
+      }
+      let at: number | undefined;
+      try {
+        for await (const lines of readTimedLines(this.#store, log, options)) {
+          at = lines.at(-1)?.at ?? at;
+          yield lines.map((line) => this.#entry(log, line));
+        }
+      } catch (error) {
+        if (isOnlyLog || !(error instanceof ControlError)) throw error;
+        if (options.follow) yield [this.#entry(log, { at, text: `(${error.message})\n` })];
+        else this.#failures.set(log, error);
+      }
+      if (isLast || log.isTailOnly) continue;
+      yield [this.#entry(log, { at, text: `portal: end of the log on agent "${log.agent}"\n` })];
+    }
+  }
+
+  /** Returns a line for each log that could not be read. Throws if that applies to all logs. */
+  failureLines(): Uint8Array[] {
+    const [first] = this.#failures.values();
+    if (first && this.#failures.size === this.#logs.length) throw first;
+    return Array.from(this.#failures, ([log, { message }]) =>
+      Buffer.from(`${this.#labelOf(log)}(${message})\n`),
+    );
+  }
+
+  #entry(log: Log, { at, text }: TimedLine): LogEntry {
+    const time = this.#options.timestamps
+      ? `${at === undefined ? "-" : new Date(at).toISOString()} `
+      : "";
+    return { at: at ?? 0, output: this.#labelOf(log) + time + text };
+  }
+
+  #labelOf({ name }: Log): string {
+    return this.#names.size === 1 && this.#names.has(name) ? "" : `${name.padEnd(this.#width)} | `;
+  }
+}
+
+/** The key differs for a lost agent's log, so that it is followed when the agent returns. */
+function keyOf(log: Log | undefined): string {
+  return `${log?.name} ${log?.agent} ${log?.isTailOnly}`;
 }
 
 /**
@@ -127,16 +203,4 @@ function logsOf(sources: readonly LogSource[], stream: WorkerLogOptions["stream"
       hint: `\`portal worker set ${worker} --stderr-apart\` restarts it with a log for each (logs.stderrApart)`,
     },
   );
-}
-
-/**
- * Labels the lines of one log. An error becomes a line of output, so that one unresponsive agent
- * does not end the other logs.
- */
-async function* labelled(chunks: Chunks, label: string): Chunks {
-  try {
-    yield* linesOf(chunks, { label });
-  } catch (error) {
-    yield Buffer.from(`${label}(${errorText(error)})\n`);
-  }
 }

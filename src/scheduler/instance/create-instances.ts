@@ -8,6 +8,7 @@ import type { Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { systemCollapseRange } from "./collapse-range.ts";
 import { ProcessInstance } from "./instance.ts";
+import type { LogIndexer } from "./log-indexer.ts";
 import { defaultPortRange, PortAllocator, type PortRange } from "./port-allocator.ts";
 import { createProbes } from "./probes.ts";
 import { RunFiles } from "./run-files.ts";
@@ -51,6 +52,7 @@ export function createInstances(
   const random = dependencies.random ?? Math.random;
   const collapseRange = systemCollapseRange(dependencies.processes);
   const rotations = new Map<string, Promise<unknown>>();
+  const busyIndexers = new Set<LogIndexer>();
   return (instance, host) =>
     new ProcessInstance(instance, host, {
       ...dependencies,
@@ -59,6 +61,7 @@ export function createInstances(
       threadRunner,
       collapseRange,
       rotations,
+      busyIndexers,
       inherited: inherit(options.environment, instance.spec.user !== undefined),
       ports: new PortAllocator(options.portRange ?? defaultPortRange, { ...dependencies, random }),
       files: new RunFiles(instance.folder, dependencies.disk),

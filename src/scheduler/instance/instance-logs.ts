@@ -1,11 +1,14 @@
-// Manages an instance's log, or its two logs if standard error is separate. It rotates them and
-// reads their last lines for the store. Lines are copied to the store only if the secrets of their
-// run are known, and only after redaction.
+// Manages an instance's log, or its two logs if standard error is separate. It rotates and
+// indexes them, and reads their last lines for the store.
+//
+// Lines are copied to the store only if the secrets of their run are known, and only after
+// redaction.
 
 import { stripVTControlCharacters } from "node:util";
 import { errorFolderOf, logFileName } from "./log-files.ts";
+import { LogIndexer, type LogIndexerDependencies } from "./log-indexer.ts";
 import { LogReader } from "./log-reader.ts";
-import { LogSizeMonitor, type LogSizeMonitorDependencies } from "./log-size-monitor.ts";
+import { LogSizeMonitor } from "./log-size-monitor.ts";
 import { redactSecrets } from "./redact-secrets.ts";
 import type { RunRecord } from "./run-record.ts";
 import type { InstanceOptions, LogTail } from "./types.ts";
@@ -27,9 +30,10 @@ const maxLine = 400;
 
 export class InstanceLogs {
   readonly #options: InstanceOptions;
-  readonly #dependencies: LogSizeMonitorDependencies;
+  readonly #dependencies: LogIndexerDependencies;
   readonly #folders: readonly string[];
   readonly #monitors: readonly LogSizeMonitor[];
+  readonly #indexers: readonly LogIndexer[];
   readonly #hasSecrets: boolean;
   /**
    * Log positions from which lines may be published, for the whole instance and for its latest run.
@@ -39,7 +43,7 @@ export class InstanceLogs {
 
   constructor(
     options: InstanceOptions,
-    dependencies: LogSizeMonitorDependencies,
+    dependencies: LogIndexerDependencies,
     onDiscarded: (bytes: number) => void,
   ) {
     const { folder, spec } = options;
@@ -47,6 +51,7 @@ export class InstanceLogs {
     this.#dependencies = dependencies;
     this.#hasSecrets = Object.keys(spec.secrets).length > 0;
     this.#folders = spec.logs.stderrApart ? [folder, errorFolderOf(folder)] : [folder];
+    this.#indexers = this.#folders.map((folder) => new LogIndexer(folder, dependencies));
     this.#monitors = this.#folders.map(
       (folder) => new LogSizeMonitor({ folder, rules: spec.logs }, dependencies, onDiscarded),
     );
@@ -61,6 +66,10 @@ export class InstanceLogs {
    * for another agent.
    */
   close(isWritten: boolean): void {
+    for (const indexer of this.#indexers) {
+      indexer.stop();
+      if (!isWritten) void indexer.update();
+    }
     for (const monitor of this.#monitors) {
       if (isWritten) monitor.stop();
       else monitor.finish();
@@ -72,6 +81,8 @@ export class InstanceLogs {
     const [, errorFolder] = this.#folders;
     if (errorFolder) await this.#dependencies.disk.makeFolder(errorFolder);
     const [outputPath = "", errorPath] = this.#folders.map((folder) => `${folder}/${logFileName}`);
+    // Lines that were written while no agent ran must not get the time of the new run.
+    await Promise.all(this.#indexers.map((indexer) => indexer.update()));
     const logPositions = await Promise.all(
       this.#folders.map((folder) => this.#reader(folder).findEnd()),
     );
@@ -83,6 +94,7 @@ export class InstanceLogs {
    * secrets may have changed since it started.
    */
   noteRun({ logPositions }: RunRecord, isNew: boolean): void {
+    for (const indexer of this.#indexers) indexer.start();
     const isShown = !this.#options.spec.logs.localOnly && (isNew || !this.#hasSecrets);
     this.#runBegin = isShown ? logPositions : undefined;
     this.#instanceBegin ??= this.#runBegin;

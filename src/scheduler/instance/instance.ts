@@ -12,7 +12,7 @@ import { describeBytes, describeMs } from "./describe.ts";
 import type { HealthListener } from "./health-monitor.ts";
 import { InstanceLogs } from "./instance-logs.ts";
 import { hasFinalExits, type LaunchDependencies, type Launched, launch } from "./launch.ts";
-import type { LogSizeMonitorDependencies } from "./log-size-monitor.ts";
+import type { LogIndexerDependencies } from "./log-indexer.ts";
 import type { PortAllocator } from "./port-allocator.ts";
 import type { RunProbe } from "./probes.ts";
 import { redactSecrets } from "./redact-secrets.ts";
@@ -31,7 +31,7 @@ import type {
   WorkerMessage,
 } from "./types.ts";
 
-export interface InstanceDependencies extends LaunchDependencies, LogSizeMonitorDependencies {
+export interface InstanceDependencies extends LaunchDependencies, LogIndexerDependencies {
   /** Creates the probe runner. Command probes use the given environment, directory and user. */
   readonly createProbes: (context: CommandContext) => RunProbe;
   readonly ports: Pick<PortAllocator, "assign" | "reclaim" | "release">;

@@ -7,8 +7,9 @@
 // - `log.skip-123-4567` is a marker. It says that the first 123 bytes of `log` are blank, because
 //   those lines were rotated, and that the next byte has position 4567.
 // - `log.cut` exists while a rotation is in progress. Earlier releases used `log.part` instead.
+// - `times` maps positions to times. See log-times.ts.
 
-import type { Disk, DiskFile } from "../../io/disk/disk.ts";
+import type { Disk, DiskFile, OpenMode } from "../../io/disk/disk.ts";
 
 export interface LogListing {
   /** Numbers of the rotated files, in ascending order. */
@@ -67,7 +68,7 @@ export async function listLogs(disk: Disk, folder: string): Promise<LogListing> 
 export async function withFile<Result>(
   disk: Disk,
   path: string,
-  mode: "read" | "read-write",
+  mode: OpenMode,
   use: (file: DiskFile) => Promise<Result>,
 ): Promise<Result | undefined> {
   let file: DiskFile;

@@ -67,9 +67,14 @@ export class LogReader implements AsyncIterable<Uint8Array> {
 
   /** Returns the position of the log's current end. */
   async findEnd(): Promise<number> {
+    return (await this.findCurrentFile()).end;
+  }
+
+  /** Returns the positions between which the log has not been rotated yet. */
+  async findCurrentFile(): Promise<Pick<Part, "begin" | "end">> {
     const logs = await this.#listWhenIdle();
-    const { end } = await this.#currentPart(logs);
-    return (await this.#isUnchanged(logs)) ? end : this.findEnd();
+    const part = await this.#currentPart(logs);
+    return (await this.#isUnchanged(logs)) ? part : this.findCurrentFile();
   }
 
   /**

@@ -16,8 +16,8 @@ export interface LogSizeMonitorDependencies {
   readonly clock: Clock;
   readonly collapseRange: CollapseRange;
   /**
-   * The latest rotation in each directory. An instance's successor uses the same directory, and
-   * waits for that rotation to finish.
+   * The latest rotation or index update in each directory. An instance's successor uses the same
+   * directory, and waits for that work to finish.
    */
   readonly rotations: Map<string, Promise<unknown>>;
 }
@@ -83,15 +83,26 @@ export class LogSizeMonitor {
   }
 
   async #rotate(): Promise<number> {
-    const { rotations } = this.#dependencies;
-    const before = rotations.get(this.#folder) ?? Promise.resolve();
     // A disk error is not fatal. The next poll retries.
-    const rotation = before.then(() => this.#rotation.rotate()).catch(() => 0);
-    rotations.set(this.#folder, rotation);
-    const bytes = await rotation;
-    if (rotations.get(this.#folder) === rotation) rotations.delete(this.#folder);
+    const bytes = await inTurn(this.#folder, this.#dependencies, () =>
+      this.#rotation.rotate(),
+    ).catch(() => 0);
     const discardedBytes = this.#rotation.takeDiscardedBytes();
     if (discardedBytes > 0) this.#onDiscarded(discardedBytes);
     return bytes;
   }
+}
+
+/** Runs `work` after the earlier changes to the log files in `folder` have finished. */
+export async function inTurn<Result>(
+  folder: string,
+  { rotations }: Pick<LogSizeMonitorDependencies, "rotations">,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  const result = (rotations.get(folder) ?? Promise.resolve()).then(work);
+  const settled = result.catch(() => undefined);
+  rotations.set(folder, settled);
+  await settled;
+  if (rotations.get(folder) === settled) rotations.delete(folder);
+  return result;
 }

@@ -358,6 +358,10 @@ export const logRequestSchema = requestSchema.extend({
   stderr: z.boolean().optional(),
   /** Returns only the lines that contain this text, ignoring case. */
   search: z.string().max(1000).optional(),
+  /** Requests whole lines with their times. See timed-lines.ts. */
+  times: z.boolean().optional(),
+  /** With `times`, omits the lines that were written earlier. */
+  since: time.optional(),
   /**
    * Log position up to which the agent has responded. The agent updates it with each chunk, so that
    * it can resume after a restart.

@@ -311,8 +311,12 @@ export const logsQuerySchema = z.strictObject({
    * Selects one instance. By default all are shown, and each line is prefixed with its instance.
    */
   slot: slotSchema.optional(),
-  /** Number of lines to read from the end of each log. */
-  lines: z.coerce.number().int().min(0).max(100_000).default(100),
+  /** Number of lines to read from the end of each log. The default is 100, or all with `since`. */
+  lines: z.coerce.number().int().min(0).max(100_000).optional(),
+  /** Omits earlier lines. An age such as "10m", or a time in ISO 8601. */
+  since: z.string().max(64).optional(),
+  /** Prefixes each line with its time. */
+  timestamps: z.stringbool().optional(),
   follow: z.stringbool().default(false),
   /** Selects only the logs on this agent. */
   agent: nameSchema.optional(),

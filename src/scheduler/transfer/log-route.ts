@@ -1,6 +1,7 @@
 // The log routes of a worker. Log text is streamed to the client with backpressure.
 
 import { Readable } from "node:stream";
+import { rangeOf } from "../control/log-range.ts";
 import { findLogs, logSourceList, readLogSources } from "../control/log-sources.ts";
 import { readWorkerLogs } from "../control/worker-logs.ts";
 import { logSourceListSchema, logsQuerySchema } from "./api.ts";
@@ -12,7 +13,7 @@ import {
   textReply,
 } from "./route-context.ts";
 
-export function logRoute(server: TransferServer, { callers }: RouteContext): void {
+export function logRoute(server: TransferServer, { callers, now }: RouteContext): void {
   server.get(
     "/manage/workers/:name/logs",
     {
@@ -21,7 +22,7 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
         operationId: "readLogs",
         summary: "Read the output of a worker's instances as text",
         description:
-          "Returns the log of the instance in `slot`, or of all instances with each line prefixed by its instance. With `follow`, streams new lines until the client disconnects.",
+          "Returns the log of the instance in `slot`, or of all instances in time order with each line prefixed by its instance. With `follow`, streams new lines until the client disconnects.",
         params: namedParams,
         querystring: logsQuerySchema,
         response: textReply("text/plain", "The log lines."),
@@ -35,7 +36,7 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
       const { download: all, ...query } = request.query;
       const logs = readWorkerLogs(store, await findLogs(store, name, query), {
         ...query,
-        all,
+        ...rangeOf({ ...query, all }, now()),
         signal: disconnected.signal,
       });
       // Read the first chunk before sending the headers, so that an unresponsive agent results in

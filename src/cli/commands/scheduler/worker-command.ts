@@ -275,10 +275,11 @@ function addObserveCommands(
   add<LogFlags>(
     {
       usage: "logs <name>[/<instance>]",
-      summary: "Show the output of a worker's instances on all agents",
+      summary: "Show the output of a worker's instances, merged in time order",
       examples: [
         "portal worker logs demo --follow",
         "portal worker logs demo/0 --lines 1000",
+        "portal worker logs demo --since 10m --timestamps",
         "portal worker logs demo --search timeout",
         "portal worker logs demo --all > demo.log",
       ],
@@ -292,6 +293,8 @@ function addObserveCommands(
       ),
     )
     .option("--all", "show all retained lines")
+    .option("--since <time>", "show all lines since an age (10m, 2d) or a time (2026-01-31T08:00)")
+    .option("-t, --timestamps", "prefix each line with its time, in UTC")
     .option("--search <text>", "only lines that contain this text (case-insensitive)")
     .option("--stdout", "only standard output (requires a worker with --stderr-apart)")
     .option("--stderr", "only standard error (requires a worker with --stderr-apart)")
