@@ -6,6 +6,7 @@ import { PlanBuilder } from "../../src/scheduler/planner/plan-builder.ts";
 import type { Condition } from "../../src/scheduler/store/store.ts";
 import { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
 import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { InstanceTraffic } from "../../src/scheduler/traffic/instance-traffic.ts";
 import type { SeedSearch } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";
 
@@ -72,6 +73,11 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
             );
           },
       ),
+  },
+  {
+    name: "an agent keeps the endpoint of a finished order",
+    maxSeeds: 10,
+    plant: () => replaceMethod(InstanceTraffic, "close", () => () => {}),
   },
   {
     name: "the planner never stops an instance",

@@ -8,6 +8,7 @@ import type {
   WorkerRecord,
 } from "../../src/scheduler/model/records.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { findRoutingDivergence } from "./routing.ts";
 import type { SimMachine } from "./sim-machine.ts";
 
 /** Describes the first difference from the desired state, or returns undefined if there is none. */
@@ -45,13 +46,15 @@ export function findDivergence(
     if (!orders.has(`${name}/${worker}/${slot}`))
       return `${worker}/${slot} is running on ${name} without a claim`;
   }
-  for (const [name, { spec, generation, sameAs }] of read<WorkerRecord>(prefixes.workers)) {
+  for (const [name, record] of read<WorkerRecord>(prefixes.workers)) {
+    const { spec, generation, sameAs, restores = [] } = record;
     if (spec.schedule) continue;
     // An update whose dependency was rolled back waits for a user, and the simulated users no
     // longer act in this phase.
     const isRolledBack = (other: string) => deployments.get(other)?.takesBack !== undefined;
     if (deployments.get(name)?.halted === "waiting" && spec.dependsOn.some(isRolledBack)) continue;
-    const isCurrent = (one: number) => one === generation || one === sameAs;
+    const isCurrent = (one: number) =>
+      one === generation || one === sameAs || restores.includes(one);
     const current = living.filter((one) => one.worker === name && isCurrent(one.generation));
     const all = living.filter((one) => one.worker === name);
     const done = [...results].filter((key) => {
@@ -64,5 +67,5 @@ export function findDivergence(
       return `found ${counts}, expected ${wanted}`;
     }
   }
-  return undefined;
+  return findRoutingDivergence(store, machines);
 }

@@ -17,6 +17,7 @@ import { ProcessLife } from "../world/process-life.ts";
 import { Turns } from "../world/turns.ts";
 import { findDivergence } from "./convergence.ts";
 import { LatePlans } from "./late-plans.ts";
+import { findStrayListing } from "./routing.ts";
 import { SimMachine } from "./sim-machine.ts";
 import { Workload } from "./workload.ts";
 
@@ -100,6 +101,10 @@ class SchedulerWorld {
     const clock = new MemberClock(this.queue, new ProcessLife(), { offsetMs: 0, wallOffsetMs: 0 });
     const leaseDelayMs = () => (random.chance(0.2) ? random.between(0, 3_000) : 0);
     this.#store = new MemoryStore(clock, { leaseDelayMs });
+    this.#store.onChange(() => {
+      const text = findStrayListing(this.#store);
+      if (text !== undefined) this.#report({ property: "only ready instances are listed", text });
+    });
     this.#workload = new Workload(this.#store, random.fork());
     const leaseTtlMs = random.pick([6_000, 10_000, 20_000]);
     const machineWorld = {

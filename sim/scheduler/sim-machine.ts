@@ -19,6 +19,7 @@ import { PlannerLoop } from "../../src/scheduler/planner/planner-loop.ts";
 import type { Change, Condition } from "../../src/scheduler/store/store.ts";
 import type { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { fakeTraffic } from "../../src/scheduler/traffic/testing/fake-traffic.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import { type MachineTime, MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
@@ -139,6 +140,7 @@ export class SimMachine {
         folder,
         log: silentLogger,
         guard: this.#guard,
+        traffic: fakeTraffic(name, { store: client, clock, log: silentLogger }),
         orphans: this.processes.orphans,
         machine: { read: () => idleMachine },
         createInstance: throughLife(this.processes.creatorBy(clock), life),

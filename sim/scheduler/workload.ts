@@ -14,13 +14,20 @@ const update = { healthyMs: 1_000, maxParallel: 2 };
 function initialWorkers(random: Random): WorkerSpecInput[] {
   const count = () => random.between(1, 3);
   return [
-    { name: "web", run, count: count(), update },
+    { name: "web", run, count: count(), update, expose: { port: 80 } },
     { name: "one", run, update, placement: { strategy: "pack" }, priority: 5 },
     { name: "apart", run, count: 2, update, placement: { apartFrom: ["apart"] } },
     { name: "heavy", run, count: 2, update, resources: { cpu: random.between(1, 3) } },
-    { name: "smooth", run, count: count(), update: { ...update, order: "start-first" } },
+    {
+      name: "smooth",
+      run,
+      count: count(),
+      update: { ...update, order: "start-first" },
+      expose: { port: 81 },
+      publish: { to: ["grpc"], name: "published" },
+    },
     { name: "late", run, dependsOn: ["web"], update },
-    { name: "stubborn", run, whenCutOff: "run-on", update },
+    { name: "stubborn", run, whenCutOff: "run-on", update, expose: { port: 82 } },
     { name: "job", run, kind: "job", count: count() },
     {
       name: "clockwork",

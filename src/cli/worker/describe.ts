@@ -1,6 +1,8 @@
 // Formats workers, instances and agents for the terminal.
 
+import { formatAddress } from "../../base/text/address.ts";
 import { releaseId } from "../../scheduler/model/artifact.ts";
+import { stableAddress } from "../../scheduler/model/ports.ts";
 import type {
   AgentView,
   EventView,
@@ -22,14 +24,17 @@ export interface Screen {
 }
 
 export function workerTable(workers: readonly WorkerView[], screen: Screen): string {
+  const hasAddress = workers.some(({ spec }) => spec.expose);
   const rows = workers.map((worker) => [
     worker.name,
     colorStatus(worker.status, screen.colors),
     `${worker.ready}/${worker.wanted}`,
     worker.changedAt === 0 ? "" : age(worker.changedAt, screen.now),
+    ...(hasAddress ? [stableAddress(worker.spec) ?? ""] : []),
     commandOf(worker),
   ]);
-  return plainTable(["NAME", "STATUS", "READY", "CHANGED", "COMMAND"], rows, screen);
+  const address = hasAddress ? ["ADDRESS"] : [];
+  return plainTable(["NAME", "STATUS", "READY", "CHANGED", ...address, "COMMAND"], rows, screen);
 }
 
 /** Formats the details of one worker for `portal worker show`. */
@@ -41,6 +46,7 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
     ["release", spec.artifact && releaseId(spec.artifact)],
     ["source", spec.artifact?.url],
     ["directory", spec.directory],
+    ["address", addressText(worker)],
     ["schedule", spec.schedule && `${spec.schedule.cron} (${spec.schedule.timeZone})`],
     ["next run", nextRunAt === undefined ? undefined : new Date(nextRunAt).toISOString()],
     [
@@ -66,6 +72,7 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
 
 export function instanceTable(instances: readonly InstanceView[], screen: Screen): string {
   const hasProgress = instances.some(({ progress }) => progress !== undefined);
+  const hasPorts = instances.some(({ ports }) => ports !== undefined);
   const rows = instances.map((instance) => [
     instance.id,
     phaseOf(instance, screen.colors),
@@ -75,9 +82,11 @@ export function instanceTable(instances: readonly InstanceView[], screen: Screen
     instance.cpuUsed.toFixed(2),
     instance.memoryBytes === 0 ? "" : humanBytes(instance.memoryBytes),
     instance.startedAt === undefined ? "" : age(instance.startedAt, screen.now),
+    ...(hasPorts ? [portsText(instance)] : []),
     ...(hasProgress ? [progressOf(instance)] : []),
   ]);
   const columns = ["INSTANCE", "STATE", "AGENT", "PID", "RESTARTS", "CPU", "MEMORY", "SINCE"];
+  if (hasPorts) columns.push("PORTS");
   if (hasProgress) columns.push("PROGRESS");
   return plainTable(columns, rows, screen);
 }
@@ -160,6 +169,28 @@ export function age(since: number, now: number): string {
   if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
   if (seconds < 172_800) return `${Math.round(seconds / 3600)} h`;
   return `${Math.round(seconds / 86_400)} d`;
+}
+
+/** Formats the stable addresses with the agents that listen, such as "127.0.0.1:8080 on a, b". */
+export function addressText({ spec, addresses = [] }: WorkerView): string | undefined {
+  const wanted = stableAddress(spec);
+  const agentsOf = new Map<string, string[]>(wanted === undefined ? [] : [[wanted, []]]);
+  for (const { address, agent, state } of addresses) {
+    if (state === "listening") agentsOf.set(address, [...(agentsOf.get(address) ?? []), agent]);
+  }
+  const texts = [...agentsOf].map(([address, agents]) => {
+    if (agents.length === 0) return `${address} (not listening)`;
+    return `${address} on ${agents.length > 3 ? `${agents.length} agents` : agents.join(", ")}`;
+  });
+  return texts.join("; ") || undefined;
+}
+
+/** Formats an instance's ports, such as "http=10.0.0.5:14002 admin=10.0.0.5:17650". */
+function portsText({ ports = {}, host }: InstanceView): string {
+  const addressOf = (port: number) => (host === undefined ? port : formatAddress(host, port));
+  return Object.entries(ports)
+    .map(([name, port]) => `${name}=${addressOf(port)}`)
+    .join(" ");
 }
 
 function phaseOf({ phase, ready, isDone }: InstanceView, colors: Colors): string {

@@ -23,6 +23,7 @@ import type { AgentRecord } from "../model/records.ts";
 import type { PlannerLoop } from "../planner/planner-loop.ts";
 import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
 import type { Entry, KeyChange, Store, StoreLease } from "../store/store.ts";
+import type { Traffic } from "../traffic/traffic.ts";
 import { AccessView } from "./access-view.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import type { Assignment } from "./assignment.ts";
@@ -68,6 +69,7 @@ export interface AgentDependencies {
   readonly openChannel: OpenChannel;
   /** Installs artifacts. It may be omitted if no order has one. */
   readonly releases?: Pick<Releases, "open" | "prune" | "close">;
+  readonly traffic: Traffic;
   /** Kills processes that an earlier agent left running in this data directory. */
   readonly orphans: Pick<OrphanReaper, "killLeaseBound" | "killAllExcept">;
   readonly log: Logger;
@@ -189,6 +191,7 @@ export class Agent {
       await Promise.all([
         this.#keyWatches.close(),
         this.#tails.close(),
+        this.#dependencies.traffic.close(),
         this.#usage.save(),
         this.#dependencies.planner?.stop(),
       ]);
@@ -252,6 +255,7 @@ export class Agent {
     this.#watchdog?.close();
     this.#watchdog = watchdog;
     await watchdog.start(AbortSignal.any([this.#abort.signal, lease.lost]));
+    this.#dependencies.traffic.useLease(lease.id);
     this.#assignments.release();
     const reporter = new StateReporter({ agent: name, lease: lease.id }, { store, clock, log });
     this.#reporter = reporter;
@@ -296,6 +300,7 @@ export class Agent {
     const { orphans, folder, log } = this.#dependencies;
     if (this.#shutdownMode !== undefined) return;
     this.#assignments.reconcile(orders);
+    this.#dependencies.traffic.noteOrdersLoaded();
     try {
       await orphans.killAllExcept((run) => {
         const order = orders.get(keys.order(this.#options.name, run.worker, run.slot));

@@ -19,6 +19,8 @@ import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../mode
 import { restartPolicy } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
+import type { InstanceTraffic } from "../traffic/instance-traffic.ts";
+import type { Traffic } from "../traffic/traffic.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
@@ -47,6 +49,7 @@ export interface AssignmentDependencies {
   readonly releases?: Pick<Releases, "open"> | undefined;
   readonly tails: LogTails;
   readonly keyWatches: KeyWatches;
+  readonly traffic: Pick<Traffic, "track">;
   readonly log: Logger;
   /** Whether the lease is guaranteed to last long enough to start a process. */
   readonly isSafe: () => boolean;
@@ -80,10 +83,12 @@ export class Assignment {
   readonly #dependencies: AssignmentDependencies;
   readonly #wakeup: AutoResetEvent;
   readonly #release: SlotRelease;
+  readonly #traffic: InstanceTraffic;
   #order: OrderRecord;
+  /** The order that `#instance` was created for. */
+  #instanceOrder: OrderRecord;
   #desired: DesiredState = "run";
   #instance: Instance | undefined;
-  #generation = 0;
   #facts: InstanceFacts | undefined;
   #outcome: InstanceOutcome | undefined;
   /** False once it is certain that no process of this slot is alive on this machine. */
@@ -107,6 +112,9 @@ export class Assignment {
     this.#wakeup = new AutoResetEvent(dependencies.clock, this.#detached.signal);
     this.#order = options.order;
     this.#release = new SlotRelease(options.order, dependencies.releases, () => this.#wakeup.set());
+    this.#instanceOrder = options.order;
+    const onChange = () => dependencies.onChange(this, this.#facts);
+    this.#traffic = dependencies.traffic.track(options.order, options.createRevision, onChange);
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
     if (options.order.stop) this.#desired = "stop";
@@ -149,7 +157,8 @@ export class Assignment {
     if (this.#instance === undefined) return { worker, slot, generation, ...none, ...release };
     // An instance that is being replaced reports its own generation, so that its restarts do not
     // count against its successor.
-    return { worker, slot, generation: this.#generation, ...this.#instance.facts, ...release };
+    const facts = this.#traffic.describe(this.#instance.facts);
+    return { worker, slot, generation: this.#instanceOrder.generation, ...facts, ...release };
   }
 
   /** Applies a new version of the order, or resumes the order after a hold. */
@@ -170,7 +179,9 @@ export class Assignment {
   hold(killAtMs: number): void {
     if (this.#desired === "run") this.#desired = "hold";
     this.#killAtMs = killAtMs;
-    // Shorten the grace period of a stop that is already in progress.
+    // Without a deadline, a stop that is already in progress continues as it is.
+    if (killAtMs === Number.POSITIVE_INFINITY) return this.#wakeup.set();
+    this.#traffic.hurry();
     if (this.#isStopping) void this.#instance?.stop(this.#graceMs());
     this.#wakeup.set();
   }
@@ -184,6 +195,7 @@ export class Assignment {
   /** Detaches from the processes and leaves them running. */
   detach(): void {
     this.#detached.abort();
+    this.#traffic.hurry();
   }
 
   get #isDetached(): boolean {
@@ -216,6 +228,7 @@ export class Assignment {
     const { worker, slot } = this.#order;
     if (this.#isDetached) return;
     this.#release.close();
+    this.#traffic.close();
     const { folder, tails } = this.#dependencies;
     for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
@@ -224,13 +237,13 @@ export class Assignment {
   async #step(): Promise<boolean> {
     const isDone = this.#outcome !== undefined && this.#order.spec.kind === "job";
     // The outcome of an earlier generation does not count for the current one.
-    const isCurrent = this.#generation === this.#order.generation;
+    const isCurrent = this.#instanceOrder.generation === this.#order.generation;
     if (isDone && isCurrent && this.#desired !== "gone") return this.#finish();
     if (this.#desired === "run") {
       const release = this.#release.require(this.#order);
       if (release.state !== "ready") return this.#stepWithoutRelease(release);
       if (this.#instance === undefined) await this.#start();
-      else if (this.#generation !== this.#order.generation) await this.#stop();
+      else if (!isCurrent) await this.#stop();
       else await this.#wakeup.wait();
       return false;
     }
@@ -279,7 +292,7 @@ export class Assignment {
     }
     if (this.#isDetached) return;
     this.#instance = instance;
-    this.#generation = order.generation;
+    this.#instanceOrder = order;
     this.#message = "";
     this.#followConfiguration(instance, order, environment);
     this.#dependencies.tails.follow(order, instance);
@@ -379,13 +392,15 @@ export class Assignment {
 
   #restart(restartsAsked: number): void {
     if (this.#isStopping) return;
-    if (this.#outcome === undefined) {
-      this.#instance?.restart(restartsAsked);
-      return;
-    }
-    // The instance had stopped permanently. Create a new one, with a fresh restart budget.
-    this.#outcome = undefined;
-    this.#instance = undefined;
+    const instance = this.#instance;
+    void this.#traffic.drainThen(() => {
+      if (this.#isStopping || this.#instance !== instance) return;
+      if (this.#outcome === undefined) return instance?.restart(restartsAsked);
+      // The instance had stopped permanently. Create a new one, with a fresh restart budget.
+      this.#outcome = undefined;
+      this.#instance = undefined;
+      this.#wakeup.set();
+    });
   }
 
   /** Stops the instance, and resolves when no process of this slot is left on this machine. */
@@ -394,14 +409,17 @@ export class Assignment {
     if (instance === undefined) {
       // An earlier agent may have left a process that has not been adopted yet.
       instance = await this.#create(this.#order, {});
-      this.#generation = this.#order.generation;
+      this.#instanceOrder = this.#order;
       if (await instance.adopt()) this.#instance = instance;
     }
     if (this.#isDetached) return;
     if (this.#instance !== undefined) {
       this.#isStopping = true;
       const { ready, lastLines } = instance.facts;
-      await instance.stop(this.#graceMs());
+      const stop = () => instance.stop(this.#graceMs());
+      this.#traffic.update(this.#instanceOrder, instance.facts);
+      // A deadline means that the store is unreachable or the slot is lost, so no drain can work.
+      await (this.#killAtMs === Number.POSITIVE_INFINITY ? this.#traffic.drainThen(stop) : stop());
       await this.#dependencies.tails.finish(
         this.#order,
         instance,
@@ -461,6 +479,8 @@ export class Assignment {
     }
     const before = this.#facts;
     this.#facts = facts;
+    if (facts) this.#traffic.update(this.#instanceOrder, facts);
+    else if (!this.#mayHaveProcesses) this.#traffic.update(this.#order, undefined);
     this.#dependencies.onChange(this, before);
   }
 

@@ -2,20 +2,25 @@
 // and sockets.
 
 import { randomBytes } from "node:crypto";
+import { hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../base/log/logger.ts";
 import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
+import { outboundAddress } from "../../io/net/outbound-address.ts";
 import { socketFolder } from "../../io/net/socket-folder.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Releases } from "../artifacts/releases.ts";
 import { createInstances } from "../instance/create-instances.ts";
+import type { PortRange } from "../instance/port-allocator.ts";
 import { PlannerLoop } from "../planner/planner-loop.ts";
 import type { Store } from "../store/store.ts";
+import { advertisedHost } from "../traffic/advertised-host.ts";
+import { Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
@@ -29,6 +34,9 @@ export interface OpenAgentOptions extends AgentOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Whether this agent campaigns to become the cluster's planner. */
   readonly plans: boolean;
+  /** The host at which other machines reach the instances. By default it is detected. */
+  readonly advertiseHost?: string | undefined;
+  readonly portRange?: PortRange | undefined;
 }
 
 export interface OpenAgentDependencies {
@@ -67,12 +75,20 @@ export async function openAgent(
       { network: systemNetwork, disk },
     );
     const common = { clock, disk, processes };
+    const findHost = async () =>
+      options.advertiseHost ?? advertisedHost(options.endpoints, outboundAddress);
+    // Containers share their host's boot id, and cloned machines share a host name.
+    const traffic = new Traffic(
+      { agent: options.name, machine: `${hostname()}/${bootId}` },
+      { store, clock, log, network: systemNetwork, findHost },
+    );
     const agent = new Agent(options, {
       store,
       log,
       clock,
       disk,
       folder,
+      traffic,
       planner: options.plans
         ? new PlannerLoop({ name: `agent ${options.name}` }, { store, clock, log })
         : undefined,
@@ -90,7 +106,7 @@ export async function openAgent(
         return opened;
       },
       createInstance: createInstances(
-        { environment: options.environment },
+        { environment: options.environment, portRange: options.portRange },
         { ...common, network: systemNetwork },
       ),
     });

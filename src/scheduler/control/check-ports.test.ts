@@ -1,9 +1,11 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the agent replaces these placeholders.
 
 import { expect, test } from "vitest";
+import { PlanWorld } from "../planner/testing/plan-world.ts";
 import { createRequestSchema } from "../transfer/api.ts";
 import { check } from "./check.ts";
 import { specOfRequest } from "./spec-of-request.ts";
+import { createWorker, stopWorker } from "./worker-changes.ts";
 
 function parse(fields: object) {
   const request = { name: "web", run: { command: ["web"] }, ...fields };
@@ -36,4 +38,14 @@ test.each<object>([
   ready({ http: "http://127.0.0.1:808${PORTAL_SLOT}/" }),
 ])("accepts %j", (fields) => {
   expect(parse(fields).name).toBe("web");
+});
+
+test("refuses the stable address of another worker, unless that one is stopped", async () => {
+  const { author } = new PlanWorld();
+  await createWorker(author, parse({ expose }));
+  const other = parse({ name: "other", expose: { ...expose, host: "0.0.0.0" } });
+  await expect(createWorker(author, other)).rejects.toThrow('stable address of "web"');
+  await stopWorker(author, "web", true);
+  await createWorker(author, other);
+  await expect(stopWorker(author, "web", false)).rejects.toThrow('stable address of "other"');
 });

@@ -1,8 +1,20 @@
-// Checks that the port settings of a specification agree with each other and with its probes.
+// Checks that the port settings of a specification agree with each other, with its probes and with
+// the other workers.
 
-import { placeholdersIn, portNames, portVariables, probeUrl } from "../model/ports.ts";
-import type { Probe, RequestedSpec } from "../model/worker-spec.ts";
-import type { InvalidField } from "./control-error.ts";
+import { isWildcardHost } from "../../base/text/address.ts";
+import { prefixes } from "../model/keys.ts";
+import {
+  loopback,
+  portNames,
+  portVariables,
+  probeVariables,
+  stableAddress,
+} from "../model/ports.ts";
+import { type WorkerRecord, workerRecordSchema } from "../model/records.ts";
+import type { RequestedSpec } from "../model/worker-spec.ts";
+import { recordOf } from "../store/record.ts";
+import type { Store } from "../store/store.ts";
+import { ControlError, type InvalidField } from "./control-error.ts";
 
 /** Returns the first invalid field, or undefined if there is none. */
 export function findPortProblem(spec: RequestedSpec): InvalidField | undefined {
@@ -25,6 +37,29 @@ export function findPortProblem(spec: RequestedSpec): InvalidField | undefined {
   return findVariableProblem(spec);
 }
 
+/**
+ * Throws a ControlError if the change gives the worker a stable address that another worker has.
+ * Concurrent changes can both pass. The agents then report the conflict.
+ */
+export async function checkAddressIsFree(
+  store: Pick<Store, "read">,
+  { spec, stopped }: WorkerRecord,
+  before?: WorkerRecord,
+): Promise<void> {
+  const { expose, name } = spec;
+  if (!expose || stopped) return;
+  if (before && !before.stopped && stableAddress(before.spec) === stableAddress(spec)) return;
+  for (const entry of (await store.read([prefixes.workers])).entries) {
+    const other = recordOf(workerRecordSchema, entry);
+    if (other?.spec.expose?.port !== expose.port || other.stopped || other.spec.name === name)
+      continue;
+    const hosts = [expose.host ?? loopback, other.spec.expose.host ?? loopback];
+    if (hosts[0] !== hosts[1] && !hosts.some(isWildcardHost)) continue;
+    const text = `"${name}" cannot use port ${expose.port}: it is the stable address of "${other.spec.name}"`;
+    throw new ControlError("conflict", text, { hint: "choose another port, or stop that worker" });
+  }
+}
+
 function findVariableProblem(spec: RequestedSpec): InvalidField | undefined {
   const assigned = portVariables(Object.fromEntries(portNames(spec).map((name) => [name, 0])));
   const known = new Set(["PORTAL_SLOT", ...Object.keys(assigned)]);
@@ -39,16 +74,10 @@ function findVariableProblem(spec: RequestedSpec): InvalidField | undefined {
   }
   for (const check of ["start", "ready", "live"] as const) {
     const probe = spec.checks[check]?.probe;
-    const missing = probe && placeholdersIn(targetOf(probe)).find((name) => !known.has(name));
+    const missing = probe && probeVariables(probe).find((name) => !known.has(name));
     if (missing === undefined) continue;
     const message = `needs the variable ${missing}; give the worker a port with \`ports\` (--assign-ports) or \`expose\` (--port)`;
     return { field: `checks.${check}.probe`, message };
   }
   return undefined;
-}
-
-function targetOf(probe: Probe): string {
-  if ("http" in probe) return probeUrl(probe.http);
-  if ("tcp" in probe) return probe.tcp;
-  return "grpc" in probe ? probe.grpc : "";
 }

@@ -24,6 +24,7 @@ import { describeExcess } from "../model/worker-size.ts";
 import { type RequestedSpec, type WorkerSpec, withCount } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import { type Change, type Entry, maxCommitSteps, type Store } from "../store/store.ts";
+import { checkAddressIsFree } from "./check-ports.ts";
 import { ControlError } from "./control-error.ts";
 
 /** The author of a change, and the store to make it in. */
@@ -107,6 +108,7 @@ export async function createWorker(
       changedBy: author.by,
     };
     const pin = await pinArtifact(author.store, spec.artifact);
+    await checkAddressIsFree(author.store, record);
     const commit = await author.store.commit(
       [{ missing: key }, ...pin.conditions],
       [putWorker(record), putRevision(record, "created"), ...pin.changes],
@@ -296,6 +298,7 @@ async function change(
         restores: restored && restoredBy(restored),
       }),
     };
+    await checkAddressIsFree(author.store, record, before);
     const changes: Change[] = [putWorker(record)];
     if (startsGeneration) changes.push(putRevision(record, reason));
     if (startsGeneration && generation > generationsKept) {

@@ -15,6 +15,8 @@ export const prefixes = {
   claims: `${root}claims/`,
   orders: `${root}orders/`,
   states: `${root}states/`,
+  endpoints: `${root}endpoints/`,
+  listeners: `${root}listeners/`,
   results: `${root}results/`,
   schedules: `${root}schedules/`,
   setbacks: `${root}setbacks/`,
@@ -57,6 +59,9 @@ export const keys = {
     `${prefixes.orders}${agent}/${worker}/${slot}`,
   state: (agent: string, worker: string, slot: string) =>
     `${prefixes.states}${agent}/${worker}/${slot}`,
+  endpoint: (agent: string, worker: string, slot: string) =>
+    `${prefixes.endpoints}${agent}/${worker}/${slot}`,
+  listener: (worker: string, agent: string) => `${prefixes.listeners}${worker}/${agent}`,
   /** Each generation has its own key, so that running a job again keeps its earlier results. */
   result: (worker: string, slot: string, generation: number) =>
     `${prefixes.results}${worker}/${slot}/${padded(generation)}`,

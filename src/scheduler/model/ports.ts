@@ -89,8 +89,10 @@ export function expandPorts(text: string, variables: Readonly<Record<string, str
   return text.replace(placeholder, (whole, name: string) => variables[name] ?? whole);
 }
 
-/** Lists the variables that `expandPorts` looks up. */
-export function placeholdersIn(text: string): string[] {
+/** Lists the variables that the address of an HTTP, TCP or gRPC probe refers to. */
+export function probeVariables(probe: Readonly<Record<string, unknown>>): string[] {
+  const text =
+    typeof probe.http === "string" ? probeUrl(probe.http) : String(probe.tcp ?? probe.grpc);
   return [...text.matchAll(placeholder)].map(([, name = ""]) => name);
 }
 

@@ -4,6 +4,7 @@
 import { z } from "zod";
 import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
+import { endpointRecordSchema, listenerRecordSchema } from "./endpoint-records.ts";
 import type { prefixes } from "./keys.ts";
 import {
   accessRecordSchema,
@@ -38,6 +39,8 @@ export const recordSchemas = {
   claims: claimRecordSchema,
   orders: orderRecordSchema,
   states: stateRecordSchema,
+  endpoints: endpointRecordSchema,
+  listeners: listenerRecordSchema,
   results: resultRecordSchema,
   schedules: scheduleRecordSchema,
   setbacks: setbackRecordSchema,

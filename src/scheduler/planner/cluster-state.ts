@@ -2,7 +2,9 @@
 // views are computed from it. Timestamps record when this process saw a change, so no decision
 // depends on another machine's clock.
 
+import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
+import { type ListenerRecord, listenerRecordSchema } from "../model/endpoint-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
 import {
@@ -43,6 +45,7 @@ export const clusterStatePrefixes = [
   prefixes.claims,
   prefixes.orders,
   prefixes.states,
+  prefixes.listeners,
   prefixes.results,
   prefixes.schedules,
   prefixes.setbacks,
@@ -116,6 +119,8 @@ export class ClusterState {
   readonly accesses = new Map<string, Observed<AccessRecord>>();
   /** Drain records by agent. */
   readonly drains = new Map<string, DrainRecord>();
+  /** Listener records by worker and agent. `seenMs` is when their addresses last changed. */
+  readonly listeners = new Map<string, Map<string, Observed<ListenerRecord>>>();
   /**
    * Revision records that plans have requested, by key. An undefined value means that the key does
    * not exist.
@@ -208,6 +213,7 @@ export function agentOf({ claim, order, state }: Allocation): string {
 const segmentCounts: ReadonlyMap<string, number> = new Map([
   [prefixes.claims, 2],
   [prefixes.setbacks, 2],
+  [prefixes.listeners, 2],
   [prefixes.orders, 3],
   [prefixes.states, 3],
   [prefixes.results, 3],
@@ -288,6 +294,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     },
   ],
   [prefixes.states, applyState],
+  [prefixes.listeners, applyListener],
   [
     prefixes.results,
     (cluster, entry, { names: [name = ""], key }) => {
@@ -368,6 +375,24 @@ function applyState(
     allocation.state = state;
   });
   return affectsPlan;
+}
+
+function applyListener(
+  cluster: ClusterState,
+  entry: Entry | undefined,
+  { names: [worker = "", agent = ""], nowMs }: KeyContext,
+): boolean {
+  const byAgent = cluster.listeners.get(worker) ?? new Map<string, Observed<ListenerRecord>>();
+  const next = observe(listenerRecordSchema, entry, nowMs);
+  // The progress of a drain concerns only agents.
+  if (isDeepStrictEqual(next?.value.addresses, byAgent.get(agent)?.value.addresses)) {
+    if (next?.value.machine === byAgent.get(agent)?.value.machine) return false;
+  }
+  if (next) byAgent.set(agent, next);
+  else byAgent.delete(agent);
+  if (byAgent.size > 0) cluster.listeners.set(worker, byAgent);
+  else cluster.listeners.delete(worker);
+  return true;
 }
 
 const unreadableAgent = { labels: {}, cpus: -1, memoryBytes: -1 } as const;

@@ -142,3 +142,43 @@ test("a worker with an artifact is placed only on agents that support artifacts"
   world.settle();
   expect(world.placed).toEqual(["web/0@new:1", "web/1@new:1"]);
 });
+
+function reportListener(world: PlanWorld, agent: string, machine: string, code?: string): void {
+  const error = code && { code, message: code };
+  const addresses = [{ address: "127.0.0.1:80", error }];
+  world.put(keys.listener("web", agent), { machine, addresses, revision: 0, busy: [] });
+}
+
+test("rolls back an update whose address no agent can open, without stopping an old instance", () => {
+  const world = serving();
+  const before = world.orders;
+  world.worker({
+    ...startFirst,
+    update: { ...startFirst.update, healthyMs: 0 },
+    expose: { port: 80 },
+  });
+  reportListener(world, "a", "here", "EADDRINUSE");
+  world.run();
+  expect(world.view("web")?.deployment).toMatchObject({
+    state: "rolled-back",
+    message: expect.stringContaining("agent a cannot listen on 127.0.0.1:80: the port is in use"),
+  });
+  expect(world.orders).toEqual(before);
+});
+
+test("an agent that cannot listen is on standby only if its machine has another listener", () => {
+  const world = serving();
+  reportListener(world, "a", "here");
+  reportListener(world, "b", "here", "EADDRINUSE");
+  world.worker({ ...startFirst, expose: { port: 80 } });
+  world.run();
+  expect(world.view("web")).toMatchObject({
+    status: "running",
+    addresses: [{ state: "listening" }, { state: "standby" }],
+  });
+  reportListener(world, "b", "there", "EADDRINUSE");
+  expect(world.view("web")).toMatchObject({
+    status: "degraded",
+    problems: [expect.stringContaining("agent b cannot listen")],
+  });
+});

@@ -1,12 +1,13 @@
 // Tracks the rollout of a service's generation. It succeeds when all instances are healthy. It
-// fails if an instance is given up or keeps crashing, or if there is no progress before the
-// deadline.
+// fails if an instance is given up or keeps crashing, if no agent can open its stable address, or
+// if there is no progress before the deadline.
 //
 // A failed generation is rolled back once, by a new generation with the last good specification.
 // Instances that still run that specification are kept.
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
+import { stableAddress } from "../model/ports.ts";
 import {
   type DeploymentRecord,
   generationsKept,
@@ -16,6 +17,7 @@ import {
   type WorkerRecord,
 } from "../model/records.ts";
 import type { Condition } from "../store/store.ts";
+import { findOutage } from "./addresses.ts";
 import { dependencyGenerations } from "./dependencies.ts";
 import { describeExit } from "./exits.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
@@ -34,6 +36,11 @@ import { servingGeneration } from "./serving.ts";
  * times.
  */
 const maxCrashes = 3;
+/**
+ * A generation fails if no agent can listen on its stable address for this long. A shorter outage
+ * is normal while a previous owner releases the port.
+ */
+const maxOutageMs = 3_000;
 const maxHistory = 20;
 
 type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
@@ -59,7 +66,8 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   const running = fresh.filter((allocation) => isHealthy(builder, allocation, healthyMs)).length;
   const healthy = running + exits.filter(({ succeeded }) => succeeded).length;
   const isSettled = running === fresh.length && stale.length + replicaSet.pending === 0;
-  const isComplete = healthy > 0 && isSettled && !failedExit;
+  const outage = findOutage(builder.cluster, worker.name, stableAddress(spec));
+  const isComplete = healthy > 0 && isSettled && !failedExit && !outage;
   if (isComplete) {
     const message =
       replicaSet.unplaced > 0 ? `${replicaSet.unplaced} of its instances could not be placed` : "";
@@ -76,6 +84,11 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   if (state !== "rolling") return;
   prefetchGoodRevision(builder, replicaSet);
   if (failedExit) return fail(builder, replicaSet, describeExit(worker.name, failedExit));
+  if (outage) {
+    const endsMs = outage.sinceMs + maxOutageMs;
+    if (endsMs <= builder.now.ms) return fail(builder, replicaSet, outage.message);
+    builder.wakeAt(endsMs);
+  }
   const problem =
     replicaSet.failure ??
     earlierFailure(replicaSet) ??

@@ -6,7 +6,9 @@
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
+import { stableAddress } from "../model/ports.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
+import { findOutage } from "./addresses.ts";
 import { type Allocation, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
 import { cancelImpossibleMoves } from "./moves.ts";
@@ -59,8 +61,10 @@ export function failedExits({ exits, record }: ReplicaSet): Exit[] {
 function countUnhealthy(builder: PlanBuilder, replicaSet: ReplicaSet): number {
   const { fresh, stale, spec, record } = replicaSet;
   const isUpdate = stale.some(({ order }) => !isCurrent(record, order?.value.generation));
+  // New instances serve no client while their stable address cannot be opened.
+  const isClosed = isUpdate && findOutage(builder.cluster, spec.name, stableAddress(spec));
   const starting = fresh.filter(
-    (allocation) => !isHealthy(builder, allocation, spec.update.healthyMs),
+    (allocation) => isClosed || !isHealthy(builder, allocation, spec.update.healthyMs),
   );
   return starting.length + (isUpdate ? failedExits(replicaSet).length : 0);
 }

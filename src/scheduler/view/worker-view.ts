@@ -8,6 +8,7 @@ import {
   orderRecordSchema,
   type WorkerRecord,
 } from "../model/records.ts";
+import { addressStates } from "../planner/addresses.ts";
 import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
@@ -88,6 +89,7 @@ function viewOf(
     instances.push(instance);
   }
   instances.sort(bySlot);
+  const addresses = addressStates(cluster, name);
   const view = {
     name,
     spec,
@@ -101,6 +103,7 @@ function viewOf(
     ready: instances.filter(({ ready }) => ready).length,
     ...(deployment && { deployment }),
     instances,
+    ...((spec.expose || addresses.length > 0) && { addresses }),
     ...problemsOf(cluster, worker, record, { instances, stuck, now }),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
@@ -175,6 +178,7 @@ function statusOf(
   const isComplete =
     current.filter(({ ready, isDone }) => ready || (isDone && spec.kind === "service")).length >=
     wanted;
+  if (view.addresses?.some(({ state }) => state === "failed")) return "degraded";
   if (isComplete && instances.length === wanted && current.length === wanted) {
     return view.ready > 0 ? "running" : "done";
   }
@@ -217,6 +221,10 @@ function problemsOf(
   const deployment = worker.deployment?.value;
   if (deployment?.state === "failed" && deployment.generation === generation) {
     problems.push(withReason(`Generation ${generation} failed`, deployment.message));
+  }
+  const closed = addressStates(cluster, worker.name).find(({ state }) => state === "failed");
+  if (closed && !problems.some((text) => text.includes(closed.message))) {
+    problems.push(withReason("The stable address is closed", closed.message));
   }
   const byMessage = new Map<string, InstanceView[]>();
   for (const instance of instances) {

@@ -4,11 +4,13 @@ import { hostname } from "node:os";
 import { type Command, Option } from "commander";
 import { createLogger, type Logger } from "../../../base/log/logger.ts";
 import { StatusError } from "../../../base/status.ts";
+import { formatAddress, isWildcardHost } from "../../../base/text/address.ts";
 import type { Client } from "../../../client/client.ts";
 import { SystemdNotifier } from "../../../io/runtime/systemd-notifier.ts";
 import { preciseWallClock } from "../../../io/time/clock.ts";
 import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../../scheduler/agent/agent.ts";
+import type { PortRange } from "../../../scheduler/instance/port-allocator.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { parseDurationMs } from "../../text/duration.ts";
@@ -26,6 +28,8 @@ interface AgentFlags {
   readonly reserveCpu: number;
   readonly reserveMemory: number;
   readonly workersAs?: string;
+  readonly advertiseHost?: string;
+  readonly portRange?: PortRange;
   readonly plan: boolean;
   readonly logFormat: "short" | "json";
 }
@@ -81,6 +85,14 @@ function options(): Option[] {
       .argParser(parseMemory)
       .default(0),
     new Option("--workers-as <user>", "run all workers as this user, overriding their own setting"),
+    new Option(
+      "--advertise-host <host>",
+      "host at which other machines reach this agent's instances (default: the local address that reaches the cluster)",
+    ).argParser(parseHost),
+    new Option(
+      "--port-range <first-last>",
+      "ports to assign to instances (default: 14000-19999)",
+    ).argParser(parsePortRange),
     new Option("--no-plan", "do not run the planner; leave that to other agents and Transfers"),
     new Option("--log-format <format>", "format of the agent's log")
       .choices(["short", "json"])
@@ -130,6 +142,8 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
         environment: run.cli.io.env,
         plans: flags.plan,
         workersAs: flags.workersAs,
+        advertiseHost: flags.advertiseHost,
+        portRange: flags.portRange,
         ...(await accessOf(run.globals)),
         reserveCpu: flags.reserveCpu,
         reserveMemoryBytes: flags.reserveMemory,
@@ -196,6 +210,28 @@ function parseLeaseTtl(text: string): number {
     `--lease-ttl: "${text}" is not between 3s and 1h`,
     "use a value such as 20s or 1m",
   );
+}
+
+function parseHost(text: string): string {
+  const host = text.replace(/^\[(.*)\]$/, "$1");
+  if (
+    !isWildcardHost(host) &&
+    URL.canParse(`http://${formatAddress(host, 1)}`) &&
+    /^[\w.:-]+$/.test(host)
+  ) {
+    return host;
+  }
+  throw badArguments(
+    `--advertise-host: "${text}" is not a host that other machines can connect to`,
+    "use a name or an IP address without a port, e.g. 10.0.0.5",
+  );
+}
+
+function parsePortRange(text: string): PortRange {
+  const [, first = 0, last = 0] = /^(\d{1,5})-(\d{1,5})$/.exec(text)?.map(Number) ?? [];
+  // The range must hold an even port and the odd one after it.
+  if (first >= 1 && last <= 65_535 && first + (first % 2) < last) return { first, last };
+  throw badArguments(`--port-range: "${text}" is not a usable range of ports`, "e.g. 14000-19999");
 }
 
 function parseCores(text: string): number {

@@ -10,6 +10,7 @@ import type { OrderRecord } from "../../model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
 import type { MemoryClient } from "../../store/testing/memory-client.ts";
 import { MemoryStore } from "../../store/testing/memory-store.ts";
+import { fakeTraffic } from "../../traffic/testing/fake-traffic.ts";
 import { Agent, type AgentOptions } from "../agent.ts";
 import { AgentDirectory } from "../agent-directory.ts";
 import type { Guard, WorkDeadline } from "../lease-watchdog.ts";
@@ -82,6 +83,7 @@ export class AgentWorld {
         folder,
         log,
         guard: this.guard,
+        traffic: fakeTraffic(options.name ?? "one", { store: client, clock, log }),
         machine: { read: () => idleMachine },
         createInstance: this.processes.createInstance,
         orphans: this.processes.orphans,

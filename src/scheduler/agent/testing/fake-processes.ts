@@ -12,6 +12,7 @@ import type {
   InstanceOutcome,
   WorkerMessage,
 } from "../../instance/types.ts";
+import { portNames } from "../../model/ports.ts";
 
 export interface FakeProcess extends RunRecord {
   readonly environment: Readonly<Record<string, string>>;
@@ -28,6 +29,7 @@ export class FakeProcesses {
   readonly #byFolder = new Map<string, FakeProcess>();
   readonly #instances = new Map<string, FakeInstance>();
   #nextPid = 100;
+  #nextPort = 14_000;
   /** The `stopTakesMs` of processes that are started from now on. */
   stopTakesMs = 10;
   started = 0;
@@ -103,7 +105,9 @@ export class FakeProcesses {
     if (this.#byFolder.has(options.folder)) throw new Error(`two processes in ${options.folder}`);
     this.started++;
     const { worker, slot, generation, fencingToken, restartsAsked, environment } = options;
+    const ports = portNames(options.spec).map((name) => [name, this.#nextPort++]);
     const process: FakeProcess = {
+      ...(ports.length > 0 && { ports: Object.fromEntries(ports) }),
       worker,
       slot,
       generation,
@@ -164,8 +168,8 @@ class FakeInstance implements Instance {
 
   start(): void {
     if (!this.#host.mayBegin()) return this.noteKilled();
-    const { pid } = this.#world.processes.begin(this.#options);
-    this.#set({ phase: "running", ready: true, pid });
+    const { pid, ports } = this.#world.processes.begin(this.#options);
+    this.#set({ phase: "running", ready: true, pid, ...(ports && { ports }) });
   }
 
   async adopt(): Promise<boolean> {
@@ -176,7 +180,8 @@ class FakeInstance implements Instance {
       processes.end(folder);
       return false;
     }
-    this.#set({ phase: "running", ready: true, pid: found.pid });
+    const { pid, ports } = found;
+    this.#set({ phase: "running", ready: true, pid, ...(ports && { ports }) });
     return true;
   }
 

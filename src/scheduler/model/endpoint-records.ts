@@ -1,0 +1,42 @@
+// Schemas of the records through which agents route a worker's traffic. Agents write both kinds on
+// their leases, and only for workers with `expose` or `publish`.
+
+import { z } from "zod";
+
+const port = z.number().int().min(1).max(65_535);
+
+/** Where one instance accepts connections, and whether it should get any. */
+export const endpointRecordSchema = z.object({
+  generation: z.number().int(),
+  fencingToken: z.number().int(),
+  /** Only a `ready` instance gets traffic. A `draining` one waits for the listener records. */
+  state: z.enum(["ready", "unready", "draining"]),
+  /** Agents with the same value reach the instance over loopback, and all others at `host`. */
+  machine: z.string(),
+  host: z.string(),
+  /** The stable address of the instance's generation. */
+  expose: z.object({ host: z.string(), port }).optional(),
+  /** The port that the stable address forwards to. Absent while the instance has no process. */
+  port: port.optional(),
+  /** The discovery keys that list the instance. */
+  keys: z.array(z.string()).max(16),
+});
+
+/** What one agent does for the stable address of one worker. */
+export const listenerRecordSchema = z.object({
+  machine: z.string(),
+  /** There are two while an update changes the port. The agent listens on those without an error. */
+  addresses: z.array(
+    z.object({
+      address: z.string(),
+      error: z.object({ code: z.string(), message: z.string() }).optional(),
+    }),
+  ),
+  /** Mod revision of the latest `draining` endpoint record that the agent has acted on. */
+  revision: z.number().int(),
+  /** Keys of the endpoint records that are not `ready`, but to which the agent has connections. */
+  busy: z.array(z.string()),
+});
+
+export type EndpointRecord = z.output<typeof endpointRecordSchema>;
+export type ListenerRecord = z.output<typeof listenerRecordSchema>;

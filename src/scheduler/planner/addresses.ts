@@ -1,0 +1,57 @@
+// Derives the state of a worker's stable address from the agents' listener records.
+
+import type { ClusterState } from "./cluster-state.ts";
+
+export interface AddressState {
+  readonly address: string;
+  readonly agent: string;
+  readonly state: "listening" | "standby" | "failed";
+  readonly message: string;
+}
+
+/** Lists the state of each of the worker's addresses on each agent, sorted by agent. */
+export function addressStates(cluster: ClusterState, worker: string): AddressState[] {
+  const reports = [...(cluster.listeners.get(worker) ?? [])]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([agent, { value }]) =>
+      value.addresses.map((one) => ({ ...one, agent, machine: value.machine })),
+    );
+  const open = reports.filter(({ error }) => !error);
+  const anywhere = new Set(open.map(({ address }) => address));
+  const byMachine = new Set(open.map(({ address, machine }) => `${address} ${machine}`));
+  return reports.map(({ address, agent, machine, error }) => {
+    if (!error) return { address, agent, state: "listening", message: "" };
+    // An IP address of one machine is expected to be missing on the others.
+    const isServed =
+      error.code === "EADDRNOTAVAIL"
+        ? anywhere.has(address)
+        : byMachine.has(`${address} ${machine}`);
+    if (isServed) return { address, agent, state: "standby", message: "" };
+    const message = `agent ${agent} cannot listen on ${address}: ${causes[error.code] ?? error.message}`;
+    return { address, agent, state: "failed", message };
+  });
+}
+
+const causes: Readonly<Record<string, string>> = {
+  EADDRINUSE: "the port is in use; stop the program that has it, or choose another port",
+  EACCES: "permission denied; choose a port above 1023, or give the agent CAP_NET_BIND_SERVICE",
+  EADDRNOTAVAIL: "its machine does not have that IP address; use 0.0.0.0 for all interfaces",
+};
+
+/**
+ * Returns a cause if every agent that has tried fails to listen on the address, with the time since
+ * which this process has seen that.
+ */
+export function findOutage(
+  cluster: ClusterState,
+  worker: string,
+  address: string | undefined,
+): { readonly message: string; readonly sinceMs: number } | undefined {
+  if (address === undefined) return undefined;
+  const states = addressStates(cluster, worker).filter((one) => one.address === address);
+  const [first] = states;
+  if (!first || states.some(({ state }) => state !== "failed")) return undefined;
+  const records = [...(cluster.listeners.get(worker)?.values() ?? [])];
+  const sinceMs = records.reduce((latest, { seenMs }) => Math.max(latest, seenMs), 0);
+  return { message: first.message, sinceMs };
+}

@@ -1,0 +1,161 @@
+// The ready instances of one worker, as one agent's listener sees them. The pool connects to the
+// least busy instance, and tries the others if that fails.
+//
+// Invariant: a connection counts from before its dial until its release. A withdrawn instance that
+// is missing from `busy` therefore gets no further data from this agent.
+
+import { backoffDelayMs } from "../../base/async/backoff.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { errorText } from "../../base/error-text.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
+import type { Connection, Network } from "../../io/net/network.ts";
+import type { Clock } from "../../io/time/clock.ts";
+
+export interface BackendPoolDependencies {
+  readonly network: Pick<Network, "connect">;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Called when a withdrawn instance has lost its last connection. */
+  readonly onDrained: () => void;
+}
+
+/** A connection to an instance. Its user must set the handler at once, and call `release`. */
+export interface Upstream {
+  readonly connection: Connection;
+  readonly id: string;
+  /** Whether the instance is no longer ready. */
+  readonly isWithdrawn: () => boolean;
+  /** Closes the connection. */
+  readonly release: () => void;
+}
+
+export interface ConnectOptions {
+  readonly signal: AbortSignal;
+  /** An instance to try last, because it has just closed a connection. */
+  readonly avoid: string | undefined;
+  /** Called if the instance is withdrawn while it has this connection. */
+  readonly onWithdrawn: () => void;
+}
+
+interface Backend {
+  readonly id: string;
+  readonly address: HostPort;
+  /** One element for each connection, including those that are being dialled. */
+  readonly users: Set<ConnectOptions>;
+  isWithdrawn: boolean;
+  failures: number;
+  /** Until this time, the instance is tried last. */
+  suspectUntilMs: number;
+  /** Breaks ties, so that sequential connections rotate. */
+  lastTurn: number;
+}
+
+const dialTimeoutMs = 2_000;
+/** How long a client waits for an instance, for example during a `stop-first` update. */
+const maxWaitMs = 10_000;
+const redialMs = 200;
+const suspicion = { initialMs: 1_000, maxMs: 30_000 } as const;
+
+export class BackendPool {
+  readonly #worker: string;
+  readonly #dependencies: BackendPoolDependencies;
+  readonly #ready = new Map<string, Backend>();
+  readonly #withdrawn = new Set<Backend>();
+  readonly #added = new Wakeup();
+  #turn = 0;
+
+  constructor(worker: string, dependencies: BackendPoolDependencies) {
+    this.#worker = worker;
+    this.#dependencies = dependencies;
+  }
+
+  /** The ids of the withdrawn instances that still have connections. */
+  get busy(): string[] {
+    return [...this.#withdrawn].map(({ id }) => id);
+  }
+
+  /** Sets the address of a ready instance, or withdraws the instance if `address` is undefined. */
+  set(id: string, address: HostPort | undefined): void {
+    const before = this.#ready.get(id);
+    if (before?.address.host === address?.host && before?.address.port === address?.port) return;
+    this.#ready.delete(id);
+    if (address) {
+      const unused = { isWithdrawn: false, failures: 0, suspectUntilMs: 0, lastTurn: 0 };
+      this.#ready.set(id, { id, address, users: new Set(), ...unused });
+      this.#added.wake();
+    }
+    if (!before) return;
+    before.isWithdrawn = true;
+    if (before.users.size > 0) this.#withdrawn.add(before);
+    for (const user of [...before.users]) user.onWithdrawn();
+  }
+
+  /** Resolves to undefined if no instance accepts the connection in time, or the signal aborts. */
+  async connect(options: ConnectOptions): Promise<Upstream | undefined> {
+    const { clock } = this.#dependencies;
+    const { signal } = options;
+    const deadlineMs = clock.now() + maxWaitMs;
+    const tried = new Set<Backend>();
+    while (!signal.aborted && clock.now() < deadlineMs) {
+      const backend = this.#pick(tried, options.avoid);
+      if (backend === undefined) {
+        await this.#added.waitAtMost(clock, redialMs, { signal });
+        tried.clear();
+        continue;
+      }
+      tried.add(backend);
+      const upstream = await this.#dial(backend, options);
+      if (upstream) return upstream;
+    }
+    return undefined;
+  }
+
+  #pick(tried: ReadonlySet<Backend>, avoid: string | undefined): Backend | undefined {
+    const nowMs = this.#dependencies.clock.now();
+    const isSuspect = ({ id, suspectUntilMs }: Backend) => id === avoid || suspectUntilMs > nowMs;
+    const compare = (a: Backend, b: Backend) =>
+      Number(isSuspect(a)) - Number(isSuspect(b)) ||
+      a.users.size - b.users.size ||
+      a.lastTurn - b.lastTurn;
+    let best: Backend | undefined;
+    for (const backend of this.#ready.values()) {
+      if (!tried.has(backend) && (!best || compare(backend, best) < 0)) best = backend;
+    }
+    return best;
+  }
+
+  async #dial(backend: Backend, user: ConnectOptions): Promise<Upstream | undefined> {
+    const { network, clock, onDrained } = this.#dependencies;
+    backend.users.add(user);
+    backend.lastTurn = ++this.#turn;
+    const abort = new AbortController();
+    const timer = clock.setTimer(dialTimeoutMs, () => abort.abort(new Error("timed out")));
+    const connection = await network
+      .connect({ ...backend.address, signal: abort.signal })
+      .catch((error: unknown) => this.#noteFailure(backend, error));
+    timer.cancel();
+    const release = () => {
+      connection?.destroy();
+      backend.users.delete(user);
+      if (backend.users.size === 0 && this.#withdrawn.delete(backend)) onDrained();
+    };
+    if (!connection || backend.isWithdrawn || user.signal.aborted) {
+      release();
+      return undefined;
+    }
+    backend.failures = 0;
+    backend.suspectUntilMs = 0;
+    return { connection, id: backend.id, isWithdrawn: () => backend.isWithdrawn, release };
+  }
+
+  #noteFailure(backend: Backend, error: unknown): undefined {
+    const { clock, log } = this.#dependencies;
+    // The dials of a burst of clients fail together, and count as one failure.
+    if (backend.suspectUntilMs > clock.now()) return;
+    backend.suspectUntilMs = clock.now() + backoffDelayMs(suspicion, backend.failures++);
+    if (backend.failures > 1 || backend.isWithdrawn) return;
+    const address = formatAddress(backend.address.host, backend.address.port);
+    log.warn(`cannot reach a ready instance of ${this.#worker} at ${address}: ${errorText(error)}`);
+  }
+}

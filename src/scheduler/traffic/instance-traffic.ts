@@ -1,0 +1,207 @@
+// The traffic of one assignment: what is published about its instance, and the drain that precedes
+// a stop or restart.
+//
+// A drain first marks the instance's endpoint record as draining. Every agent then stops using the
+// instance, and reports in its listener record which revision it has seen and which instances it is
+// still connected to. The drain ends when no report names this instance. A fixed delay would be
+// too long for most updates and too short for a slow request. It remains only for other programs'
+// load balancers, which report nothing. `stop.drainMs` bounds the whole drain, because a dead
+// agent's report stays until its lease expires, and some connections never end.
+
+import { Backoff } from "../../base/async/backoff.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { formatAddress } from "../../base/text/address.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
+import { describeMs } from "../instance/describe.ts";
+import type { InstanceFacts } from "../instance/types.ts";
+import { endpointRecordSchema, listenerRecordSchema } from "../model/endpoint-records.ts";
+import { keys } from "../model/keys.ts";
+import { instanceId } from "../model/names.ts";
+import { loopback, portNames } from "../model/ports.ts";
+import type { OrderRecord } from "../model/records.ts";
+import { recordOf } from "../store/record.ts";
+import type { Entry, Store } from "../store/store.ts";
+import { discoveryKeys } from "./discovery-keys.ts";
+import type { Publication } from "./endpoint-publisher.ts";
+
+export interface InstanceTrafficOptions {
+  /** The key of the instance's endpoint record. */
+  readonly key: string;
+  readonly fencingToken: number;
+  readonly machine: string;
+}
+
+export interface InstanceTrafficDependencies {
+  readonly store: Pick<Store, "read">;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Returns the host at which other machines reach this agent's instances. */
+  readonly host: () => string;
+  /** Returns the endpoint record as the agent's view has it. */
+  readonly stored: () => Entry | undefined;
+  /** Called when `publication` may have changed. */
+  readonly publish: () => void;
+  /** Called when the result of `describe` has changed. */
+  readonly onChange: () => void;
+  readonly onClose: () => void;
+}
+
+const defaultDrainMs = 10_000;
+/** Traefik applies changes at most every two seconds by default. */
+const discoveryDelayMs = 3_000;
+const pollBackoff = { initialMs: 10, maxMs: 250 } as const;
+
+export class InstanceTraffic {
+  readonly fencingToken: number;
+  readonly #options: InstanceTrafficOptions;
+  readonly #dependencies: InstanceTrafficDependencies;
+  #order: OrderRecord | undefined;
+  #facts: InstanceFacts | undefined;
+  #wasReady = false;
+  /** One element for each withdrawal that has not finished. */
+  readonly #drains = new Set<AbortController>();
+  #problem = "";
+
+  constructor(options: InstanceTrafficOptions, dependencies: InstanceTrafficDependencies) {
+    this.fencingToken = options.fencingToken;
+    this.#options = options;
+    this.#dependencies = dependencies;
+  }
+
+  /** Returns "unknown" until the first `update`, because a running process may yet be adopted. */
+  get publication(): Publication | "unknown" | undefined {
+    const order = this.#order;
+    if (order === undefined) return "unknown";
+    const { expose, publish } = order.spec;
+    if (!expose && !publish) return undefined;
+    const { fencingToken, machine } = this.#options;
+    const host = this.#dependencies.host();
+    const portOf = (name = portNames(order.spec)[0] ?? "") => this.#facts?.ports?.[name];
+    const state = this.#drains.size > 0 ? "draining" : this.#facts?.ready ? "ready" : "unready";
+    const published = state === "ready" ? portOf(publish?.port) : undefined;
+    const address = published && formatAddress(host, published);
+    const exposed = expose && {
+      expose: { host: expose.host ?? loopback, port: expose.port },
+      port: portOf(expose.to),
+    };
+    return {
+      record: { generation: order.generation, fencingToken, state, machine, host, ...exposed },
+      discovery: address ? discoveryKeys({ order, fencingToken, address }) : new Map(),
+      onDenied: (denied) => this.#noteDenied(order, denied),
+    };
+  }
+
+  /** Records the instance's facts, or that there is no instance. `order` is the one that it runs. */
+  update(order: OrderRecord, facts: InstanceFacts | undefined): void {
+    if (facts?.pid !== this.#facts?.pid) this.#wasReady = false;
+    if (facts?.ready) this.#wasReady = true;
+    this.#order = order;
+    this.#facts = facts;
+    this.#dependencies.publish();
+  }
+
+  /** Adds the host and the progress of a drain to an instance's facts. */
+  describe(facts: InstanceFacts): InstanceFacts {
+    if (facts.ports === undefined) return facts;
+    const host = this.#dependencies.host();
+    if (this.#drains.size === 0 || facts.phase === "stopping") {
+      return { ...facts, host, message: facts.message || this.#problem };
+    }
+    const message = "is draining its connections";
+    return { ...facts, host, phase: "stopping", ready: false, readySince: undefined, message };
+  }
+
+  /**
+   * Drains the instance and then calls `stop`. The instance stays withdrawn until that has settled.
+   * Without traffic to drain, `stop` is called synchronously.
+   */
+  async drainThen(stop: () => Promise<void> | void): Promise<void> {
+    const order = this.#order;
+    const hasTraffic = order && (order.spec.expose ?? order.spec.publish);
+    if (!hasTraffic || this.#facts?.pid === undefined) return stop();
+    const drain = new AbortController();
+    this.#drains.add(drain);
+    this.#notify();
+    try {
+      await this.#drain(order, drain);
+      await stop();
+    } finally {
+      this.#drains.delete(drain);
+      this.#notify();
+    }
+  }
+
+  /** Ends the drains in progress, so that their stops begin now. */
+  hurry(): void {
+    for (const drain of this.#drains) drain.abort();
+  }
+
+  /** Deletes everything that was published. */
+  close(): void {
+    this.#dependencies.onClose();
+  }
+
+  #notify(): void {
+    this.#dependencies.publish();
+    this.#dependencies.onChange();
+  }
+
+  async #drain(order: OrderRecord, drain: AbortController): Promise<void> {
+    const { clock, log } = this.#dependencies;
+    const { worker, slot, spec } = order;
+    const { drainMs = defaultDrainMs } = spec.stop;
+    const { signal } = drain;
+    const wasListed = spec.publish !== undefined && this.#wasReady;
+    let obstacle = "the store has not confirmed its withdrawal";
+    const backoff = new Backoff(pollBackoff);
+    const pause = () => delay(clock, backoff.nextDelayMs(), signal);
+    const work = async () => {
+      while (!signal.aborted && this.#withdrawnAt() === undefined) await pause();
+      const revision = this.#withdrawnAt() ?? 0;
+      const noticedAtMs = clock.now() + (wasListed ? discoveryDelayMs : 0);
+      backoff.reset();
+      while (spec.expose && !signal.aborted) {
+        await pause();
+        const agents = await this.#busyAgents(worker, revision).catch(() => undefined);
+        if (agents?.length === 0) break;
+        if (agents) obstacle = `agent ${agents[0]} may still have connections to it`;
+      }
+      obstacle = "";
+      if (noticedAtMs > clock.now()) await delay(clock, noticedAtMs - clock.now(), signal);
+    };
+    // A read can outlast the drain, so the time limit does not rely on `work` to notice it.
+    await Promise.race([work(), delay(clock, drainMs, signal)]);
+    if (obstacle !== "" && drainMs > 0 && !signal.aborted) {
+      const id = instanceId(worker, slot);
+      log.warn(`stopping ${id} after a drain of ${describeMs(drainMs)}, although ${obstacle}`);
+    }
+    drain.abort();
+  }
+
+  /** Returns the revision at which the stored record says that the instance is draining. */
+  #withdrawnAt(): number | undefined {
+    const entry = this.#dependencies.stored();
+    const isDraining = entry && recordOf(endpointRecordSchema, entry)?.state === "draining";
+    return isDraining ? entry.modRevision : undefined;
+  }
+
+  async #busyAgents(worker: string, revision: number): Promise<string[]> {
+    const prefix = keys.listener(worker, "");
+    const { entries } = await this.#dependencies.store.read([prefix]);
+    const isBusy = (entry: Entry) => {
+      const report = recordOf(listenerRecordSchema, entry);
+      return report && (report.revision < revision || report.busy.includes(this.#options.key));
+    };
+    return entries.filter(isBusy).map(({ key }) => key.slice(prefix.length));
+  }
+
+  #noteDenied({ worker, slot }: OrderRecord, denied: readonly string[]): void {
+    const remedy = "grant the agent's role write access to these keys' prefixes";
+    const problem = denied.length > 0 ? `is not published as ${denied.join(", ")}: ${remedy}` : "";
+    if (problem === this.#problem) return;
+    this.#problem = problem;
+    if (problem !== "") this.#dependencies.log.warn(`${instanceId(worker, slot)} ${problem}`);
+    this.#dependencies.onChange();
+  }
+}

@@ -1,0 +1,183 @@
+// Listens on the stable address of one worker, and forwards to its ready instances. Everything is
+// derived from the endpoint records of the worker's instances, so it needs no planner, and it
+// continues with the last known records while the store is unreachable.
+//
+// If the address is in use, the bind is retried. That is also how the agents on one machine share
+// an address: one listens, and another takes over when it exits. SO_REUSEPORT is not an
+// alternative. Node 20 lacks it, and it would silently share the port with unrelated programs.
+
+import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { errorText } from "../../base/error-text.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
+import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
+import { loopback } from "../model/ports.ts";
+import { BackendPool } from "./backend-pool.ts";
+import { ForwardedConnection } from "./forwarded-connection.ts";
+
+export interface StableAddressOptions {
+  readonly worker: string;
+  /** Identifies this agent's machine. See `EndpointRecord.machine`. */
+  readonly machine: string;
+}
+
+export interface StableAddressDependencies {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Called when `report` may have changed. */
+  readonly onChange: () => void;
+}
+
+interface Binding {
+  readonly listener?: NetworkListener;
+  readonly error?: { readonly code: string; readonly message: string };
+}
+
+/** Maximum number of client connections. Further ones are closed immediately. */
+const maxConnections = 10_000;
+const rebindMs = 200;
+/** An address stays open this long without instances, in case the last one is only moving. */
+const lingerMs = 1_000;
+/** How long the requests in flight may take when the agent exits. */
+const closeTimeoutMs = 2_000;
+
+export class StableAddress {
+  readonly #options: StableAddressOptions;
+  readonly #dependencies: StableAddressDependencies;
+  readonly #pool: BackendPool;
+  readonly #endpoints = new Map<string, EndpointRecord>();
+  readonly #bindings = new Map<string, Binding>();
+  readonly #connections = new Set<ForwardedConnection>();
+  readonly #wakeup: AutoResetEvent;
+  #binding: Promise<void> | undefined;
+  #revision = 0;
+  #isClosed = false;
+
+  constructor(options: StableAddressOptions, dependencies: StableAddressDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+    this.#wakeup = new AutoResetEvent(dependencies.clock);
+    const onDrained = dependencies.onChange;
+    this.#pool = new BackendPool(options.worker, { ...dependencies, onDrained });
+  }
+
+  /** Whether there are no instances, listeners or connections left. */
+  get isUnused(): boolean {
+    return this.#binding === undefined && this.#connections.size === 0;
+  }
+
+  /** The record for this agent's listener key, or undefined if there should be none. */
+  get report(): ListenerRecord | undefined {
+    if (this.#endpoints.size === 0 || this.#isClosed) return undefined;
+    const addresses = [...this.#bindings].map(([address, { error }]) => ({ address, error }));
+    const { machine } = this.#options;
+    return { machine, addresses, revision: this.#revision, busy: this.#pool.busy };
+  }
+
+  /** Applies the new record of an instance, or its deletion. `id` is the record's key. */
+  update(id: string, record: EndpointRecord | undefined, modRevision: number): void {
+    if (record?.expose) this.#endpoints.set(id, record);
+    else this.#endpoints.delete(id);
+    if (record?.state === "draining") this.#revision = Math.max(this.#revision, modRevision);
+    this.#pool.set(id, record && this.#targetOf(record));
+    this.#wakeup.set();
+    if (!this.#isClosed) this.#binding ??= this.#keepBound();
+    this.#dependencies.onChange();
+  }
+
+  /** Frees the address at once, for another agent, and lets the requests in flight finish. */
+  async close(): Promise<void> {
+    const { clock } = this.#dependencies;
+    this.#isClosed = true;
+    this.#wakeup.set();
+    await this.#binding;
+    for (const connection of this.#connections) connection.endWhenIdle();
+    const endMs = clock.now() + closeTimeoutMs;
+    while (this.#connections.size > 0 && clock.now() < endMs) {
+      await this.#wakeup.wait(endMs - clock.now());
+    }
+    for (const connection of this.#connections) connection.destroy();
+  }
+
+  #targetOf({ state, port, host, machine }: EndpointRecord): HostPort | undefined {
+    if (state !== "ready" || port === undefined) return undefined;
+    if (machine === this.#options.machine) return { host: loopback, port };
+    return host === loopback ? undefined : { host, port };
+  }
+
+  async #keepBound(): Promise<void> {
+    const { clock, onChange } = this.#dependencies;
+    let emptySinceMs: number | undefined;
+    while (!this.#isClosed) {
+      if (this.#endpoints.size > 0) {
+        emptySinceMs = undefined;
+        await this.#bind(this.#wantedAddresses());
+        const isBound = [...this.#bindings.values()].every(({ listener }) => listener);
+        await this.#wakeup.wait(isBound ? undefined : rebindMs);
+        continue;
+      }
+      emptySinceMs ??= clock.now();
+      const leftMs = emptySinceMs + lingerMs - clock.now();
+      await this.#wakeup.wait(Math.max(0, leftMs));
+      if (leftMs <= 0 && this.#endpoints.size === 0) break;
+    }
+    for (const { listener } of this.#bindings.values()) void listener?.close();
+    this.#bindings.clear();
+    for (const connection of this.#connections) connection.endWhenIdle();
+    this.#binding = undefined;
+    onChange();
+  }
+
+  /**
+   * During an update that changes the port, both ports are open. If it changes only the host, the
+   * newest generation decides, because a wildcard address conflicts with every other one.
+   */
+  #wantedAddresses(): Map<string, HostPort> {
+    const byPort = new Map<number, HostPort>();
+    const records = [...this.#endpoints.values()].sort((a, b) => a.generation - b.generation);
+    for (const { expose } of records) if (expose) byPort.set(expose.port, expose);
+    return new Map([...byPort.values()].map((one) => [formatAddress(one.host, one.port), one]));
+  }
+
+  async #bind(wanted: ReadonlyMap<string, HostPort>): Promise<void> {
+    const { network, log, onChange } = this.#dependencies;
+    for (const [text, { listener }] of this.#bindings) {
+      if (wanted.has(text)) continue;
+      this.#bindings.delete(text);
+      await listener?.close();
+      onChange();
+    }
+    for (const [text, address] of wanted) {
+      const before = this.#bindings.get(text);
+      if (before?.listener) continue;
+      const binding = await network
+        .listen({ ...address, exclusive: true }, (client) => this.#accept(client))
+        .then(
+          (listener): Binding => ({ listener }),
+          (error: NodeJS.ErrnoException): Binding => ({
+            error: { code: error.code ?? "", message: errorText(error) },
+          }),
+        );
+      this.#bindings.set(text, binding);
+      if (binding.error && binding.error.message === before?.error?.message) continue;
+      const what = `${text} for ${this.#options.worker}`;
+      if (binding.error) log.info(`waiting to listen on ${what}: ${binding.error.message}`);
+      else log.info(`listening on ${what}`);
+      onChange();
+    }
+  }
+
+  #accept(client: Connection): void {
+    if (this.#connections.size >= maxConnections) return client.destroy();
+    const { clock, onChange } = this.#dependencies;
+    const onClose = (connection: ForwardedConnection) => {
+      this.#connections.delete(connection);
+      if (this.#isClosed) this.#wakeup.set();
+      if (this.isUnused) onChange();
+    };
+    this.#connections.add(new ForwardedConnection(client, { pool: this.#pool, clock, onClose }));
+  }
+}

@@ -1,0 +1,161 @@
+// An agent's part in serving network traffic. It publishes the endpoints of its own instances, and
+// it watches those of all agents to serve every worker's stable address.
+
+import type { Logger } from "../../base/log/logger.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
+import type { Network } from "../../io/net/network.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { type EndpointRecord, endpointRecordSchema } from "../model/endpoint-records.ts";
+import { keys, prefixes } from "../model/keys.ts";
+import { loopback } from "../model/ports.ts";
+import type { OrderRecord } from "../model/records.ts";
+import { recordOf } from "../store/record.ts";
+import type { KeyChange, Store } from "../store/store.ts";
+import { EndpointPublisher } from "./endpoint-publisher.ts";
+import { InstanceTraffic } from "./instance-traffic.ts";
+import { ListenerReports } from "./listener-reports.ts";
+import { StableAddress } from "./stable-address.ts";
+
+export interface TrafficOptions {
+  readonly agent: string;
+  /** Equal for agents that share a loopback interface, and different for all others. */
+  readonly machine: string;
+}
+
+export interface TrafficDependencies {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly network: Network;
+  readonly log: Logger;
+  /** Resolves to the host at which other machines reach this one. Never rejects. */
+  readonly findHost: () => Promise<string>;
+}
+
+export class Traffic {
+  readonly #options: TrafficOptions;
+  readonly #dependencies: TrafficDependencies;
+  /** This agent's instances, by the key of their endpoint record. */
+  readonly #instances = new Map<string, InstanceTraffic>();
+  readonly #addresses = new Map<string, StableAddress>();
+  #view: LiveView | undefined;
+  #publisher: EndpointPublisher | undefined;
+  #reports: ListenerReports | undefined;
+  #host = loopback;
+  #areOrdersLoaded = false;
+
+  constructor(options: TrafficOptions, dependencies: TrafficDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+  }
+
+  /** Starts publishing on the lease of a new registration. The listeners outlive registrations. */
+  useLease(lease: bigint): void {
+    const { store, clock, log, findHost } = this.#dependencies;
+    this.#publisher?.close();
+    this.#reports?.close();
+    void findHost().then((host) => {
+      this.#host = host;
+      this.#publishAll();
+    });
+    this.#view ??= new LiveView(
+      { prefixes: [prefixes.endpoints], onChange: (changes) => this.#apply(changes) },
+      { store, clock, log },
+    );
+    this.#publisher = new EndpointPublisher(lease, {
+      store,
+      clock,
+      view: this.#view,
+      publicationOf: (key, stored) => this.#publicationOf(key, stored),
+    });
+    this.#reports = new ListenerReports(this.#options.agent, lease, {
+      store,
+      clock,
+      recordOf: (worker) => this.#addresses.get(worker)?.report,
+    });
+    for (const worker of this.#addresses.keys()) this.#reports.enqueue(worker);
+    this.#publishAll();
+  }
+
+  /** Declares that `track` was called for every order, so that other records are leftovers. */
+  noteOrdersLoaded(): void {
+    this.#areOrdersLoaded = true;
+    this.#publishAll();
+  }
+
+  /** Begins to track an assignment. It replaces an earlier assignment of the same slot. */
+  track(
+    { worker, slot }: OrderRecord,
+    fencingToken: number,
+    onChange: () => void,
+  ): InstanceTraffic {
+    const { agent, machine } = this.#options;
+    const key = keys.endpoint(agent, worker, slot);
+    const publish = () => this.#publisher?.enqueue(key);
+    const instance = new InstanceTraffic(
+      { key, fencingToken, machine },
+      {
+        ...this.#dependencies,
+        host: () => this.#host,
+        stored: () => this.#view?.get(key),
+        publish,
+        onChange,
+        onClose: () => {
+          if (this.#instances.get(key) === instance) this.#instances.delete(key);
+          publish();
+        },
+      },
+    );
+    this.#instances.set(key, instance);
+    publish();
+    return instance;
+  }
+
+  /** Stops listening. The published keys stay as long as the lease, like the processes. */
+  async close(): Promise<void> {
+    this.#publisher?.close();
+    this.#reports?.close();
+    await this.#view?.close();
+    await Promise.all([...this.#addresses.values()].map((address) => address.close()));
+  }
+
+  #publishAll(): void {
+    const stored = this.#view?.under(prefixes.endpoints).keys() ?? [];
+    for (const key of [...this.#instances.keys(), ...stored]) this.#publishIfOurs(key);
+  }
+
+  #publishIfOurs(key: string): void {
+    const isOurs = key.startsWith(`${prefixes.endpoints}${this.#options.agent}/`);
+    if (isOurs) this.#publisher?.enqueue(key);
+  }
+
+  #publicationOf(key: string, stored: EndpointRecord | undefined) {
+    const instance = this.#instances.get(key);
+    if (instance === undefined) return this.#areOrdersLoaded ? undefined : "unknown";
+    const { publication } = instance;
+    const isLeftover = publication === "unknown" && stored?.fencingToken !== instance.fencingToken;
+    return isLeftover ? undefined : publication;
+  }
+
+  #apply(changes: readonly KeyChange[]): void {
+    for (const { type, entry } of changes) {
+      const { key, modRevision } = entry;
+      const [, worker, slot] = key.slice(prefixes.endpoints.length).split("/");
+      if (worker === undefined || slot === undefined) continue;
+      this.#publishIfOurs(key);
+      const record = type === "put" ? recordOf(endpointRecordSchema, entry) : undefined;
+      if (record?.expose && !this.#addresses.has(worker)) this.#addAddress(worker);
+      this.#addresses.get(worker)?.update(key, record, modRevision);
+    }
+  }
+
+  #addAddress(worker: string): void {
+    const onChange = () => {
+      const isOver = address.isUnused && this.#addresses.get(worker) === address;
+      if (isOver) this.#addresses.delete(worker);
+      this.#reports?.enqueue(worker);
+    };
+    const { machine } = this.#options;
+    const address = new StableAddress({ worker, machine }, { ...this.#dependencies, onChange });
+    this.#addresses.set(worker, address);
+  }
+}
