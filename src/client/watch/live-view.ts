@@ -156,7 +156,7 @@ export class LiveView implements AsyncDisposable {
           this.#failure = error;
         }
       }
-      await this.#waitForChange(backoff.nextDelayMs());
+      if (!signal.aborted) await this.#waitForChange(backoff.nextDelayMs());
     }
   }
 
