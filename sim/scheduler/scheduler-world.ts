@@ -3,7 +3,8 @@
 // workers.
 //
 // Throughout the run, a slot must not have two live processes unless its worker allows that. After
-// all faults are healed, exactly the desired instances must be running within a time limit.
+// all faults are healed, exactly the desired instances must be running within a time limit, and
+// the reported status must agree with them.
 
 import { Random } from "../../src/base/random.ts";
 import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
@@ -17,6 +18,7 @@ import { ProcessLife } from "../world/process-life.ts";
 import { Turns } from "../world/turns.ts";
 import { findDivergence } from "./convergence.ts";
 import { LatePlans } from "./late-plans.ts";
+import { findFalseReport } from "./reported-status.ts";
 import { findStrayListing } from "./routing.ts";
 import { SimMachine } from "./sim-machine.ts";
 import { Workload } from "./workload.ts";
@@ -90,6 +92,8 @@ class SchedulerWorld {
   readonly #machines: SimMachine[];
   readonly #workload: Workload;
   readonly #latePlans = new LatePlans();
+  /** Drives the users' operations, which only every third seed has. */
+  readonly #operations: Random | undefined;
   #leader: string | undefined;
   #isHealed = false;
 
@@ -97,6 +101,7 @@ class SchedulerWorld {
     const random = new Random(seed);
     this.#random = random;
     this.#turns = turns;
+    this.#operations = seed % 3 === 0 ? new Random(seed + 1_000_000) : undefined;
     this.eventLog = new EventLog(recordsEvents, () => this.queue.nowMs);
     const clock = new MemberClock(this.queue, new ProcessLife(), { offsetMs: 0, wallOffsetMs: 0 });
     const leaseDelayMs = () => (random.chance(0.2) ? random.between(0, 3_000) : 0);
@@ -127,13 +132,15 @@ class SchedulerWorld {
     for (const machine of this.#machines) await machine.start();
     this.#scheduleDisruption();
     this.#scheduleExits();
+    if (this.#operations) this.#scheduleOperation(this.#operations);
     await this.#runUntil(safetyMs);
     this.#heal();
     const endMs = safetyMs + recoveryMs;
     let divergence: string | undefined = "";
     while (this.violation === undefined && this.queue.nowMs < endMs) {
       await this.#runUntil(this.queue.nowMs + checkIntervalMs);
-      divergence = findDivergence(this.#store, this.#machines);
+      divergence =
+        findDivergence(this.#store, this.#machines) ?? findFalseReport(this.#store, this.#machines);
       if (divergence === undefined) break;
     }
     if (divergence !== undefined) {
@@ -195,6 +202,15 @@ class SchedulerWorld {
         this.#fault(this.#random.pick(this.#machines));
       }
       this.#scheduleDisruption();
+    });
+  }
+
+  #scheduleOperation(random: Random): void {
+    this.queue.schedule(random.between(1_000, 15_000), async () => {
+      if (this.#isHealed) return;
+      this.#scheduleOperation(random);
+      const text = await this.#workload.operate(random);
+      this.eventLog.note("user", () => text);
     });
   }
 

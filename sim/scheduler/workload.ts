@@ -2,9 +2,15 @@
 // make to them.
 
 import type { Random } from "../../src/base/random.ts";
+import { ControlError } from "../../src/scheduler/control/control-error.ts";
+import { rebalance } from "../../src/scheduler/control/rebalance.ts";
+import { restartInstance } from "../../src/scheduler/control/restart-instance.ts";
+import { runSchedule } from "../../src/scheduler/control/run-schedule.ts";
+import type { Author } from "../../src/scheduler/control/worker-changes.ts";
 import { keys } from "../../src/scheduler/model/keys.ts";
 import type { WorkerRecord } from "../../src/scheduler/model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../src/scheduler/model/worker-spec.ts";
+import type { Store } from "../../src/scheduler/store/store.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 
 const run = { command: ["run"] };
@@ -80,6 +86,34 @@ export class Workload {
         this.#write(name, spec, record);
         return `${name} is deleted and recreated`;
       }
+    }
+  }
+
+  /** Restarts one instance, rebalances or runs the schedule. Returns a description. */
+  async operate(random: Random): Promise<string> {
+    const direct: Pick<Store, "read" | "commit"> = {
+      read: async (prefixes) => this.#store.read(prefixes),
+      commit: async (conditions, changes) => this.#store.commit(conditions, changes),
+    };
+    const now = () => this.#store.clock.wallNow();
+    const author: Author = {
+      store: direct as Store,
+      by: "sim",
+      now,
+      events: { write: async () => {} },
+    };
+    const [{ name }, slot] = [random.pick(this.records).spec, String(random.between(0, 2))];
+    const [text, operation] = random.pick<[string, () => Promise<unknown>]>([
+      [`${name}/${slot} is restarted`, () => restartInstance(author, name, slot)],
+      ["the services are rebalanced", () => rebalance(author, {})],
+      ["clockwork is run now", () => runSchedule(author, "clockwork")],
+    ]);
+    try {
+      await operation();
+      return text;
+    } catch (error) {
+      if (error instanceof ControlError) return error.message;
+      throw error;
     }
   }
 

@@ -68,7 +68,7 @@ export async function runTransfer(
       const tool = isLoopback(host) ? run.cli.name : undefined;
       const options = { host, port, tls, hosts, hasDashboard, tool };
       const server = await openTransferServer(options, { client, log }).catch(explainListen(flags));
-      announce(server, host, log);
+      announce(server, host, hasDashboard, log);
       components.push({ stop: () => server.close() });
     }
     if (flags.plan) components.unshift(await startPlanning(run, { client, log }, port));
@@ -87,8 +87,15 @@ export async function runTransfer(
   await run.withClient(serve, run.globals.endpoints, { clock });
 }
 
-function announce({ url }: RunningTransfer, host: string, log: Logger): void {
-  log.info(`serving the dashboard and REST API at ${url}; see /openapi.json`);
+function announce(
+  { url }: RunningTransfer,
+  host: string,
+  hasDashboard: boolean,
+  log: Logger,
+): void {
+  log.info(
+    `serving the ${hasDashboard ? "dashboard and " : ""}REST API at ${url}; see /openapi.json`,
+  );
   if (isLoopback(host)) return;
   log.warn(
     "this address is reachable from other machines: unless authentication is enabled, any client can run programs here",

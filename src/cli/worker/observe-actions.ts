@@ -9,7 +9,7 @@ import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-us
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { logsQuerySchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
+import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { isJson, printJson } from "./report-changes.ts";
@@ -90,5 +90,8 @@ function usageOf(what: string, example: string, read: typeof readWorkerUsage) {
     await (isJson(run)
       ? printJson(run, usage)
       : run.cli.print(usageText(usage, span, screenOf(run))));
+    if (usage.missing.length > 0 && usage.cpuUsed.every((value) => value === null)) {
+      throw new CommandError(ExitCode.error, `cannot read the usage of ${name}`);
+    }
   };
 }

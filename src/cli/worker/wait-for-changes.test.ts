@@ -198,3 +198,12 @@ test("a schedule succeeds without waiting for a run", async () => {
   const { world, author } = open();
   expect(await wait(world, [await createWorker(author, specOf(tick))])(1)).toBe("ok");
 });
+
+test("fails at once if the store refuses to show the outcome", async () => {
+  const { world, author } = open(web);
+  const change = await stopWorker(author, "web", true);
+  world.store.users = new Set();
+  expect(await wait(world, [change])(2)).toMatch(
+    /^The change was stored, but its outcome cannot be read/,
+  );
+});

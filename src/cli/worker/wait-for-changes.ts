@@ -1,18 +1,17 @@
 // Implements `--wait`: follows changes to their final outcome, prints the progress, and explains each failure.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
-import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
-import { ClusterState, clusterStatePrefixes } from "../../scheduler/planner/cluster-state.ts";
+import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
-import type { KeyChange, Store } from "../../scheduler/store/store.ts";
+import type { Store } from "../../scheduler/store/store.ts";
 import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
 import {
   type AwaitedChange,
   type ChangeOutcome,
   outcomeOf,
 } from "../../scheduler/view/change-outcome.ts";
+import { ClusterWatch } from "../../scheduler/view/cluster-watch.ts";
 import { whyReasons } from "../../scheduler/view/why-view.ts";
 import { workerViews } from "../../scheduler/view/worker-view.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
@@ -40,7 +39,8 @@ const stalledMs = 60_000;
 
 /**
  * Resolves when all changes have succeeded. Otherwise throws one CommandError that lists every change that failed or
- * timed out. A signal also makes it throw, because the outcome is unknown then.
+ * timed out. A signal also makes it throw, because the outcome is unknown then. So does a store
+ * that cannot be read.
  */
 export async function waitForChanges(
   store: Store,
@@ -49,18 +49,14 @@ export async function waitForChanges(
 ): Promise<void> {
   const { clock = systemClock } = options;
   using interruption = onInterrupt();
-  const wakeup = new AutoResetEvent(clock, interruption.signal);
-  const cluster = new ClusterState();
-  const onChange = (keyChanges: readonly KeyChange[]) => {
-    cluster.apply(keyChanges, clock.now());
-    wakeup.set();
-  };
-  const open = new Set(
-    changes.map((change) => new ChangeWait(change, cluster, { ...options, clock })),
-  );
+  await using watch = new ClusterWatch(store, clock, interruption.signal);
+  const { cluster } = watch;
+  const waits = changes.map((change) => new ChangeWait(change, cluster, { ...options, clock }));
+  const open = new Set(waits);
   const failures: CommandError[] = [];
-  await using view = new LiveView({ prefixes: clusterStatePrefixes, onChange }, { store, clock });
-  await view.ready;
+  const interrupted = (hint?: string) =>
+    new CommandError(ExitCode.interrupted, "stopped waiting; the change continues", hint);
+  if (!(await watch.load())) throw interrupted();
   backdateReadiness(cluster, clock);
   for (;;) {
     const names = new Set(Array.from(open, ({ name }) => name));
@@ -75,16 +71,14 @@ export async function waitForChanges(
     const [next] = open;
     if (!next) break;
     if (interruption.signal.aborted) {
-      const hint = `\`portal worker show ${next.name}\` shows its progress`;
-      failures.push(
-        new CommandError(ExitCode.interrupted, "stopped waiting; the change continues", hint),
-      );
+      failures.push(interrupted(`\`portal worker show ${next.name}\` shows its progress`));
       break;
     }
-    await wakeup.wait(250);
+    await watch.next();
   }
   const [first] = failures;
   if (!first) return;
+  if (waits.some(({ hasTimedOut }) => hasTimedOut)) await watch.confirm();
   throw new CommandError(
     first.exitCode,
     failures.map(({ message }) => message).join("\n"),
@@ -109,6 +103,7 @@ function backdateReadiness(cluster: ClusterState, clock: Clock): void {
 /** The state of the wait for one change. */
 class ChangeWait {
   readonly name: string;
+  hasTimedOut = false;
   readonly #change: AwaitedChange;
   readonly #record: WorkerRecord;
   readonly #cluster: ClusterState;
@@ -152,6 +147,7 @@ class ChangeWait {
     if (this.#isProgressing(nowMs)) this.#progressMs = nowMs;
     const isLate =
       timeoutMs === undefined ? nowMs - this.#progressMs > this.#maxStallMs() : tookMs > timeoutMs;
+    this.hasTimedOut = outcome.state === "pending" && isLate;
     return outcome.state === "pending" && !isLate
       ? "pending"
       : this.#failure(outcome, worker, tookMs);

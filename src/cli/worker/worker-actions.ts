@@ -1,8 +1,9 @@
 // Implements the `portal worker` subcommands. They offer the same changes and views as Transfer's
 // REST API, but work directly on the store.
 
-import { applyWorkers, inStopOrder } from "../../scheduler/control/apply-workers.ts";
+import { inStopOrder } from "../../scheduler/control/apply-workers.ts";
 import { check } from "../../scheduler/control/check.ts";
+import { applyAfterPreview } from "../../scheduler/control/preview-workers.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import {
   type Author,
@@ -10,18 +11,20 @@ import {
   createWorker,
   deleteWorker,
   noSuchWorker,
+  rejectMissing,
   restartWorker,
   rollBackWorker,
   scaleWorker,
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";
+import { prefixes } from "../../scheduler/model/keys.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
 import { jobViews } from "../../scheduler/view/job-view.ts";
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
-import { workerView, workerViews } from "../../scheduler/view/worker-view.ts";
+import { workerList, workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
@@ -99,7 +102,7 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
       return (await import("./preview-action.ts")).preview(run, author, workers, uploads);
     }
     for (const artifact of artifacts) await artifact.upload(author.store);
-    const applied = await applyWorkers(author, workers);
+    const applied = await applyAfterPreview(author, workers);
     await reportChanges(
       run,
       author,
@@ -140,7 +143,9 @@ async function setStopped(run: CommandRun, names: string[], flags: WaitFlags, st
     const changes: [Changed, string][] = [];
     for (const name of stopped ? ordered : ordered.reverse()) {
       const changed = await stopWorker(author, name, stopped);
-      changes.push([changed, changed.isNew ? done : "unchanged"]);
+      const isIdle = !stopped && changed.record.spec.count === 0;
+      const text = isIdle ? "started, but its count is 0" : done;
+      changes.push([changed, changed.isNew ? text : "unchanged"]);
     }
     await reportChanges(run, author, changes, flags);
   });
@@ -163,7 +168,11 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
     const changes = [];
     for (const name of names) {
       changes.push({ deleted: await deleteWorker(author, name) });
-      if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are stopping\n`);
+      if (isJson(run)) continue;
+      const { entries: claims } = await author.store.read([`${prefixes.claims}${name}/`]);
+      await run.cli.print(
+        `${name}: deleted${claims.length > 0 ? "; its instances are stopping" : ""}\n`,
+      );
     }
     await waitIfRequested(run, author, changes, flags);
     if (isJson(run)) for (const name of names) await printJson(run, { name, deleted: true });
@@ -171,11 +180,14 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
 }
 
 export async function list(run: CommandRun): Promise<void> {
-  const workers = await withAuthor(run, async ({ store }) =>
-    workerViews(await readClusterState(store), Date.now()),
+  const found = await withAuthor(run, async ({ store }) =>
+    workerList(await readClusterState(store), Date.now()),
   );
-  if (isJson(run)) return printJson(run, { workers });
-  if (workers.length > 0) return run.cli.print(workerTable(workers, screenOf(run)));
+  if (isJson(run)) return printJson(run, found);
+  const { workers, unreadable } = found;
+  if (unreadable)
+    run.cli.note(`The records of these workers cannot be read: ${unreadable.join(", ")}`);
+  if (workers.length > 0 || unreadable) return run.cli.print(workerTable(workers, screenOf(run)));
   run.cli.note(
     run.cli.spell(
       "No workers exist yet. To create one, run: portal worker create demo -- node server.js",
@@ -187,7 +199,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "worker", "portal worker show demo");
   await withAuthor(run, async ({ store }) => {
     const worker = workerView(await readClusterState(store), name, Date.now());
-    if (!worker) throw noSuchWorker(name);
+    if (!worker) return rejectMissing(store, name);
     if (isJson(run)) return printJson(run, worker);
     const isSettled = ["running", "done", "scheduled", "stopped"].includes(worker.status);
     const why = isSettled ? undefined : await readWhy(store, name, Date.now());
@@ -198,8 +210,9 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
 
 export async function why(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "worker", "portal worker why demo");
-  const view = await withAuthor(run, ({ store }) =>
-    readWhy(store, name, Date.now()).then(orMissing(name)),
+  const view = await withAuthor(
+    run,
+    async ({ store }) => (await readWhy(store, name, Date.now())) ?? rejectMissing(store, name),
   );
   if (isJson(run)) return printJson(run, view);
   const events = eventLines(view.events, screenOf(run));
@@ -237,7 +250,8 @@ async function change(
 ): Promise<void> {
   await withAuthor(run, async (author) => {
     const changed = await act(author);
-    await reportChanges(run, author, [[changed, changed.isNew ? done : "unchanged"]], flags);
+    const text = changed.record.stopped ? `${done}; the worker stays stopped` : done;
+    await reportChanges(run, author, [[changed, changed.isNew ? text : "unchanged"]], flags);
   });
 }
 

@@ -49,6 +49,8 @@ test.skipIf(isStoreShared)(
     const put = { key: "public/a", expected: 0, text: "x" };
     expect((await dashboard.request("PUT", "/api/key", put, headers)).status).toBe(403);
     const out = await dashboard.request("DELETE", "/api/session", undefined, headers);
-    expect(out.headers["set-cookie"]).toMatch(/Max-Age=0/);
+    expect(String(out.headers["set-cookie"])).toMatch(
+      /^portal-session=;.*Max-Age=0,portal-user=;.*Max-Age=0$/,
+    );
   },
 );

@@ -3,7 +3,7 @@
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
 import { hasReason } from "../../client/index.ts";
-import { sessionCookie } from "../../scheduler/transfer/session.ts";
+import { sessionCookie, userCookie } from "../../scheduler/transfer/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
 import { readOwnPrefixes } from "./own-prefixes.ts";
 import { parseInput } from "./parse-input.ts";
@@ -31,12 +31,17 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
   server.post("/api/session", { bodyLimit: 8192 }, async (request, reply): Promise<SessionView> => {
     const { name, password } = parseInput(signInSchema, request.body);
     const token = await tokens.signIn(request.ip, name, password);
-    reply.header("set-cookie", sessionCookie(token, request.protocol === "https"));
+    const isSecure = request.protocol === "https";
+    reply.header("set-cookie", [
+      sessionCookie(token, isSecure),
+      userCookie(token && name, isSecure),
+    ]);
     return { state: token === "" ? "off" : "signed-in", hasScheduler, tool };
   });
 
   server.delete("/api/session", async (request, reply): Promise<SessionView> => {
-    reply.header("set-cookie", sessionCookie("", request.protocol === "https"));
+    const isSecure = request.protocol === "https";
+    reply.header("set-cookie", [sessionCookie("", isSecure), userCookie("", isSecure)]);
     return { state: "signed-out", hasScheduler };
   });
 

@@ -150,6 +150,7 @@ export class Assignment {
       ready: false,
       restarts: 0,
       message: this.#message,
+      ...(this.#message !== "" && { isBlocked: true }),
       cpuUsed: 0,
       memoryBytes: 0,
     };

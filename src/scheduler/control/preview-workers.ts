@@ -25,6 +25,15 @@ export function previewWorkers(
   return applyWorkers({ ...author, store, events: { write: async () => {} } }, workers);
 }
 
+/** Like `applyWorkers`, but changes no worker if the change of a later one would be refused. */
+export async function applyAfterPreview(
+  author: Author,
+  workers: readonly WorkerToApply[],
+): Promise<Applied[]> {
+  if (workers.length > 1) await previewWorkers(author, workers);
+  return applyWorkers(author, workers);
+}
+
 /** Describes the change of one worker, field by field and without secrets. */
 export function appliedView({ record, previous, isNew, existed }: Applied): AppliedView {
   const { spec, stopped, generation } = record;

@@ -162,11 +162,18 @@ export function restartWorker(
   name: string,
   expectedRevision?: number,
 ): Promise<Changed> {
-  return change(author, name, expectedRevision, ({ stopped }) => {
-    if (!stopped) return { again: true, reason: "restarted" };
-    throw new ControlError("conflict", `Cannot restart "${name}": the worker is stopped`, {
-      hint: `\`portal worker start ${name}\` starts it`,
-    });
+  return change(author, name, expectedRevision, ({ stopped, spec }) => {
+    const refuse = (why: string, hint: string) =>
+      new ControlError("conflict", `Cannot restart "${name}": ${why}`, { hint });
+    if (stopped) throw refuse("the worker is stopped", `\`portal worker start ${name}\` starts it`);
+    if (spec.count === 0)
+      throw refuse("its count is 0", `\`portal worker scale ${name} 1\` starts it`);
+    if (!spec.schedule) return { again: true, reason: "restarted" };
+    // A new generation neither starts a run nor affects an active one.
+    throw refuse(
+      "it runs on a schedule",
+      `\`portal worker run ${name}\` starts a run now, and \`portal worker restart ${name}/SLOT\` restarts an active one`,
+    );
   });
 }
 
@@ -255,6 +262,12 @@ export function noSuchWorker(name: string): ControlError {
   return new ControlError("not-found", `There is no worker "${name}"`, {
     hint: "`portal worker list` shows all workers",
   });
+}
+
+/** Throws the error for a worker that has no view: it does not exist, or its record is invalid. */
+export async function rejectMissing(store: Store, name: string): Promise<never> {
+  await findWorker(store, name);
+  throw noSuchWorker(name);
 }
 
 async function expectWorker(store: Store, name: string, expectedRevision: number | undefined) {

@@ -10,6 +10,7 @@ export const agentFeatures = [
   "ports",
   "expose",
   "publish",
+  "timeLimitMs",
 ] as const satisfies readonly (keyof WorkerSpec)[];
 
 export function featuresOf(spec: WorkerSpec): string[] {

@@ -291,6 +291,8 @@ export const stateRecordSchema = z.object({
    * did not run.
    */
   lacksResources: z.boolean().optional(),
+  /** With phase `starting`: the agent cannot start it, for example because a secret is missing. */
+  isBlocked: z.boolean().optional(),
   /** The first digits of the checksum of the artifact that the instance runs. */
   release: z.string().optional(),
   /** Set if the instance keeps running because the release of its next generation is unusable. */

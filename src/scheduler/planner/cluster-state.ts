@@ -31,7 +31,7 @@ import {
   workerRecordSchema,
 } from "../model/records.ts";
 import { describeExcess } from "../model/worker-size.ts";
-import { parseRecord, textOf } from "../store/record.ts";
+import { parseKnownPart, parseRecord, textOf } from "../store/record.ts";
 import type { Entry, KeyChange } from "../store/store.ts";
 import { type OrderFacts, orderFactsSchema } from "./order-facts.ts";
 
@@ -239,7 +239,8 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
       cluster.forgetRevisions(name);
       const observed = observe(workerRecordSchema, entry, nowMs);
       const record = observed && isPlannable(name, observed) ? observed : undefined;
-      cluster.worker(name).written = observed;
+      const known = entry && !observed && parseKnownPart(workerRecordSchema, entry);
+      cluster.worker(name).written = known ? { value: known, entry, seenMs: nowMs } : observed;
       cluster.worker(name).isUnreadable = entry !== undefined && record === undefined;
       return setRecord(cluster, name, "record", record);
     },

@@ -41,6 +41,9 @@ export interface Plan {
   readonly needsAuthStatus: boolean;
 }
 
+export const ignoredWorker =
+  "The planner ignores this worker, because its specification is too large, names another worker, or is from a newer version of Portal";
+
 export function plan(cluster: ClusterState, now: Now): Plan {
   const builder = new PlanBuilder(cluster, now);
   // Register the reservations of all workers before placing anything.
@@ -53,9 +56,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
   for (const { worker, living } of collected) {
     const record = worker.record?.value;
     if (worker.isUnreadable) {
-      const what =
-        "The planner ignores this worker, because its specification is too large, names another worker, or is from a newer version of Portal";
-      builder.addReason(worker.name, `${what}.`);
+      builder.addReason(worker.name, `${ignoredWorker}.`);
     } else if (record === undefined) {
       cleanUpDeletedWorker(builder, worker, living);
     } else {

@@ -158,6 +158,7 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
     return;
   }
   const { key, createRevision } = kept.entry;
+  const isWanted = of.record?.value.stopped === false && !order?.value.stop;
   builder.addAction({
     conditions: [{ missing: keys.agent(agent) }, { key, createRevision }],
     changes: [
@@ -169,7 +170,7 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
       worker,
       agent,
       slot,
-      message: `${instanceId(worker, slot)} was lost with agent ${agent} and will be rescheduled`,
+      message: `${instanceId(worker, slot)} was lost with agent ${agent}${isWanted ? " and will be rescheduled" : ""}`,
     },
   });
   builder.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);

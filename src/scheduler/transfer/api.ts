@@ -145,6 +145,8 @@ export const instanceViewSchema = z
     isDone: z.boolean().optional(),
     /** With phase `failed`: the machine lacked the memory or disk space to start it. */
     lacksResources: z.boolean().optional(),
+    /** With phase `starting`: the agent cannot start it, for example because a secret is missing. */
+    isBlocked: z.boolean().optional(),
     /** Progress that the worker has reported, from 0 to 1. */
     progress: z.number().optional(),
     /**
@@ -266,7 +268,11 @@ export const workerViewSchema = z
  */
 export const workerReplySchema = workerViewSchema;
 export const workerListSchema = z
-  .object({ workers: z.array(workerViewSchema) })
+  .object({
+    workers: z.array(workerViewSchema),
+    /** Names of the workers that are not listed, because their record is invalid. */
+    unreadable: z.array(nameSchema).optional(),
+  })
   .meta({ id: "WorkerList" });
 
 export const generationViewSchema = z
@@ -406,18 +412,6 @@ export const agentListSchema = z
   .object({ agents: z.array(agentViewSchema) })
   .meta({ id: "AgentList" });
 
-/**
- * Body of POST /manage/agents/:name/drain. `off` ends the drain. With `waitMs`, the response waits
- * until the agent is empty and its services are ready elsewhere, and is 409 if that takes longer.
- */
-export const drainRequestSchema = z
-  .strictObject({
-    off: z.boolean().default(false),
-    reason: z.string().max(1000).default(""),
-    waitMs: z.number().int().min(0).max(3_600_000).optional(),
-  })
-  .meta({ id: "DrainRequest" });
-
 // Events, and the stream of all changes.
 
 /**
@@ -487,7 +481,6 @@ export type JobView = z.output<typeof jobViewSchema>;
 export type JobList = z.output<typeof jobListSchema>;
 export type AgentView = z.output<typeof agentViewSchema>;
 export type AgentList = z.output<typeof agentListSchema>;
-export type DrainRequest = z.input<typeof drainRequestSchema>;
 export type EventView = z.output<typeof eventViewSchema>;
 export type EventsQuery = z.output<typeof eventsQuerySchema>;
 export type EventList = z.output<typeof eventListSchema>;

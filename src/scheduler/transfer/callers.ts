@@ -10,6 +10,7 @@ import { EventWriter } from "../events/event-writer.ts";
 import { ClientStore } from "../store/client-store.ts";
 import type { Store } from "../store/store.ts";
 import { RequestTokens } from "./session.ts";
+import { confirmedName } from "./user-names.ts";
 
 export interface Caller extends Author {
   /** The caller's auth token for the store. Empty for an anonymous request. */
@@ -27,6 +28,8 @@ interface User {
   readonly store: Store;
   readonly events: EventWriter;
   readonly client?: Client;
+  /** Set once the store has confirmed it. */
+  name?: string | undefined;
 }
 
 const maxUsers = 1_000;
@@ -59,8 +62,14 @@ export class Callers {
     // Copy the token before caching it. A substring would retain the whole header, which can be a
     // mebibyte of cookies.
     const token = Buffer.from(rawToken).toString();
-    const by = nameOf(request.headers.authorization) ?? request.ip;
-    const { store, events } = this.#userOf(token);
+    const user = this.#userOf(token);
+    const { store, events, client } = user;
+    const basicName = nameOf(request.headers.authorization);
+    // Only a change records its author.
+    if (client && basicName === undefined && request.method !== "GET") {
+      user.name ??= (await confirmedName(client, token, request.headers))?.slice(0, maxNameLength);
+    }
+    const by = basicName ?? user.name ?? request.ip;
     return { token, by, store, events, now: () => this.#clock.wallNow() };
   }
 

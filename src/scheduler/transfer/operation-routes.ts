@@ -1,7 +1,6 @@
 // The routes that restart one instance, run a schedule, rebalance and apply several workers.
 
-import { applyWorkers } from "../control/apply-workers.ts";
-import { appliedView, previewWorkers } from "../control/preview-workers.ts";
+import { appliedView, applyAfterPreview, previewWorkers } from "../control/preview-workers.ts";
 import { rebalance } from "../control/rebalance.ts";
 import { restartInstance } from "../control/restart-instance.ts";
 import { runSchedule } from "../control/run-schedule.ts";
@@ -80,7 +79,7 @@ function clusterRoutes(server: TransferServer, { callers }: RouteContext): void 
     },
     async (request) => {
       const workers = request.body.workers.map((one) => ({ spec: specOfRequest(one) }));
-      const apply = request.body.dryRun ? previewWorkers : applyWorkers;
+      const apply = request.body.dryRun ? previewWorkers : applyAfterPreview;
       return { workers: (await apply(await callers.of(request), workers)).map(appliedView) };
     },
   );

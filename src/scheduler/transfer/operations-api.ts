@@ -1,4 +1,4 @@
-// The requests and responses of the routes that apply several workers, rebalance them and set the
+// The requests and responses of the routes that apply several workers, drain, rebalance and set the
 // webhook. api.ts has the other routes and explains how these schemas are used.
 
 import { z } from "zod";
@@ -28,6 +28,18 @@ export const appliedViewSchema = z
 export const appliedListSchema = z
   .object({ workers: z.array(appliedViewSchema) })
   .meta({ id: "AppliedList" });
+
+/**
+ * Body of POST /manage/agents/:name/drain. `off` ends the drain. With `waitMs`, the response waits
+ * until the agent is empty and its services are ready elsewhere, and is 409 if that takes longer.
+ */
+export const drainRequestSchema = z
+  .strictObject({
+    off: z.boolean().default(false),
+    reason: z.string().max(1000).default(""),
+    waitMs: z.number().int().min(0).max(3_600_000).optional(),
+  })
+  .meta({ id: "DrainRequest" });
 
 /** Body of POST /manage/rebalance. Without `worker`, all services are considered. */
 export const rebalanceRequestSchema = z
@@ -62,3 +74,4 @@ export const webhookViewSchema = webhookRecordSchema
 export type WebhookView = z.output<typeof webhookViewSchema>;
 export type AppliedView = z.output<typeof appliedViewSchema>;
 export type RebalanceView = z.output<typeof rebalanceViewSchema>;
+export type DrainRequest = z.input<typeof drainRequestSchema>;

@@ -13,13 +13,13 @@ import {
   type AgentView,
   agentListSchema,
   agentViewSchema,
-  drainRequestSchema,
   type EventsQuery,
   type EventView,
   eventListSchema,
   eventsQuerySchema,
   jobListSchema,
 } from "./api.ts";
+import { drainRequestSchema } from "./operations-api.ts";
 import { namedParams, type RouteContext, replies, type TransferServer } from "./route-context.ts";
 
 export function overviewRoutes(server: TransferServer, { callers, now }: RouteContext): void {

@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { tarOf } from "../../io/archive/testing/archives.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
+import { PlanWorld } from "../planner/testing/plan-world.ts";
 import type { Store } from "../store/store.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
 import { historyViewSchema, workerViewSchema } from "./api.ts";
@@ -267,4 +268,57 @@ test("stores an uploaded archive for a worker to name, and refuses an unusable o
   const huge = await upload(archive, "application/x-tar", { "content-length": `${2 ** 27}` });
   expect(huge.body.message).toContain("larger than 64 MiB");
   expect((await upload(archive, "text/plain")).status).toBe(415);
+});
+
+test("previews and applies several workers", async () => {
+  const apply = async (dryRun: boolean) =>
+    (await call(first, "POST", "/manage/apply", { workers: [demo], dryRun })).body.workers;
+  expect(await apply(true)).toMatchObject([{ name: "demo", outcome: "created" }]);
+  expect(await apply(false)).toMatchObject([{ outcome: "created" }]);
+  expect(await apply(true)).toMatchObject([{ outcome: "unchanged", changes: [] }]);
+});
+
+test("runs a schedule, restarts the run, and waits for the drain of its agent", async () => {
+  await call(first, "POST", "/manage/create", {
+    ...demo,
+    kind: "job",
+    schedule: { cron: "@yearly" },
+  });
+  const world = new PlanWorld();
+  world.agent("a1");
+  const put = (key: string, value: unknown) =>
+    store.commit([], [{ put: key, value: JSON.stringify(value) }]);
+  await put(keys.agent("a1"), world.json(keys.agent("a1")));
+  const { status, body: run } = await call(first, "POST", "/manage/workers/demo/run");
+  expect(status).toBe(202);
+  expect((await call(first, "POST", "/manage/workers/demo/run")).status).toBe(409);
+  const { spec } = (await call(first, "GET", "/manage/workers/demo")).body;
+  await put(keys.order("a1", "demo", run.slot), {
+    worker: "demo",
+    slot: run.slot,
+    spec,
+    generation: 1,
+  });
+  const restart = (slot: string) =>
+    call(first, "POST", `/manage/workers/demo/instances/${slot}/restart`);
+  expect([(await restart(run.slot)).status, (await restart("9")).status]).toEqual([200, 404]);
+  const drain = (waitMs: number) => call(first, "POST", "/manage/agents/a1/drain", { waitMs });
+  expect(await drain(0)).toMatchObject({
+    status: 409,
+    body: { message: expect.stringContaining("a1 still has 1") },
+  });
+  const waiting = drain(60_000);
+  await store.commit([], [{ delete: keys.order("a1", "demo", run.slot) }]);
+  expect((await waiting).body.state).toBe("drained");
+  expect((await call(first, "POST", "/manage/rebalance")).body).toEqual({ moves: [], skipped: [] });
+});
+
+test("sets, tests and removes the webhook, and counts its alerts in the metrics", async () => {
+  const set = await call(first, "PUT", "/manage/webhook", { url: "http://127.0.0.1/token" });
+  expect(set.body).toMatchObject({ origin: "http://127.0.0.1", pending: 0 });
+  expect((await call(second, "POST", "/manage/webhook/test")).status).toBe(202);
+  const metrics = await first.inject({ url: "/metrics", headers: { host: "127.0.0.1" } });
+  expect(metrics.body).toContain("\nportal_webhook_pending_alerts 1\n");
+  expect((await call(first, "DELETE", "/manage/webhook")).status).toBe(204);
+  expect((await call(first, "GET", "/manage/webhook")).status).toBe(404);
 });

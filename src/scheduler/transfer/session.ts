@@ -8,6 +8,8 @@ import type { Client } from "../../client/client.ts";
 import { SignInQueue } from "./sign-in-queue.ts";
 
 const cookieName = "portal-session";
+/** Holds the user's name beside the session. user-names.ts explains how it is verified. */
+const nameCookie = "portal-user";
 const tokenPattern = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
 /**
  * How long a token for Basic credentials is cached. etcd expires a simple token after 5 minutes
@@ -105,8 +107,23 @@ export async function signIn(client: Client, name: string, password: string): Pr
 
 /** Returns the Set-Cookie header that starts a session, or that ends it if `token` is empty. */
 export function sessionCookie(token: string, isSecure: boolean): string {
-  const end = token === "" ? "; Max-Age=0" : "";
-  return `${cookieName}=${token}; Path=/; HttpOnly; SameSite=Strict${isSecure ? "; Secure" : ""}${end}`;
+  return setCookie(cookieName, token, isSecure);
+}
+
+/** Returns the Set-Cookie header that names the session's user, or forgets it if `name` is empty. */
+export function userCookie(name: string, isSecure: boolean): string {
+  return setCookie(nameCookie, Buffer.from(name).toString("base64url"), isSecure);
+}
+
+/** Returns the unverified name of the session's user, provided that `token` is that session's. */
+export function nameInCookie({ cookie }: IncomingHttpHeaders, token: string): string | undefined {
+  if (tokenInCookie(cookie) !== token) return undefined;
+  return Buffer.from(tokenInCookie(cookie, nameCookie), "base64url").toString() || undefined;
+}
+
+function setCookie(name: string, value: string, isSecure: boolean): string {
+  const end = value === "" ? "; Max-Age=0" : "";
+  return `${name}=${value}; Path=/; HttpOnly; SameSite=Strict${isSecure ? "; Secure" : ""}${end}`;
 }
 
 /** Whether the request carries credentials. They are not verified here. */
@@ -114,10 +131,10 @@ export function hasCredentials(headers: IncomingHttpHeaders): boolean {
   return headers.authorization !== undefined || tokenInCookie(headers.cookie) !== "";
 }
 
-function tokenInCookie(header = ""): string {
+function tokenInCookie(header = "", wanted = cookieName): string {
   for (const pair of header.split(";")) {
     const [name, ...value] = pair.trim().split("=");
-    if (name === cookieName && tokenPattern.test(value.join("="))) return value.join("=");
+    if (name === wanted && tokenPattern.test(value.join("="))) return value.join("=");
   }
   return "";
 }

@@ -8,6 +8,7 @@ import {
   createWorker,
   deleteWorker,
   noSuchWorker,
+  rejectMissing,
   replaceWorker,
   restartWorker,
   rollBackWorker,
@@ -17,7 +18,7 @@ import {
 import { readHistory } from "../view/history-view.ts";
 import { readClusterState } from "../view/read-cluster-state.ts";
 import { readWhy } from "../view/why-view.ts";
-import { workerView, workerViews } from "../view/worker-view.ts";
+import { workerList, workerView } from "../view/worker-view.ts";
 import {
   changeRequestSchema,
   createRequestSchema,
@@ -45,7 +46,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
   const { callers, now } = context;
   const show = async (caller: Caller, name: string, reply: FastifyReply): Promise<WorkerView> => {
     const view = workerView(await readClusterState(caller.store), name, now());
-    if (!view) throw noSuchWorker(name);
+    if (!view) return rejectMissing(caller.store, name);
     reply.header("etag", `"${view.revision}"`);
     return view;
   };
@@ -84,7 +85,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
     },
     async (request) => {
       const { store } = await callers.of(request);
-      return { workers: workerViews(await readClusterState(store), now()) };
+      return workerList(await readClusterState(store), now());
     },
   );
 
@@ -244,8 +245,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
     async (request) => {
       const { store } = await callers.of(request);
       const why = await readWhy(store, request.params.name, now());
-      if (!why) throw noSuchWorker(request.params.name);
-      return why;
+      return why ?? rejectMissing(store, request.params.name);
     },
   );
 }

@@ -14,7 +14,7 @@ export function runViews(
 
 function runOfInstance(instance: InstanceView): RunView {
   const { slot, agent, generation, startedAt, exitCode, signal, progress, message } = instance;
-  const isWaiting = instance.phase === "waiting" || instance.phase === "placed";
+  const isWaiting = ["waiting", "placed", "lost"].includes(instance.phase) || instance.isBlocked;
   const state = instance.phase === "failed" ? "failed" : isWaiting ? "waiting" : "running";
   return {
     slot,

@@ -1,7 +1,7 @@
 // Explains why a worker is not in its desired state, from the planner's reasons, the agents'
 // reports and recent events.
 
-import { prefixes } from "../model/keys.ts";
+import { plannerElection, prefixes } from "../model/keys.ts";
 import {
   type ClusterState,
   clusterStateOf,
@@ -14,6 +14,10 @@ import { eventView } from "./history-view.ts";
 import { hasProblem, workerView } from "./worker-view.ts";
 
 const maxEventsShown = 20;
+/** A restart within this time is mentioned, because a crash loop looks healthy between crashes. */
+const recentMs = 60_000;
+const noPlanner =
+  "No planner is running, so nothing is placed, replaced or scheduled: start an agent or Transfer without --no-plan.";
 
 /** Returns the explanation, or undefined if the worker does not exist. */
 export async function readWhy(
@@ -21,7 +25,8 @@ export async function readWhy(
   name: string,
   now: number,
 ): Promise<WhyView | undefined> {
-  const { entries } = await store.read([...clusterStatePrefixes, prefixes.events]);
+  const election = `${plannerElection}/`;
+  const { entries } = await store.read([...clusterStatePrefixes, prefixes.events, election]);
   const cluster = clusterStateOf(entries, now);
   const view = workerView(cluster, name, now);
   if (!view) return undefined;
@@ -30,6 +35,10 @@ export async function readWhy(
     .map(eventView)
     .filter((event): event is EventView => event?.worker === name);
   const reasons = whyReasons(cluster, view, { ms: now, wallMs: now });
+  // Without agents, the reasons already say to start one, which also plans.
+  const lacksPlanner =
+    cluster.agents.size > 0 && !entries.some(({ key }) => key.startsWith(election));
+  if (lacksPlanner) reasons.push(noPlanner);
   const { status, lastWords } = view;
   return {
     name,
@@ -44,10 +53,10 @@ export async function readWhy(
 export function whyReasons(cluster: ClusterState, view: WorkerView, now: Now): string[] {
   // Without agents, the only remedy is to start one, so skip the details of each instance.
   const explained = cluster.agents.size === 0 ? view.problems : explain(cluster, view.name, now);
-  return explained.length > 0 ? explained : reasonsOf(view);
+  return explained.length > 0 ? explained : reasonsOf(view, now.wallMs);
 }
 
-function reasonsOf(view: WorkerView): string[] {
+function reasonsOf(view: WorkerView, now: number): string[] {
   const { problems, instances, status, ready, wanted } = view;
   const waiting = instances
     .filter((instance) => !instance.ready && instance.message !== "" && !hasProblem(instance))
@@ -57,6 +66,13 @@ function reasonsOf(view: WorkerView): string[] {
   const last = view.runs?.find(({ endedAt }) => endedAt !== undefined);
   if (status === "scheduled" && last?.state === "failed")
     return [`The last run failed: ${last.message}.`];
+  const restarted = instances.find((it) => it.restarts > 0 && now - (it.startedAt ?? 0) < recentMs);
+  if (status === "running" && restarted) {
+    const { id, restarts } = restarted;
+    return [
+      `${ready} of ${wanted} instances are ready, but ${id} exited within the last minute (restart ${restarts}).`,
+    ];
+  }
   if (status === "running")
     return [`The worker is healthy: ${ready} of ${wanted} instances are ready.`];
   return [`The worker is ${status}, and has no problems.`];

@@ -2,7 +2,8 @@ import { expect, test } from "vitest";
 import { keys } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 import { clusterStateOf } from "../planner/cluster-state.ts";
-import type { Entry } from "../store/store.ts";
+import type { Entry, Store } from "../store/store.ts";
+import { readWhy } from "./why-view.ts";
 import { workerView } from "./worker-view.ts";
 
 const now = 1_800_000_000_000;
@@ -105,4 +106,47 @@ test("shows a worker whose stored schedule is invalid", () => {
   const shown = view(worker({ schedule: { cron: "whenever" } }), agent("a1"));
   expect(shown).toMatchObject({ name: "demo" });
   expect(shown?.nextRunAt).toBeUndefined();
+});
+
+test.each([
+  ["fails its readiness check", { phase: "running", message: "not ready: status 500" }],
+  ["cannot be started", { phase: "starting", isBlocked: true, message: "a secret is missing" }],
+])("is degraded while an instance %s", (_, state) => {
+  const all = [worker({ count: 1 }), agent("a1"), ...instance("0", { ...state, ready: false })];
+  expect(view(...all)).toMatchObject({
+    status: "degraded",
+    problems: [`demo/0: ${state.message}`],
+  });
+});
+
+test("is degraded while one instance of a job has failed and another still runs", () => {
+  const result = { worker: "demo", slot: "1", generation: 2, agent: "a1", endedAt: now };
+  const failed = entry(keys.result("demo", "1", 2), { ...result, succeeded: false });
+  expect(view(worker({ kind: "job" }), agent("a1"), ...instance("0", {}), failed)).toMatchObject({
+    status: "degraded",
+    problems: ["demo/1: has failed, and will not run again"],
+  });
+});
+
+test("does not call a run on a lost agent running", () => {
+  const shown = view(worker({ kind: "job", count: 1 }), ...instance("0", {}));
+  expect(shown?.runs).toMatchObject([{ state: "waiting" }]);
+});
+
+test("shows a worker that the planner ignores as degraded, not as deleted", () => {
+  const spec = { name: "demo", run: { shell: "x" }, fromTheFuture: true };
+  const ignored = { status: "degraded", problems: [expect.stringContaining("planner ignores")] };
+  for (const record of [worker({}, { spec }), entry(keys.worker("demo"), {})]) {
+    expect(view(record, agent("a1"), ...instance("0", {}))).toMatchObject(ignored);
+  }
+});
+
+test("why mentions a recent crash and a missing planner", async () => {
+  const crashed = instance("0", { pid: 1, restarts: 4, startedAt: now - 2_000 });
+  const entries = [worker({ count: 1 }), agent("a1"), ...crashed];
+  const store: Pick<Store, "read"> = { read: async () => ({ revision: 7, entries }) };
+  expect((await readWhy(store as Store, "demo", now))?.reasons).toEqual([
+    expect.stringContaining("demo/0 exited within the last minute"),
+    expect.stringContaining("No planner is running"),
+  ]);
 });

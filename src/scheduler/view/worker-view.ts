@@ -12,10 +12,16 @@ import { addressStates } from "../planner/addresses.ts";
 import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
-import { type Plan, plan } from "../planner/plan.ts";
+import { ignoredWorker, type Plan, plan } from "../planner/plan.ts";
 import { currentResults, lastWordsIn } from "../planner/replica-set.ts";
 import { parseRecord } from "../store/record.ts";
-import type { DeploymentView, InstanceView, WorkerStatus, WorkerView } from "../transfer/api.ts";
+import type {
+  DeploymentView,
+  InstanceView,
+  WorkerList,
+  WorkerStatus,
+  WorkerView,
+} from "../transfer/api.ts";
 import { bySlot, exitedInstance, instanceView, waitingInstance } from "./instance-view.ts";
 import { runViews } from "./run-view.ts";
 import { dueAt, scheduleProblems, scheduleStatus, unfinishedSlots } from "./schedule-view.ts";
@@ -53,6 +59,16 @@ export function workerViews(
     const worker = cluster.workers.get(name);
     return (worker && viewOf(cluster, worker, now, getPlan)) ?? [];
   });
+}
+
+/** Lists all workers, and names those that have no view although their key exists. */
+export function workerList(cluster: ClusterState, now: number): WorkerList {
+  const workers = workerViews(cluster, now);
+  const listed = new Set(workers.map(({ name }) => name));
+  const unreadable = [...cluster.workers.values()]
+    .filter(({ name, isUnreadable }) => isUnreadable && !listed.has(name))
+    .map(({ name }) => name);
+  return { workers, ...(unreadable.length > 0 && { unreadable }) };
 }
 
 function viewOf(
@@ -164,6 +180,7 @@ function statusOf(
   view: Omit<WorkerView, "status">,
 ): WorkerStatus {
   const { spec, wanted, instances, problems } = view;
+  if (worker.isUnreadable) return "degraded";
   const isOff = view.stopped || spec.count === 0;
   const placed = instances.filter(({ phase }) => phase !== "waiting").length;
   if (isOff) return placed > 0 ? "stopping" : "stopped";
@@ -172,6 +189,7 @@ function statusOf(
     const results = [...currentResults(worker, record).values()];
     return results.every(({ succeeded }) => succeeded) ? "done" : "failed";
   }
+  if (spec.kind === "job" && failedResults(worker, record).length > 0) return "degraded";
   const current = instances.filter(({ generation }) => isCurrent(record, generation));
   const isDown = instances.every(({ phase, isDone }) => phase === "failed" || isDone);
   if (isDown && current.some(({ phase }) => phase === "failed")) return "failed";
@@ -216,6 +234,10 @@ function problemsOf(
   const { generation } = record;
   const { instances, stuck, now } = found;
   const problems = scheduleProblems(cluster, worker, record, now);
+  if (worker.isUnreadable) problems.push(ignoredWorker);
+  // Once a job has ended, its status and its runs report the failure.
+  const failed = instances.length > 0 ? failedResults(worker, record) : [];
+  if (failed.length > 0) problems.push(`${someOf(failed)}: has failed, and will not run again`);
   const unmet = blockingDependency(cluster, worker);
   if (unmet?.hasFailed) problems.push(`Generation ${generation} is blocked: ${unmet.text}`);
   const deployment = worker.deployment?.value;
@@ -230,7 +252,7 @@ function problemsOf(
   for (const instance of instances) {
     const { id, message } = instance;
     if (!hasProblem(instance) && !stuck.has(id)) continue;
-    const text = message || `is ${instance.phase}`;
+    const text = message || `is ${instance.phase === "running" ? "not ready" : instance.phase}`;
     byMessage.set(text, [...(byMessage.get(text) ?? []), instance]);
   }
   const backoffs: WorkerView["backoffs"] = [];
@@ -253,6 +275,14 @@ function problemsOf(
   return { problems, ...(backoffs.length > 0 && { backoffs }) };
 }
 
+/** Lists the instances of a job that have failed in its current generation. */
+function failedResults(worker: WorkerState, record: WorkerRecord): string[] {
+  if (record.spec.schedule) return [];
+  return [...currentResults(worker, record).values()]
+    .filter(({ succeeded }) => !succeeded)
+    .map(({ slot }) => instanceId(worker.name, slot));
+}
+
 function rollBackNote({ deployment, generation }: Omit<WorkerView, "status">): string[] {
   if (deployment?.state !== "rolled-back" || deployment.generation !== generation) return [];
   return [withReason("It was rolled back", deployment.message)];
@@ -263,7 +293,9 @@ function withReason(what: string, why: string): string {
 }
 
 /** Whether the instance's message is included in its worker's `problems`. */
-export function hasProblem({ phase }: InstanceView): boolean {
+export function hasProblem({ phase, ready, isBlocked }: InstanceView): boolean {
+  if (phase === "running") return !ready;
+  if (phase === "starting") return isBlocked === true;
   return phase === "failed" || phase === "backoff" || phase === "lost";
 }
 
@@ -273,8 +305,9 @@ function someOf(ids: readonly string[]): string {
   return others.length === 0 ? named : `${named} and ${others.length} more`;
 }
 
+/** Describes a worker from its orders, because its record is deleted or invalid. */
 function deletedView(
-  { slots }: WorkerState,
+  { slots, isUnreadable }: WorkerState,
   instances: readonly InstanceView[],
 ): WorkerView | undefined {
   const entry = [...slots.values()].find(({ order }) => order)?.order?.entry;
@@ -286,14 +319,14 @@ function deletedView(
     spec,
     generation,
     revision: 0,
-    stopped: true,
+    stopped: !isUnreadable,
     changedAt: 0,
     changedBy: "",
-    status: "deleting",
+    status: isUnreadable ? "degraded" : "deleting",
     wanted: 0,
     running: instances.filter(({ pid }) => pid !== undefined).length,
     ready: instances.filter(({ ready }) => ready).length,
     instances: [...instances],
-    problems: [],
+    problems: isUnreadable ? [ignoredWorker] : [],
   };
 }

@@ -2,7 +2,8 @@
 // it.
 
 import { useState } from "preact/hooks";
-import type { AgentView, DrainRequest } from "../../../scheduler/transfer/api.ts";
+import type { AgentView } from "../../../scheduler/transfer/api.ts";
+import type { DrainRequest } from "../../../scheduler/transfer/operations-api.ts";
 import { Confirm } from "../components/confirm.tsx";
 import { Empty } from "../components/empty.tsx";
 import { Header } from "../components/header.tsx";

@@ -6,7 +6,7 @@ import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { Confirm } from "../components/confirm.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
-import { attempt, showUndoToast } from "../lib/toasts.ts";
+import { attempt, showToast, showUndoToast } from "../lib/toasts.ts";
 import { changeWorker, workerUrl } from "./change-worker.ts";
 
 type Action = "restart" | "stop" | "delete";
@@ -44,9 +44,15 @@ export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
         </button>
       ) : (
         <>
-          <button type="button" onClick={() => setPendingAction("restart")}>
-            Restart
-          </button>
+          {spec.schedule ? (
+            <button type="button" onClick={() => attempt(() => runNow(name))}>
+              Run now
+            </button>
+          ) : (
+            <button type="button" onClick={() => setPendingAction("restart")}>
+              Restart
+            </button>
+          )}
           <button type="button" onClick={() => setPendingAction("stop")}>
             Stop
           </button>
@@ -67,6 +73,11 @@ export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
       )}
     </>
   );
+}
+
+async function runNow(name: string): Promise<void> {
+  await request("POST", `${workerUrl(name)}/run`, {});
+  showToast(`Requested a run of ${name}`);
 }
 
 async function remove({ name, spec, stopped }: WorkerView): Promise<void> {
