@@ -4,7 +4,9 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
+import { releaseMemoryWhenIdle, thisProcess } from "../../io/runtime/idle-memory.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { loggableArguments } from "../../store/config/flags/loggable-settings.ts";
 import {
@@ -107,10 +109,12 @@ export async function runServer(
   const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();
   io.notifyReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
+  const releasing = releaseMemoryWhenIdle({ clock: systemClock, ...thisProcess });
   const outcome = await Promise.race([
     stopped,
     server.failure.catch((error: unknown) => ({ failure: error })),
   ]);
+  releasing.cancel();
   if (typeof outcome !== "object") {
     const notified = notices.stopping();
     return stop(server, outcome, config, log, io).finally(() => notified);

@@ -1,5 +1,5 @@
-// Takes CPU profiles and heap snapshots of this process through Node's built-in inspector. Chrome
-// DevTools and VS Code can open the results.
+// Takes CPU profiles and heap snapshots of this process, and collects its garbage, through Node's
+// built-in inspector. Chrome DevTools and VS Code can open the results.
 
 import { Session } from "node:inspector/promises";
 
@@ -26,7 +26,16 @@ export async function takeHeapSnapshot(): Promise<string> {
   });
 }
 
-async function inSession(take: (session: Session) => Promise<string>): Promise<string> {
+/** Collects as V8 does when memory is low, which also shrinks the heap. It blocks the process. */
+export function collectAllGarbage(): Promise<void> {
+  return inSession(async (session) => {
+    await session.post("HeapProfiler.collectGarbage");
+    // The reply arrives while V8 holds a lock that disconnecting needs too.
+    await new Promise((resolve) => setImmediate(resolve));
+  });
+}
+
+async function inSession<Result>(take: (session: Session) => Promise<Result>): Promise<Result> {
   const session = new Session();
   session.connect();
   try {
