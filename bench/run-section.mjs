@@ -7,6 +7,7 @@
 //     run(context)   measures one server once, and reports each row to `context.record`
 //     prepare()      optional; installs what it needs, or returns the reason to skip the section
 //     isConcurrent   optional; true if the load is so light that both servers can run at once
+//     isPortalOnly   optional; true if the section measures an option that only Portal has
 //     baseline       optional; the name of a baseline other than etcd, which the section starts
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -34,7 +35,8 @@ if (skipReason) {
 const limit = job.limitMb ? withinMemory(job.limitMb) : [];
 const portal = { name: "Portal", command: [...limit, portalScript, "server"] };
 const baseline = chooseBaseline();
-const servers = job.server ? [{ baseline, portal }[job.server]] : [baseline, portal];
+const only = section.isPortalOnly ? "portal" : job.server;
+const servers = only ? [{ baseline, portal }[only]] : [baseline, portal];
 const results = new Results(baseline.name, portal.name);
 
 for (let round = 1; round <= job.rounds; round += 1) {

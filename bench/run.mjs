@@ -12,6 +12,7 @@ import { describeMachine } from "./support/machine.mjs";
 const defaultSections = [
   "objects",
   "objects-tls",
+  "objects-threads",
   "objects-cluster",
   "kubernetes",
   "etcd-tool",

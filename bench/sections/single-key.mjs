@@ -1,5 +1,6 @@
 // Repeats one request on a single key with h2load. These rows show the overhead per request, and
 // say little about real data. "10 × 100" means 10 connections with 100 requests in flight on each.
+import { setTimeout as sleep } from "node:timers/promises";
 import { h2load, requireH2load } from "../support/h2load.mjs";
 import { measureSpeed, settle } from "../support/measure.mjs";
 import { memoryMegabytes } from "../support/process-stats.mjs";
@@ -29,10 +30,11 @@ export async function run({ start, scaled, record }) {
   await row("Put", plain, member, put, 1, 1);
   await row("linearizable Range", plain, member, linearizableRange);
   await settle(plain);
-  record(
-    "Resident memory with one key, after load, MiB",
-    memoryMegabytes(member.process.pid).total,
-  );
+  const recordMemory = (when) =>
+    record(`Resident memory with one key, ${when}, MiB`, memoryMegabytes(member.process.pid).total);
+  recordMemory("after load");
+  await sleep(scaled(11_000));
+  recordMemory("11 s later");
   await plain.stop();
 
   const secured = await start({ tls: "server" });
