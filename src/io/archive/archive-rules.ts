@@ -12,6 +12,8 @@
 // whether "a" is a link. Resolving it here would have to reproduce how each file system compares
 // names.
 
+import { platform } from "../platform/platform.ts";
+
 export interface ArchiveLimits {
   /** Maximum size of the uncompressed tar stream. */
   readonly maxUnpackedBytes: number;
@@ -36,7 +38,7 @@ export class ArchiveError extends Error {
 const maxPathBytes = 1_024;
 const maxNameBytes = 255;
 /** On Windows, a backslash separates names and a colon selects a drive or a stream. */
-const forbidden = process.platform === "win32" ? /[\0\\:]/ : /\0/;
+const forbidden = platform.forbiddenInNames;
 
 /** Validates the entries of one archive, in order. */
 export class ArchiveRules {

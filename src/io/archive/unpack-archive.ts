@@ -9,6 +9,7 @@ import { type FileHandle, lchown, link, mkdir, open, symlink } from "node:fs/pro
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { systemDisk } from "../disk/disk.ts";
+import { platform } from "../platform/platform.ts";
 import { type ArchiveEntry, ArchiveError, type ArchiveLimits, quote } from "./archive-rules.ts";
 import { type Chunks, readArchive } from "./read-archive.ts";
 
@@ -74,7 +75,8 @@ async function create(entry: ArchiveEntry, directory: string): Promise<FileHandl
 }
 
 async function sync(directory: string, entries: readonly ArchiveEntry[]): Promise<void> {
-  if (entries.length > maxSingleSyncs && (await syncFileSystem(directory))) return;
+  const mayUseOneSync = platform.hasFileSystemSync && entries.length > maxSingleSyncs;
+  if (mayUseOneSync && (await syncFileSystem(directory))) return;
   for (const { type, path } of entries) {
     if (type === "directory") await systemDisk.syncFolder(join(directory, path));
     if (type !== "file") continue;

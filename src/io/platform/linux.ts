@@ -8,6 +8,7 @@ export const linux: Platform = {
   ...unix,
   hasDurableOpenFlag: true,
   reportsWritesToOpenFiles: true,
+  hasFileSystemSync: true,
   directoryLock: "flock",
   lockOnOpenFlags: undefined,
   maxSocketPathBytes: 107,

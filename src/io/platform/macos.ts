@@ -9,6 +9,7 @@ export const macos: Platform = {
   // libuv issues that for both fsync and fdatasync (uv__fs_fsync in src/unix/fs.c).
   hasDurableOpenFlag: false,
   reportsWritesToOpenFiles: true,
+  hasFileSystemSync: false,
   directoryLock: "open",
   // O_EXLOCK | O_NONBLOCK, from <sys/fcntl.h>.
   lockOnOpenFlags: 0x20 | 0x4,

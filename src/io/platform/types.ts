@@ -12,6 +12,10 @@ export interface Platform {
   readonly hasSharingRules: boolean;
   /** How to open a directory for fsync, and the error codes that mean that it cannot be synced. */
   readonly directorySync: { readonly flags: "r" | "r+"; readonly unsupported: readonly string[] };
+  /** Whether `sync -f` makes a whole file system durable. On macOS it succeeds without doing so. */
+  readonly hasFileSystemSync: boolean;
+  /** Matches the characters, other than the slash, that change the meaning of a path. */
+  readonly forbiddenInNames: RegExp;
   /** How a data directory is locked. See lock/directory-lock.ts. */
   readonly directoryLock: "flock" | "open";
   /** The flags that lock a file as it is opened, if the system has any. fs.constants lacks them. */

@@ -54,3 +54,8 @@ test("a variable overrides an inherited one that differs in case", () => {
   );
   expect(options.env).toEqual({ path: "C:\\my node" });
 });
+
+test("an env prefix sets variables", () => {
+  const { args, options } = prepare("env", "A=b=c", "node", "D=e");
+  expect([args, options.env]).toEqual([["D=e"], { ...environment, A: "b=c" }]);
+});

@@ -37,6 +37,13 @@ export function toSpawn(
   isFile = isExistingFile,
 ): SpawnArguments {
   const [name = "", ...args] = command;
+  // Portal itself builds commands of the form `env NAME=VALUE ... PROGRAM`, and Windows has no env.
+  const programAt = name === "env" ? args.findIndex((word) => !/^[^=-][^=]*=/.test(word)) : -1;
+  if (programAt > 0) {
+    const added = Object.fromEntries(args.slice(0, programAt).map((pair) => pair.split(/=(.*)/s)));
+    const rest = { command: args.slice(programAt), environment: { ...environment, ...added } };
+    return toSpawn({ ...rest, directory }, isFile);
+  }
   const options = { env: withoutDuplicates(environment), cwd: directory };
   const inShell = (line: string, ...flags: string[]): SpawnArguments => {
     if (line.length > maxLineLength)
@@ -59,8 +66,8 @@ export function toSpawn(
 }
 
 /**
- * Searches like a Unix system: a bare name is looked up in the PATH only. Windows would try the
- * working directory first, where any downloaded file could take a program's place. It is tried last.
+ * Looks a bare name up in the PATH, and only then in the working directory. Windows would try that
+ * directory first, where any downloaded file could take a program's place.
  */
 function findProgram(
   name: string,

@@ -4,12 +4,14 @@ import type { Platform } from "./types.ts";
 import { shellCommand, shellPath, toSpawn } from "./windows-command.ts";
 
 export const windows: Platform = {
-  // Write-through relies on the drive to honour it. fdatasync calls FlushFileBuffers, which does not.
+  // Write-through relies on the drive to honour it. fdatasync flushes the drive's cache.
   hasDurableOpenFlag: false,
   reportsWritesToOpenFiles: false,
   hasSharingRules: true,
   // FlushFileBuffers needs write access. Some file systems and network shares refuse it anyway.
   directorySync: { flags: "r+", unsupported: ["EPERM", "EACCES", "EISDIR", "EINVAL", "ENOTSUP"] },
+  hasFileSystemSync: false,
+  forbiddenInNames: /[\0\\:]/,
   directoryLock: "open",
   // UV_FS_O_EXLOCK, from <uv/win.h>.
   lockOnOpenFlags: 0x1000_0000,

@@ -13,6 +13,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
+import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
 import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
@@ -74,7 +75,7 @@ export class Releases {
   }
 
   open(request: ReleaseRequest): ReleaseHandle {
-    const path = join(this.#root, request.worker, directoryName(request));
+    const path = join(this.#root, withCaseTag(request.worker), directoryName(request));
     const use = this.#uses.get(path) ?? { handles: 0 };
     this.#uses.set(path, use);
     use.handles++;
@@ -179,7 +180,8 @@ export class Releases {
         .map((name) => join(folder, name))
         .filter((path) => !this.#uses.has(path))
         .sort((a, b) => recent.indexOf(b) - recent.indexOf(a));
-      const kept = unused.length > 0 && (await this.#hasWorker(worker)) ? maxUnused : 0;
+      const kept =
+        unused.length > 0 && (await this.#hasWorker(withoutCaseTag(worker))) ? maxUnused : 0;
       for (const path of unused.slice(kept)) await this.#remove(path);
     }
   }

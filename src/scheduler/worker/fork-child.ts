@@ -3,6 +3,7 @@
 
 import { spawn } from "node:child_process";
 import cluster, { type Worker } from "node:cluster";
+import { platform } from "../../io/platform/platform.ts";
 import type { Program } from "../instance/types.ts";
 import type { Child } from "./process-set.ts";
 
@@ -11,10 +12,9 @@ export function forkChild(
   index: number,
 ): Child {
   if (rules.numberAs === undefined) {
-    const [name = "", ...args] = command;
-    const child = spawn(name, args, {
-      env: environment,
-      cwd: directory,
+    const { file, args, options } = platform.toSpawn({ command, environment, directory });
+    const child = spawn(file, args, {
+      ...options,
       stdio: ["inherit", "inherit", "inherit", "ipc"],
     });
     return { process: child, onListening: () => undefined, withdraw: () => undefined };
