@@ -5,6 +5,7 @@ import { type Logger, silentLogger } from "./base/log/logger.ts";
 import { hint, LenientRules } from "./base/options/lenient-rules.ts";
 import { Kind } from "./base/options/option-rules.ts";
 import { Client } from "./client/client.ts";
+import { keepNodeRunning } from "./io/time/real-timers.ts";
 import { ConfigError } from "./store/config/config-error.ts";
 import type { FlagName } from "./store/config/flags/flag-table.ts";
 import type { RunningServer } from "./store/server/start-server.ts";
@@ -84,6 +85,7 @@ export class Portal implements AsyncDisposable {
    */
   static async start(rawOptions: PortalOptions = {}): Promise<Portal> {
     const options = rules.read(rawOptions);
+    keepNodeRunning();
     const url = `http://${options.listen ?? "127.0.0.1:0"}`;
     const texts = new Map<FlagName, string>([
       ["listen-client-urls", url],

@@ -3,9 +3,10 @@
 // this file with src/launch/executable-installation.ts.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { ownRequire, ownUrl } from "../base/own-require.ts";
+import { threadSources } from "./thread-sources.ts";
 
 /** The programs that an agent starts as separate processes. */
 export type OwnProgram =
@@ -17,10 +18,16 @@ export type OwnProgram =
 export type OwnThread =
   | "io/net/threads/io-thread"
   | "scheduler/worker/thread-entry"
+  | "store/api/auth/bcrypt-thread"
   | "store/storage/lsm/compaction/compaction-thread";
 
 /** Access to the installed files. Paths are relative to the directory of package.json. */
 export interface Installation {
+  /**
+   * Whether this code runs inside a user's bundle. The package's files are then missing, or may
+   * belong to another version.
+   */
+  isBundled(): boolean;
   /** Returns the path of the `portal` command. */
   commandPath(): string;
   read(path: string): Buffer;
@@ -40,6 +47,7 @@ export interface Installation {
 }
 
 export const installation: Installation = {
+  isBundled,
   commandPath: () => pathOf("bin/portal"),
   read: (path) => readFileSync(pathOf(path)),
   list: (folder) => (existsSync(pathOf(folder)) ? readdirSync(pathOf(folder)) : []),
@@ -48,9 +56,22 @@ export const installation: Installation = {
     ...nodeFlags,
     pathOf(`dist/src/scheduler/${program}.js`),
   ],
-  threadEntry: (thread) => pathToFileURL(pathOf(`dist/src/${thread}.js`)),
+  threadEntry(thread) {
+    const source = threadSources[thread];
+    return source !== undefined && isBundled()
+      ? new URL(`data:text/javascript;base64,${Buffer.from(source).toString("base64")}`)
+      : pathToFileURL(pathOf(`dist/src/${thread}.js`));
+  },
   acquireAddon: (name) => ({ path: resolve(name), release: () => undefined }),
 };
+
+function isBundled(): boolean {
+  try {
+    return ownUrl()?.startsWith(pathToFileURL(pathOf("/")).href) !== true;
+  } catch {
+    return true;
+  }
+}
 
 /**
  * Resolves a path within the package. A package can refer to itself by name from any of its files.
@@ -60,5 +81,5 @@ function pathOf(path: string): string {
 }
 
 function resolve(name: string): string {
-  return createRequire(import.meta.url).resolve(name);
+  return ownRequire().resolve(name);
 }

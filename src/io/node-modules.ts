@@ -1,7 +1,7 @@
 // Lazy loaders for Node modules that most clients never use. Static imports of them would account
 // for a third of the client's load time.
 
-import { createRequire } from "node:module";
+import { ownRequire } from "../base/own-require.ts";
 
 export const nodeTls = () => load<typeof import("node:tls")>("node:tls");
 export const nodeDns = () => load<typeof import("node:dns")>("node:dns");
@@ -14,7 +14,6 @@ export const nodeTty = () => load<typeof import("node:tty")>("node:tty");
 export const nodeZlib = () => load<typeof import("node:zlib")>("node:zlib");
 
 function load<Module>(name: string): Module {
-  // Node 21 to 22.2 lack `getBuiltinModule`. For built-in modules, `createRequire` works with any
-  // path.
-  return (process.getBuiltinModule?.(name) ?? createRequire(process.execPath)(name)) as Module;
+  // Node 21 to 22.2 lack `getBuiltinModule`.
+  return (process.getBuiltinModule?.(name) ?? ownRequire()(name)) as Module;
 }

@@ -1,6 +1,6 @@
-// Replaces src/io/installation.ts in the single executable. Files come from the embedded assets,
-// and helper programs run as the executable itself. Only native addons are unpacked, because the
-// system can load them only from files. They are deleted once loaded.
+// Replaces src/io/installation.ts and src/base/load-addon.ts in the single executable. Files come
+// from the embedded assets, and helper programs run as the executable itself. Only native addons
+// are unpacked, because the system can load them only from files. They are deleted once loaded.
 
 import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -13,6 +13,7 @@ import type { Installation } from "../io/installation.ts";
 export const ownProgramFlag = "--own-program";
 
 export const installation: Installation = {
+  isBundled: () => false,
   commandPath: () => process.execPath,
   read,
   list(folder) {

@@ -2,20 +2,17 @@
 // `etcd` when invoked by that name, or as one of the agent's helper programs. It never loads code
 // from the surrounding directories.
 
-import { createRequire, isBuiltin } from "node:module";
+import { createRequire } from "node:module";
 import { basename } from "node:path";
 import { ChunkLoader } from "./chunk-loader.ts";
 import { CodeCache } from "./code-cache.ts";
-import { installation, loadAddon, ownProgramFlag } from "./executable-installation.ts";
-
-const requireOfNode = createRequire(process.execPath);
-const addons = new Map<string, unknown>();
+import { installation, ownProgramFlag } from "./executable-installation.ts";
 
 new ChunkLoader(
   { folder: process.execPath },
   {
     readChunk: (name) => installation.read(`program/${name}`),
-    require: (name) => (isBuiltin(name) ? requireOfNode(name) : requireAddon(name)),
+    require: requireBuiltin,
     cache: CodeCache.open(process.env),
   },
 ).runMain(`${chooseProgram(process.argv)}.cjs`);
@@ -30,7 +27,6 @@ function chooseProgram(argv: string[]): string {
   return "main";
 }
 
-function requireAddon(name: string): unknown {
-  if (!addons.has(name)) addons.set(name, loadAddon(name));
-  return addons.get(name);
+function requireBuiltin(name: string): unknown {
+  return createRequire(process.execPath)(name.startsWith("node:") ? name : `node:${name}`);
 }

@@ -22,6 +22,7 @@ export const entries = Object.values(manifest.exports).flatMap(
  * runs share one `worker` object.
  */
 export const threads = [
+  "src/store/api/auth/bcrypt-thread",
   "src/io/net/threads/io-thread",
   "src/scheduler/worker/thread-entry",
   "src/store/storage/lsm/compaction/compaction-thread",
@@ -44,22 +45,51 @@ const nodeCheck = `{
 	if (major < 20 || (major === "20" && minor < 19)) throw new Error("Portal needs Node 20.19 or newer; this is " + globalThis.process.versions.node);
 }`;
 
+/** Redirects the library's use of timers to the real ones, which a test cannot replace. */
+const realTimers = Object.fromEntries(
+  [
+    ...["setTimeout", "clearTimeout", "setInterval", "clearInterval", "setImmediate"],
+    ...["queueMicrotask", "performance", "process.nextTick"],
+  ].map((name) => [name, [join(root, "src/io/time/real-timers.ts"), name.split(".").at(-1)]]),
+);
+
+/** Resolves to the options that both formats of the library share. */
+export async function libraryOptions() {
+  const memberThreads = threads.filter((name) => !name.startsWith("src/scheduler/"));
+  const sources = {};
+  for (const name of memberThreads) sources[name.slice("src/".length)] = await bundleThread(name);
+  const withThreadSources = {
+    name: "with-thread-sources",
+    load: {
+      filter: { id: /thread-sources\.ts$/ },
+      handler: () => `export const threadSources = ${JSON.stringify(sources)};`,
+    },
+  };
+  return {
+    external: isInstalledWithUs,
+    transform: { target, inject: realTimers },
+    plugins: [withThreadSources],
+  };
+}
+
 /**
  * Bundles the entry points as ES modules that replace tsc's output. They share chunks, so each
  * class exists only once.
  */
-export function bundleLibrary() {
+export function bundleLibrary(options) {
   const starts = {
     client: "src/index.ts",
     worker: "src/scheduler/worker/index.ts",
     guard: "src/scheduler/agent/guard-process.ts",
   };
   return bundle(
-    { input: inputsOf([...entries, ...threads, ...agentPrograms]), external: isInstalledWithUs },
+    { input: inputsOf([...entries, ...threads, ...agentPrograms]), ...options },
     {
       format: "esm",
       entryFileNames: "[name].js",
-      chunkFileNames: "esm/[name].js",
+      // Every chunk in esm/ may have side effects. See `embeddedMember` in chunk-groups.mjs.
+      chunkFileNames: ({ name }) => (name === "portal" ? "portal.js" : "esm/[name].js"),
+      banner: importOfRequire,
       codeSplitting: groupedBy(starts),
       // Imports run before the importing module, so every chunk needs the check. A separate chunk
       // for it would add a file to every start.
@@ -72,9 +102,9 @@ export function bundleLibrary() {
  * Bundles the entry points for loaders that cannot `require` an ES module: Jest, and Node 21 to
  * 22.11.
  */
-export function bundleLibraryAsCommonJs() {
+export function bundleLibraryAsCommonJs(options) {
   return bundle(
-    { input: inputsOf(entries), external: isInstalledWithUs },
+    { input: inputsOf(entries), ...options },
     {
       ...commonJs,
       exports: "named",
@@ -93,7 +123,7 @@ export function bundleProgram(options = {}) {
   const starts = { main: "src/main.ts", cli: "src/cli/cli.ts", client: "src/client/client.ts" };
   const names = "program/[name].cjs";
   return bundle(
-    { input: { main: "src/main.ts" }, external: nativePackages, ...options },
+    { input: { main: "src/main.ts" }, ...options },
     { ...commonJs, entryFileNames: names, chunkFileNames: names, codeSplitting: groupedBy(starts) },
   );
 }
@@ -104,6 +134,21 @@ export async function bundleAlone(input, output = commonJs, plugins = []) {
   return chunk;
 }
 
+/** Bundles a thread into one ES module that can be started from a data: URL. */
+export async function bundleThread(name, plugins = []) {
+  const chunk = await bundleAlone(`${name}.ts`, { format: "esm" }, plugins);
+  // Without a sourceURL, every line of a stack trace would contain the whole data: URL.
+  return `${chunk.code}\n//# sourceURL=${name}.js`;
+}
+
+/** Returns the import of provide-require.mjs for a chunk that loads other packages. */
+function importOfRequire({ fileName, imports, dynamicImports }) {
+  if (![...imports, ...dynamicImports].some(isInstalledWithUs)) return "";
+  return `import "${"../".repeat(fileName.split("/").length - 1)}${provideRequire}";`;
+}
+
+export const provideRequire = "esm/provide-require.js";
+const target = "node20.19";
 const commonJs = { format: "cjs", dynamicImportInCjs: false, strict: true };
 
 /**
@@ -114,7 +159,7 @@ async function bundle(options, output) {
   const built = await build({
     cwd: root,
     platform: "node",
-    transform: { target: "node20.19" },
+    transform: { target },
     preserveEntrySignatures: "allow-extension",
     onLog: (level, log, handle) => handle(log.code === "UNRESOLVED_IMPORT" ? "error" : level, log),
     ...options,
@@ -127,7 +172,7 @@ async function bundle(options, output) {
 /**
  * Reports whether a package stays external because it is installed with Portal.
  *
- * `dependencies` lists the packages that have native code or that are shared with users' programs.
+ * `dependencies` lists the packages that are shared with users' programs or loaded on demand.
  * Packages that only the command, Transfer, the dashboard or --auto-tls need are `devDependencies`
  * and are bundled. Client users therefore do not install fastify's 50 packages. package.json pins
  * fastify's light-my-request to the last version that supports Node 20.
@@ -137,8 +182,7 @@ function isInstalledWithUs(name) {
   if (name === "@bufbuild/protobuf/wire") return false;
   // Not every Node version or bundler can import JSON.
   if (name.endsWith(".json")) return false;
-  const installed = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies });
-  return installed.some((one) => `${name}/`.startsWith(`${one}/`));
+  return Object.keys(manifest.dependencies).some((one) => `${name}/`.startsWith(`${one}/`));
 }
 
 function inputsOf(names) {

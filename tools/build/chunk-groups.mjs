@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { root } from "../support.mjs";
 
 /**
- * This module stays out of shared chunks. Otherwise users' bundlers would follow it from every
- * entry point to the whole server and its native addons.
+ * This module is the only path to the server. It gets its own chunk, dist/portal.js, which
+ * `sideEffects` in package.json does not list. A user's bundler therefore drops the chunk, and the
+ * server with it, unless the program uses `Portal`.
  */
 const embeddedMember = join(root, "src/portal.ts");
 
@@ -17,7 +18,7 @@ const embeddedMember = join(root, "src/portal.ts");
 export function groupedBy(starts) {
   let needs;
   const name = (id, graph) => {
-    if (id === embeddedMember) return null;
+    if (id === embeddedMember) return "portal";
     needs ??= Object.entries(starts).map(([start, source]) => [
       start,
       importsOf(join(root, source), graph),

@@ -1,7 +1,7 @@
 // Writes the bundles and their small entry files to dist/, after tsc has run. The rest of dist/src
 // keeps one module per source file for tests and benchmarks, and the package includes only its type
 // declarations.
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { root } from "../support.mjs";
 import {
@@ -10,18 +10,22 @@ import {
   bundleLibraryAsCommonJs,
   bundleProgram,
   entries,
+  libraryOptions,
+  provideRequire,
 } from "./bundles.mjs";
 import { licensesOf } from "./licenses.mjs";
 
 const dist = join(root, "dist");
 
+const library = await libraryOptions();
 const chunks = (
-  await Promise.all([bundleLibrary(), bundleLibraryAsCommonJs(), bundleProgram()])
+  await Promise.all([bundleLibrary(library), bundleLibraryAsCommonJs(library), bundleProgram()])
 ).flat();
 const files = new Map([
   ...chunks.map(({ fileName, code }) => [fileName, code]),
   ...entries.map((entry) => [`${entry}.d.cts`, typesForCommonJs(entry)]),
   ["program/launch.cjs", (await bundleAlone("src/launch/from-package.ts")).code],
+  [provideRequire, readFileSync(join(root, "tools/build/provide-require.mjs"))],
   ["src/main.js", 'import "../program/launch.cjs";\n'],
   ["THIRD-PARTY-LICENSES", licensesOf(chunks.flatMap((chunk) => chunk.moduleIds))],
 ]);

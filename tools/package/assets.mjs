@@ -8,6 +8,7 @@ import {
   agentPrograms,
   bundleAlone,
   bundleProgram,
+  bundleThread,
   nativePackages,
   threads,
 } from "../build/bundles.mjs";
@@ -23,22 +24,7 @@ const addons = isWindows ? [...nativePackages, "ffi-rs"] : nativePackages;
 
 const withOwnInstallation = {
   name: "with-own-installation",
-  resolveId: (name) => (name.endsWith("io/installation.ts") ? installation : null),
-};
-
-/**
- * Redirects imports of native addons in thread bundles, which lack the chunk loader that normally
- * does this.
- */
-const loadingAddons = {
-  name: "loading-addons",
-  resolveId: (name) => (nativePackages.includes(name) ? `\0addon:${name}` : null),
-  load(id) {
-    const [, name] = id.split("\0addon:");
-    return (
-      name && `module.exports = require(${JSON.stringify(installation)}).loadAddon("${name}");`
-    );
-  },
+  resolveId: (name) => (/\/(installation|load-addon)\.ts$/.test(name) ? installation : null),
 };
 
 /** Resolves to the main script, a Map of the assets and the licences of the bundled packages. */
@@ -62,9 +48,7 @@ export async function gatherAssets() {
 }
 
 async function threadAsset(name) {
-  const { code } = await bundleAlone(`${name}.ts`, { format: "esm" }, [loadingAddons]);
-  // Without a sourceURL, every line of a stack trace would contain the whole data: URL.
-  return [`${name}.js`, `${code}\n//# sourceURL=${name}.js`];
+  return [`${name}.js`, await bundleThread(name, [withOwnInstallation])];
 }
 
 /** Returns the addon file that the package selects for this platform and Node version. */

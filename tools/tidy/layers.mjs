@@ -122,8 +122,10 @@ export const nodeModuleOwners = [
 /** The npm packages that src/ may import, each with the folders that may use it. */
 export const packageOwners = {
   "@bufbuild/protobuf": ["wire"],
-  "@node-rs/bcrypt": ["store/api", "micro"],
+  // Only their types are imported. See src/base/optional-addon.ts.
+  "@node-rs/bcrypt": ["base"],
   "@node-rs/crc32": ["base"],
+  bcryptjs: ["store/api", "micro"],
   "@peculiar/x509": ["store/config"],
   "reflect-metadata": ["store/config"],
   yaml: ["store/config", "cli", "micro"],

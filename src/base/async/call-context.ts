@@ -6,6 +6,13 @@ import { AsyncResource } from "node:async_hooks";
 
 const options = { requireManualDestroy: true };
 
+class Context extends AsyncResource {
+  /** Jest reports a resource as an open handle unless it has this method. */
+  hasRef(): boolean {
+    return false;
+  }
+}
+
 /**
  * Calls `run` with `self` as `this`, in a new context that starts as a copy of the current one. A
  * context that `run` enters is visible only to the work that `run` starts. Takes 50 ns and needs no
@@ -16,10 +23,10 @@ export function inOwnContext<Self, Args extends unknown[], Result>(
   self: Self,
   ...args: Args
 ): Result {
-  return new AsyncResource("PortalCall", options).runInAsyncScope(run, self, ...args);
+  return new Context("PortalCall", options).runInAsyncScope(run, self, ...args);
 }
 
-const rootContext = new AsyncResource("Portal", options);
+const rootContext = new Context("Portal", options);
 
 /**
  * Calls `run` in a copy of the context in which this module was loaded. Use it for resources that

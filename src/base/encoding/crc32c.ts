@@ -10,9 +10,13 @@
 //     slicing-by-16 on a reused DataView     36     155   1598
 //     @node-rs/crc32, with its subarray     169     189    559
 
-import { crc32c as nativeCrc32c } from "@node-rs/crc32";
+import { optionalAddon } from "../optional-addon.ts";
 
-const nativeFromBytes = 400;
+const native = optionalAddon("@node-rs/crc32");
+export const hasNativeCrc32c = native !== undefined;
+/** Inputs of at least this length go to `longCrc32c`. */
+const longBytes = 400;
+const longCrc32c = native?.crc32c ?? portableCrc32c;
 const table = makeTable();
 
 /** Extends the checksum `crc` with source[start, end). Pass 0 to start a new checksum. */
@@ -22,7 +26,7 @@ export function updateCrc32c(
   start = 0,
   end = source.length,
 ): number {
-  if (end - start >= nativeFromBytes) return nativeCrc32c(source.subarray(start, end), crc);
+  if (end - start >= longBytes) return longCrc32c(source.subarray(start, end), crc);
   let c = ~crc;
   let at = start;
   for (const last = end - 16; at <= last; at += 16) {
@@ -50,8 +54,8 @@ export function updateCrc32c(
 
 /** Like `updateCrc32c`, but faster for a caller that keeps a DataView over a reused buffer. */
 export function updateCrc32cView(crc: number, view: DataView, start: number, end: number): number {
-  if (end - start >= 2 * nativeFromBytes) {
-    return nativeCrc32c(new Uint8Array(view.buffer, view.byteOffset + start, end - start), crc);
+  if (end - start >= 2 * longBytes && native !== undefined) {
+    return longCrc32c(new Uint8Array(view.buffer, view.byteOffset + start, end - start), crc);
   }
   let c = ~crc;
   let at = start;
@@ -71,6 +75,12 @@ export function updateCrc32cView(crc: number, view: DataView, start: number, end
   }
   for (; at < end; at++) c = (c >>> 8) ^ t(0, c ^ view.getUint8(at));
   return ~c >>> 0;
+}
+
+/** Replaces the addon where it is missing. */
+function portableCrc32c(source: Uint8Array, crc: number): number {
+  const view = new DataView(source.buffer, source.byteOffset, source.length);
+  return updateCrc32cView(crc, view, 0, source.length);
 }
 
 /** Looks up the low byte of `index` in the table that starts at `offset`. */

@@ -3,7 +3,6 @@
 // therefore unlinked at once, but its blocks are freed in chunks afterwards.
 
 import { type FileHandle, open } from "node:fs/promises";
-import { setTimeout as sleep } from "node:timers/promises";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 
 const chunkBytes = 1024 * 1024;
@@ -59,6 +58,6 @@ async function shrink(file: FileHandle, sync: () => Promise<void>): Promise<void
   await sync();
   for (let left = size - chunkBytes; left > 0; left -= chunkBytes) {
     await file.truncate(left);
-    await sleep(pauseMs, undefined, { ref: false });
+    await new Promise((resolve) => setTimeout(resolve, pauseMs).unref());
   }
 }

@@ -6,6 +6,7 @@
 import { isIP } from "node:net";
 import { nodeFs, nodeOs } from "../node-modules.ts";
 import { platform } from "../platform/platform.ts";
+import { readEnvironment } from "../runtime/environment.ts";
 
 /** The contents of each file, or undefined if it cannot be read. */
 export interface ResolverFiles {
@@ -18,7 +19,7 @@ export interface ResolverFiles {
 }
 
 export function readResolverFiles(): ResolverFiles {
-  const { env } = process;
+  const env = readEnvironment();
   const hosts = readText(platform.hostsPath());
   if (platform.resolver === "none")
     return { hosts, resolvConf: undefined, nsswitchConf: undefined };

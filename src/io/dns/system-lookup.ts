@@ -9,6 +9,7 @@
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
 import { nodeChildProcess, nodeDns, nodeFs } from "../node-modules.ts";
 import { platform } from "../platform/platform.ts";
+import { readEnvironment } from "../runtime/environment.ts";
 import type { Clock } from "../time/clock.ts";
 import { type Answer, toAnswer } from "./dns-query.ts";
 
@@ -102,7 +103,7 @@ export const systemCalls: SystemCalls = {
   },
   hasOneThread() {
     // libuv parses the variable with atoi, and treats 0 as 1.
-    const size = process.env.UV_THREADPOOL_SIZE;
+    const size = readEnvironment().UV_THREADPOOL_SIZE;
     return size !== undefined && !(Number.parseInt(size, 10) > 1);
   },
 };

@@ -1,5 +1,6 @@
 // The Platform for Windows.
 
+import { readEnvironment } from "../runtime/environment.ts";
 import type { Platform } from "./types.ts";
 import { shellCommand, shellPath, toSpawn } from "./windows-command.ts";
 
@@ -17,7 +18,8 @@ export const windows: Platform = {
   lockOnOpenFlags: 0x1000_0000,
   pipePrefix: "\\\\.\\pipe\\",
   maxSocketPathBytes: 256,
-  hostsPath: () => `${process.env.SystemRoot ?? "C:\\Windows"}\\System32\\drivers\\etc\\hosts`,
+  hostsPath: () =>
+    `${readEnvironment().SystemRoot ?? "C:\\Windows"}\\System32\\drivers\\etc\\hosts`,
   resolver: "none",
   processes: "jobs",
   hasSignals: false,

@@ -1,12 +1,25 @@
 // Checks the preconditions for starting a process. The system's own error (ENOENT) would not say
 // whether the program, the directory or the user is missing.
 
-import { accessSync, constants, statSync } from "node:fs";
+import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { isAbsolute, join, resolve } from "node:path";
 import { Status, StatusError } from "../../base/status.ts";
 import { platform } from "../platform/platform.ts";
 
 const defaultPath = "/usr/local/bin:/usr/bin:/bin";
+
+/** Throws FAILED_PRECONDITION if this system lacks a part that supervising processes needs. */
+export function requireSupervision(): void {
+  const missing = [
+    ...(platform.processes !== "jobs" && !existsSync("/bin/sh") ? ["/bin/sh"] : []),
+    ...(platform.processes === "proc" && !existsSync("/proc/self/stat") ? ["/proc"] : []),
+  ];
+  if (missing.length === 0) return;
+  throw preconditionError(
+    `Cannot run workers: this system lacks ${missing.join(" and ")}. ` +
+      "Run the agent in an image that has a shell, with /proc mounted.",
+  );
+}
 
 /** Throws FAILED_PRECONDITION if `path` is not a directory. */
 export function requireDirectory(path: string): void {

@@ -2,6 +2,7 @@
 // it.
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
+import { getHeapStatistics } from "node:v8";
 
 export interface ProcessStats {
   readonly cpuSeconds: number;
@@ -17,21 +18,30 @@ export interface ProcessStats {
 /** Reads the current values, which takes well under a millisecond. */
 export function readProcessStats(): ProcessStats {
   const { user, system } = process.cpuUsage();
-  const memory = process.memoryUsage();
+  const heap = getHeapStatistics();
   const status = readProc("status");
   const virtualKb = /^VmSize:\s+(\d+) kB$/m.exec(status)?.[1];
   const threads = /^Threads:\s+(\d+)$/m.exec(status)?.[1];
   const descriptors = readDescriptors();
   return {
     cpuSeconds: (user + system) / 1e6,
-    residentBytes: memory.rss,
-    heapUsedBytes: memory.heapUsed,
-    externalBytes: memory.external,
+    residentBytes: residentBytes(),
+    heapUsedBytes: heap.used_heap_size,
+    externalBytes: heap.external_memory,
     virtualBytes: virtualKb === undefined ? undefined : Number(virtualKb) * 1_024,
     openDescriptors: descriptors?.open,
     maxDescriptors: descriptors?.max,
     threads: threads === undefined ? undefined : Number(threads),
   };
+}
+
+/** Returns the resident memory. Linux without /proc can report only its peak. */
+export function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return process.resourceUsage().maxRSS * 1_024;
+  }
 }
 
 export interface Descriptors {

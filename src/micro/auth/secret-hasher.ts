@@ -1,16 +1,22 @@
 // Hashes and verifies account secrets with bcrypt. A hash deliberately takes tens of milliseconds,
 // and it occupies the small thread pool that also serves file I/O and DNS lookups. Hashes therefore
-// run one at a time, from a bounded queue.
+// run one at a time, from a bounded queue. Without the native addon, they run on the main thread.
 
 import { randomBytes } from "node:crypto";
-import { hash, verify } from "@node-rs/bcrypt";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
+import { optionalAddon, warnOfMissingAddon } from "../../base/optional-addon.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 const cost = 10;
 const maxWaiting = 100;
 
+interface Bcrypt {
+  hash(secret: string, cost: number): Promise<string>;
+  verify(secret: string, hashed: string): Promise<boolean>;
+}
+
 export class SecretHasher {
+  #bcrypt: Promise<Bcrypt> | undefined;
   readonly #queue = new SerialQueue();
   #waiting = 0;
   /**
@@ -24,26 +30,39 @@ export class SecretHasher {
   }
 
   hash(secret: string): Promise<string> {
-    return this.#enqueue(() => hash(secret, cost));
+    return this.#enqueue(({ hash }) => hash(secret, cost));
   }
 
   /** Checks `secret` against a hash. Resolves to false if `hashed` is undefined. */
   isMatch(secret: string, hashed: string | undefined): Promise<boolean> {
-    return this.#enqueue(async () => {
+    return this.#enqueue(async ({ hash, verify }) => {
       this.#dummyHash ??= await hash(this.random(), cost);
       const isRight = await verify(secret, hashed ?? this.#dummyHash);
       return isRight && hashed !== undefined;
     });
   }
 
-  async #enqueue<Result>(work: () => Promise<Result>): Promise<Result> {
+  async #enqueue<Result>(work: (bcrypt: Bcrypt) => Promise<Result>): Promise<Result> {
     if (this.#waiting >= maxWaiting) {
       const text = `Too many secret checks are queued (${maxWaiting}): try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#waiting++;
-    return this.#queue.run(work).finally(() => {
-      this.#waiting--;
-    });
+    this.#bcrypt ??= loadBcrypt();
+    const bcrypt = this.#bcrypt;
+    return this.#queue
+      .run(async () => work(await bcrypt))
+      .finally(() => {
+        this.#waiting--;
+      });
   }
+}
+
+async function loadBcrypt(): Promise<Bcrypt> {
+  const native = optionalAddon("@node-rs/bcrypt");
+  if (native !== undefined) return native;
+  warnOfMissingAddon("@node-rs/bcrypt");
+  const { hash, compare } = await import("bcryptjs");
+  // `compare` rejects a malformed hash, which matches nothing.
+  return { hash, verify: (secret, hashed) => compare(secret, hashed).catch(() => false) };
 }

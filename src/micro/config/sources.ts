@@ -15,6 +15,7 @@ import { decodeTextFile, EncodingError, parseTextFile } from "../../base/text/de
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readSmallFile } from "../../io/disk/text-file.ts";
+import { readEnvironment } from "../../io/runtime/environment.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
@@ -121,7 +122,7 @@ export function fromFile(
  */
 export function fromEnvironment(
   prefix: string,
-  variables: Readonly<Record<string, string | undefined>> = process.env,
+  variables: Readonly<Record<string, string | undefined>> = readEnvironment(),
 ): ConfigSource {
   if (typeof prefix !== "string")
     throw usageError(

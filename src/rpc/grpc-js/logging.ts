@@ -1,9 +1,10 @@
 // Logs the few events that cannot be reported through a call. As in grpc-js, the logger and
 // verbosity are process-wide.
 
+import { readEnvironment } from "../../io/runtime/environment.ts";
 import { LogVerbosity } from "./constants.ts";
 
-const named = process.env.GRPC_NODE_VERBOSITY ?? process.env.GRPC_VERBOSITY ?? "";
+const named = readEnvironment().GRPC_NODE_VERBOSITY ?? readEnvironment().GRPC_VERBOSITY ?? "";
 
 const setting: { logger: Partial<Console>; verbosity: LogVerbosity } = {
   logger: console,

@@ -6,13 +6,13 @@
 // loader thread. Libraries that read the package's version or patch it for tracing still find the
 // package.
 
-import { createRequire } from "node:module";
+import { ownRequire } from "../../base/own-require.ts";
 import * as names from "./exports.ts";
 
 const mainFile = /[\\/]@grpc[\\/]grpc-js[\\/]build[\\/]src[\\/]index\.js$/;
 
-// The module cache and the extension hooks are global, so any path works here.
-const { cache, extensions } = createRequire(process.execPath);
+// The module cache and the extension hooks are shared by all modules.
+const { cache, extensions } = ownRequire();
 
 const early = Object.values(cache).find((one) => one?.loaded && mainFile.test(one.filename));
 if (early !== undefined) {

@@ -2,6 +2,7 @@
 
 import type { SecureContextOptions } from "node:tls";
 import { readFileNow } from "../../io/disk/blocking-disk.ts";
+import { readEnvironment } from "../../io/runtime/environment.ts";
 
 /**
  * Returns the trusted root certificates and the cipher suites. `rootCerts` overrides the
@@ -9,7 +10,7 @@ import { readFileNow } from "../../io/disk/blocking-disk.ts";
  */
 export function tlsDefaults(rootCerts: Buffer | null | undefined): SecureContextOptions {
   const { GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: rootsFile, GRPC_SSL_CIPHER_SUITES: ciphers } =
-    process.env;
+    readEnvironment();
   const ca = rootCerts ?? (rootsFile && readFileNow(rootsFile));
   return { ...(ca && { ca }), ...(ciphers && { ciphers }) };
 }

@@ -2,6 +2,7 @@
 
 import { isMainThread, workerData } from "node:worker_threads";
 import { systemNetwork } from "../../io/net/network.ts";
+import { readEnvironment } from "../../io/runtime/environment.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { type AgentLink, SocketLink } from "./agent-link.ts";
 import { type ThreadData, ThreadLink, threadDataKey } from "./thread-link.ts";
@@ -27,7 +28,7 @@ const link = openLink();
  */
 export const worker: Worker = new Worker(
   {
-    environment: process.env,
+    environment: readEnvironment(),
     thread: { index: thread?.index ?? 0, count: thread?.count ?? 1 },
   },
   {
@@ -45,7 +46,7 @@ export const worker: Worker = new Worker(
 
 function openLink(): AgentLink | undefined {
   if (thread !== undefined) return new ThreadLink(thread.port);
-  const path = process.env.PORTAL_CHANNEL;
+  const path = readEnvironment().PORTAL_CHANNEL;
   if (path === undefined || path === "") return undefined;
   return new SocketLink(path, { network: systemNetwork, clock: systemClock });
 }

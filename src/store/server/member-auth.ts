@@ -1,6 +1,7 @@
 // Assembles a member's authentication: the configured token type, the password workers, the Auth
 // service and its interceptor.
 
+import { hasNativeCrc32c } from "../../base/encoding/crc32c.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -16,6 +17,7 @@ import type { TokenProvider } from "../api/auth/token-provider.ts";
 import { type JwtKeys, readJwtKeys } from "../config/auth-token.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
+import { reportMissingAddon } from "./missing-addon.ts";
 
 const logLinesPerSecond = 10;
 
@@ -50,7 +52,10 @@ export function memberAuth(
     onInvalidToken: (fingerprint) =>
       log.warn("invalid auth token", { "token-fingerprint": fingerprint }),
   });
-  const passwords = new PasswordWorkers();
+  const passwords = new PasswordWorkers(() => {
+    // The report about the checksum addon at startup already covers passwords.
+    if (hasNativeCrc32c) reportMissingAddon("@node-rs/bcrypt", logger);
+  });
   const { bcryptCost } = config.auth;
   const dependencies = { replica, callers, passwords, tokens, log };
   return {

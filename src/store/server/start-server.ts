@@ -2,11 +2,13 @@
 // registers the services, listens on every address and publishes the member to the cluster.
 
 import { uptime } from "node:os";
+import { hasNativeCrc32c } from "../../base/encoding/crc32c.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { formatDuration } from "../../base/text/durations.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { registerNetworkMetrics } from "../api/metrics/network-metrics.ts";
@@ -28,6 +30,7 @@ import { ClientListeners } from "./client-listeners.ts";
 import { readTokenKeys } from "./member-auth.ts";
 import { MemberRemovedError } from "./member-removed-error.ts";
 import { memberServices } from "./member-services.ts";
+import { reportMissingAddon } from "./missing-addon.ts";
 import { PeerNetwork } from "./peer-network.ts";
 import { probeClientAddresses } from "./probe-client-addresses.ts";
 
@@ -113,10 +116,11 @@ export async function startServer(
   }
   const warning = validityWarning(tls?.options.cert);
   if (warning !== undefined) log.named("api/server").warn(warning, { file: tls?.files[0] });
+  if (!hasNativeCrc32c) reportMissingAddon("@node-rs/crc32", log);
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   // Leases and tokens must expire even while the machine is suspended. All components share this
   // clock because they compare timestamps.
-  const clock = options.clock ?? suspendAwareClock();
+  const clock = options.clock ?? suspendAwareClock({ ...systemClock, wallNow: realDateNow });
   const components: Components = {
     clock,
     network: await openPeerNetwork(config, disk, log, clock, options),

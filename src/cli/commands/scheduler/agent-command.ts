@@ -119,6 +119,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
       "use 1 to 63 letters, digits, '.', '-' and '_', with a letter or digit at both ends";
     throw badArguments(`"${name}" is not a valid agent name`, `--name: ${rule}`);
   }
+  (await import("../../../io/process/spawn-checks.ts")).requireSupervision();
   using interruption = onInterrupt();
   const notices = new SystemdNotifier(run.cli.io.env, log);
   const clock = suspendAwareClock();

@@ -54,7 +54,6 @@ export function withSpecifiers(text: string, path: string): string {
     N: name,
     p: prefix,
     i: instance,
-    h: homedir(),
     H: hostname(),
     I: unescaped(instance.replaceAll("-", "/")),
     U: String(process.getuid?.()),
@@ -67,10 +66,18 @@ export function withSpecifiers(text: string, path: string): string {
     V: "/var/tmp",
   };
   return text.replace(/%([%A-Za-z])/g, (all, letter: string) => {
-    const value = letter === "u" ? userInfo().username : known[letter];
+    const value = letter === "u" || letter === "h" ? accountDetail(letter) : known[letter];
     if (value === undefined) throw new ImportError(`the specifier ${all} is not supported`);
     return value;
   });
+}
+
+function accountDetail(letter: "u" | "h"): string {
+  try {
+    return letter === "u" ? userInfo().username : homedir();
+  } catch {
+    throw new ImportError(`cannot expand %${letter}: the current user has no passwd entry`);
+  }
 }
 
 export function unitWords(line: string): string[] {

@@ -8,6 +8,7 @@
 import type { DetailedPeerCertificate } from "node:tls";
 import { Worker } from "node:worker_threads";
 import { installation } from "../../installation.ts";
+import { readEnvironment } from "../../runtime/environment.ts";
 import {
   type Connection,
   type Network,
@@ -68,7 +69,7 @@ class IoThread {
     // Do not inherit the embedding program's Node options, or its loaders would start again.
     this.#worker = new Worker(installation.threadEntry("io/net/threads/io-thread"), {
       execArgv: [],
-      env: { ...process.env, NODE_OPTIONS: "" },
+      env: { ...readEnvironment(), NODE_OPTIONS: "" },
       resourceLimits: { maxYoungGenerationSizeMb: 8 },
     });
     this.#worker.on("error", (error) => this.#onError(error));

@@ -4,7 +4,7 @@
 // The alternative without a package is to query WMI through PowerShell. That costs a process for
 // every poll, and cannot find a process whose parent has exited.
 
-import { createRequire } from "node:module";
+import { ownRequire } from "../../../base/own-require.ts";
 import { installation } from "../../installation.ts";
 import { preconditionError } from "../spawn-checks.ts";
 
@@ -188,7 +188,7 @@ function loadFfi(): Ffi {
   if (process.arch === "ia32") throw preconditionError("workers on Windows need a 64-bit Node");
   try {
     const addon = installation.acquireAddon(packageName);
-    const ffi: Ffi = createRequire(process.execPath)(addon.path);
+    const ffi: Ffi = ownRequire()(addon.path);
     addon.release();
     for (const library of ["kernel32", "ntdll"]) ffi.open({ library, path: `${library}.dll` });
     return ffi;

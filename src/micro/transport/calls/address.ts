@@ -2,6 +2,7 @@
 
 import { networkInterfaces } from "node:os";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
+import { Status, StatusError } from "../../../base/status.ts";
 import {
   formatAddress,
   hostOf,
@@ -69,7 +70,12 @@ export function advertised(bound: string, advertise: string | undefined): string
 
 /** Returns this machine's first external IPv4 address, or else the loopback address. */
 function externalHost(): string {
-  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  const found = all.find(({ internal, family }) => !internal && family === "IPv4");
-  return found?.address ?? "127.0.0.1";
+  try {
+    const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+    const found = all.find(({ internal, family }) => !internal && family === "IPv4");
+    return found?.address ?? "127.0.0.1";
+  } catch (cause) {
+    const text = `Cannot list the network interfaces (${(cause as Error).message}). Set the address to advertise.`;
+    throw new StatusError(Status.FAILED_PRECONDITION, text, { cause });
+  }
 }

@@ -9,6 +9,7 @@ import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Kind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
+import { readEnvironment } from "../../../io/runtime/environment.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { withKeepaliveDefaults } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
@@ -105,7 +106,7 @@ export class Channel {
   ) {
     const options = withoutNullish(channelRules.read(userOptions));
     const { clock = systemClock, random = Math.random, network = systemNetwork } = dependencies;
-    const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? process.env);
+    const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? readEnvironment());
     const networkFor = (endpoint: Endpoint) => proxies.networkFor(endpoint, network);
     const isProxied = (endpoint: Endpoint) => proxies.covers(endpoint);
     this.#target = String(target);

@@ -8,6 +8,7 @@ import { parseAddress } from "../../../base/text/address.ts";
 import { type HttpProxy, tunnelledNetwork } from "../../../io/net/http-tunnel.ts";
 import { isInNetwork, isLocalHost } from "../../../io/net/ip-address.ts";
 import type { Network } from "../../../io/net/network.ts";
+import { readEnvironment } from "../../../io/runtime/environment.ts";
 import type { Endpoint } from "../target.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -25,7 +26,7 @@ const noProxyVariables = ["no_grpc_proxy", "no_proxy", "NO_PROXY"];
  * general proxy is meant for outbound traffic.
  */
 export function onlyGrpcProxy(): { readonly proxy?: false } {
-  return grpcVariables.some((name) => process.env[name]) ? {} : { proxy: false };
+  return grpcVariables.some((name) => readEnvironment()[name]) ? {} : { proxy: false };
 }
 
 export class ProxyChoice {

@@ -4,6 +4,7 @@
 
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
+import { optionalAddon } from "../../../base/optional-addon.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { installation } from "../../../io/installation.ts";
 import { platform } from "../../../io/platform/platform.ts";
@@ -13,11 +14,13 @@ import { VerifiedPasswords } from "./verified-passwords.ts";
 
 /** bcrypt uses only this many bytes of a password. */
 const maxPasswordBytes = 72;
+/** JavaScript's bcrypt takes text, so it needs the whole character that crosses that limit. */
+const maxSentBytes = maxPasswordBytes + 3;
 const maxWaitingPerSender = 256;
 const maxWaiting = 4096;
 const maxWorkers = 4;
 
-type BcryptJob =
+export type BcryptJob =
   | { readonly kind: "hash"; readonly password: Uint8Array; readonly cost: number }
   | { readonly kind: "compare"; readonly password: Uint8Array; readonly hash: string };
 
@@ -39,9 +42,13 @@ export class PasswordWorkers {
   readonly #idle: BcryptWorker[] = [];
   readonly #all = new Set<BcryptWorker>();
   readonly #verified = new VerifiedPasswords();
+  readonly #onMissingAddon: () => void;
+  #hasAddon: boolean | undefined;
   #closed = false;
 
-  constructor() {
+  /** `onMissingAddon` is called once, at the first job, if bcrypt has to run in JavaScript. */
+  constructor(onMissingAddon = () => {}) {
+    this.#onMissingAddon = onMissingAddon;
     const concurrency = Math.min(maxWorkers, Math.max(1, availableParallelism() - 1));
     this.#queue = new FairQueue({
       concurrency,
@@ -67,7 +74,7 @@ export class PasswordWorkers {
    */
   async isMatch(password: string, hash: string, requester: Requester): Promise<boolean> {
     if (this.#verified.has(hash, password)) return true;
-    const bytes = Buffer.from(password).subarray(0, maxPasswordBytes);
+    const bytes = Buffer.from(password).subarray(0, maxSentBytes);
     const isMatch =
       (await this.#enqueue({ kind: "compare", password: bytes, hash }, requester)) === true;
     if (isMatch) this.#verified.add(hash, password);
@@ -102,9 +109,18 @@ export class PasswordWorkers {
   }
 
   #startWorker(): BcryptWorker {
-    const worker = new BcryptWorker();
-    this.#all.add(worker);
-    return worker;
+    if (this.#hasAddon === undefined) {
+      this.#hasAddon = optionalAddon("@node-rs/bcrypt") !== undefined;
+      if (!this.#hasAddon) this.#onMissingAddon();
+    }
+    try {
+      const worker = new BcryptWorker(this.#hasAddon);
+      this.#all.add(worker);
+      return worker;
+    } catch (cause) {
+      const text = `Cannot start a thread for password checks: ${(cause as Error).message}`;
+      throw new StatusError(Status.FAILED_PRECONDITION, text, { cause });
+    }
   }
 }
 
@@ -114,18 +130,9 @@ class BcryptWorker {
   readonly #worker: Worker;
   #onAnswer: ((answer: BcryptResult) => void) | undefined;
 
-  constructor() {
-    const niceness = availableParallelism() > 1 ? 1 : 5;
-    const library = installation.acquireAddon("@node-rs/bcrypt");
-    // The code is passed as a string so that it runs from both the TypeScript sources and the
-    // build. The thread gets an empty environment.
-    this.#worker = new Worker(workerCode, {
-      eval: true,
-      env: {},
-      workerData: { library: library.path, niceness: platform.hasThreadPriority ? niceness : 0 },
-    });
+  constructor(hasAddon: boolean) {
+    this.#worker = startThread(hasAddon);
     this.#worker.unref();
-    this.#worker.once("message", library.release).once("exit", library.release);
     this.#worker.on("message", (answer: BcryptResult) => this.#answer(answer));
     this.#worker.on("error", (error) => this.#end(error));
     this.#worker.on("exit", () => this.#end());
@@ -160,9 +167,23 @@ class BcryptWorker {
   }
 }
 
-// On Linux, setting the priority of process 0 affects only the calling thread, so the worker yields
-// to the threads that serve requests. With more than one core the niceness stays small. Otherwise
-// logins would starve on a machine that other programs keep busy.
+function startThread(hasAddon: boolean): Worker {
+  // Where a priority applies to one thread, the worker yields to the threads that serve requests.
+  // With more than one core the niceness stays small. Otherwise logins would starve on a machine
+  // that other programs keep busy.
+  const niceness = !platform.hasThreadPriority ? 0 : availableParallelism() > 1 ? 1 : 5;
+  if (!hasAddon) {
+    const entry = installation.threadEntry("store/api/auth/bcrypt-thread");
+    return new Worker(entry, { execArgv: [], env: {}, workerData: { niceness } });
+  }
+  const library = installation.acquireAddon("@node-rs/bcrypt");
+  const workerData = { library: library.path, niceness };
+  return new Worker(workerCode, { eval: true, execArgv: [], env: {}, workerData })
+    .once("message", library.release)
+    .once("exit", library.release);
+}
+
+// The code is a string so that it runs from both the TypeScript sources and the build.
 const workerCode = `
 "use strict";
 const { parentPort, workerData } = require("node:worker_threads");
@@ -175,7 +196,7 @@ parentPort.on("message", (question) => {
   try {
     const result = question.kind === "hash"
       ? bcrypt.hashSync(question.password, question.cost)
-      : bcrypt.verifySync(question.password, question.hash);
+      : bcrypt.verifySync(question.password.subarray(0, ${maxPasswordBytes}), question.hash);
     parentPort.postMessage({ result });
   } catch {
     parentPort.postMessage({});

@@ -2,6 +2,8 @@
 // metric with no equivalent is always zero, and its help text says so.
 
 import { getHeapStatistics } from "node:v8";
+import { readEnvironment } from "../../../io/runtime/environment.ts";
+import { residentBytes } from "../../../io/runtime/process-stats.ts";
 import type { MetricRegistry } from "./metric-registry.ts";
 
 const none = "Always zero: Node.js has no equivalent.";
@@ -57,7 +59,7 @@ export function registerRuntimeMetrics(registry: MetricRegistry): void {
     return process.getActiveResourcesInfo().length;
   });
   registry.gauge("go_threads", "The main thread plus the size of libuv's thread pool.", () => {
-    return 1 + Number(process.env.UV_THREADPOOL_SIZE ?? 4);
+    return 1 + Number(readEnvironment().UV_THREADPOOL_SIZE ?? 4);
   });
   registry.gauge("go_sched_gomaxprocs_threads", "Threads that run JavaScript.", () => 1);
   const { version } = process;
@@ -84,6 +86,6 @@ function readMemoryStats(): MemoryStats {
     physical: Math.min(heap.total_physical_size, heap.total_heap_size),
     limit: heap.heap_size_limit,
     external: heap.external_memory,
-    resident: process.memoryUsage.rss(),
+    resident: residentBytes(),
   };
 }

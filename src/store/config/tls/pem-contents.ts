@@ -3,6 +3,7 @@
 
 import { X509Certificate } from "node:crypto";
 import { type PemBlock, pemBlocks } from "../../../io/net/pem.ts";
+import { realDateNow } from "../../../io/time/real-date.ts";
 
 const maxNamed = 3;
 
@@ -36,7 +37,7 @@ export function describeValidityProblem({
   validFrom,
   validTo,
 }: X509Certificate): string | undefined {
-  const [from, to, now] = [new Date(validFrom), new Date(validTo), new Date()];
+  const [from, to, now] = [new Date(validFrom), new Date(validTo), new Date(realDateNow())];
   if (now > to) return `expired at ${to.toISOString()}`;
   return now < from ? `is not valid before ${from.toISOString()}` : undefined;
 }

@@ -6,6 +6,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { normalizePem, pemBlocks } from "../../../io/net/pem.ts";
+import { readEnvironment } from "../../../io/runtime/environment.ts";
 import { ConfigError, describeReadError } from "../config-error.ts";
 import {
   describeContents,
@@ -154,7 +155,7 @@ const systemBundles = [
  * built-in CAs.
  */
 export function readSystemAuthorities(): Buffer | undefined {
-  for (const file of [process.env.SSL_CERT_FILE ?? "", ...systemBundles]) {
+  for (const file of [readEnvironment().SSL_CERT_FILE ?? "", ...systemBundles]) {
     if (file === "") continue;
     try {
       return readFileSync(file);

@@ -2,6 +2,7 @@
 // the member's listen addresses. As in etcd, it is stored under fixtures/ in the data directory, so
 // that it survives restarts.
 
+import { realDateNow } from "../../../io/time/real-date.ts";
 import "reflect-metadata"; // @peculiar/x509 requires this import to come first.
 import { webcrypto, X509Certificate } from "node:crypto";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
@@ -37,7 +38,7 @@ export async function ensureSelfSigned(
   const certFile = join(folder, "cert.pem");
   const keyFile = join(folder, "key.pem");
   if (await isUsable(certFile, keyFile)) return { certFile, keyFile, isNew: false };
-  const { certificate, key } = await makeSelfSigned(hosts, validityYears, new Date());
+  const { certificate, key } = await makeSelfSigned(hosts, validityYears, new Date(realDateNow()));
   await mkdir(folder, { recursive: true, mode: 0o700 });
   await writeFile(keyFile, key, { mode: 0o600 });
   await writeFile(certFile, certificate);
@@ -47,7 +48,7 @@ export async function ensureSelfSigned(
 async function isUsable(certFile: string, keyFile: string): Promise<boolean> {
   try {
     const [certificate] = await Promise.all([readFile(certFile), readFile(keyFile)]);
-    return Date.parse(new X509Certificate(certificate).validTo) > Date.now();
+    return Date.parse(new X509Certificate(certificate).validTo) > realDateNow();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
     throw error;

@@ -4,6 +4,7 @@
 
 import { Worker } from "node:worker_threads";
 import { installation } from "../../../../io/installation.ts";
+import { readEnvironment } from "../../../../io/runtime/environment.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import type { SSTable } from "../format/version.ts";
 import type { MergeJob } from "./merge-runs.ts";
@@ -80,7 +81,7 @@ export class CompactionWorker {
     try {
       // Do not inherit the embedding program's Node options, or its loaders and instrumentation
       // would start again in this thread.
-      const options = { execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } };
+      const options = { execArgv: [], env: { ...readEnvironment(), NODE_OPTIONS: "" } };
       const resourceLimits = { maxYoungGenerationSizeMb: 4 };
       const entry = installation.threadEntry("store/storage/lsm/compaction/compaction-thread");
       const thread = new Worker(entry, { ...options, resourceLimits });

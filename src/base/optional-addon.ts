@@ -1,0 +1,37 @@
+// Native addons only make Portal faster. They are missing after `npm install --omit=optional`, on a
+// CPU for which they are not built, under `node --no-addons`, and in a user's bundle.
+
+import { loadAddon } from "./load-addon.ts";
+import { Warnings } from "./log/warnings.ts";
+
+interface Addons {
+  "@node-rs/bcrypt": typeof import("@node-rs/bcrypt");
+  "@node-rs/crc32": typeof import("@node-rs/crc32");
+}
+
+export type AddonName = keyof Addons;
+
+const warnings = new Warnings();
+
+/** Returns the addon's exports, or undefined if the caller must use JavaScript instead. */
+export function optionalAddon<Name extends AddonName>(name: Name): Addons[Name] | undefined {
+  try {
+    return loadAddon(name) as Addons[Name];
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the message that tells the user about a missing addon. */
+export function missingAddonText(name: AddonName): string {
+  const work = name === "@node-rs/crc32" ? "checksums and password checks" : "password checks";
+  return (
+    `the native addon ${name} cannot be loaded, so ${work} may use slower JavaScript code. ` +
+    "For full speed, install Portal with its optional dependencies"
+  );
+}
+
+/** Emits a process warning about the first missing addon, for callers that have no log. */
+export function warnOfMissingAddon(name: AddonName): void {
+  warnings.once("addon", () => missingAddonText(name));
+}
