@@ -15,6 +15,12 @@ import { createChecks } from "../support/checks.mjs";
  */
 const parts = {
   wine: () => import("./wine.mjs"),
+  bundlers: () => import("./bundlers.mjs"),
+  "test-runners": () => import("./test-runners.mjs"),
+  bare: () => import("./bare.mjs"),
+  bun: async () => (await import("./runtimes.mjs")).bun,
+  deno: async () => (await import("./runtimes.mjs")).deno,
+  arm64: async () => (await import("./runtimes.mjs")).arm64,
 };
 
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts);
