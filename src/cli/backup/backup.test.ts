@@ -178,6 +178,13 @@ describe("chains", () => {
     expect(endRevision(chainsOf(all)[0] as never)).toBe(35);
   });
 
+  test("are found quickly if every increment is present twice", () => {
+    const chain = Array.from({ length: 500 }, (_, i) =>
+      increment(`${i + 1}`, `${i}`, i + 1, i + 2),
+    );
+    expect(names(backups(full("0", 1), ...chain, ...chain))[0]).toHaveLength(501);
+  });
+
   test("are chosen for a revision so that the fewest increments are needed", () => {
     const chains = chainsOf(
       backups(

@@ -73,27 +73,39 @@ async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> 
  * highest revision.
  */
 export function chainsOf(backups: Backups): Chain[] {
-  return backups.fulls.map((full) => ({
-    full,
-    increments: longestBranch(full.sha256, full.revision, backups.increments),
-  }));
+  // Visit the newest increments first, so that each one's successors are already known. Following
+  // every branch instead would take exponential time if each file is present twice.
+  const branchesSince = new Map<number, Branch[]>();
+  const bestAfter = (sha256: string, revision: number) => {
+    let best: Branch | undefined;
+    for (const branch of branchesSince.get(revision) ?? []) {
+      const { previous } = branch.first.header;
+      const follows = previous === undefined || previous.sha256 === sha256;
+      if (follows && branch.lastRevision > (best?.lastRevision ?? 0)) best = branch;
+    }
+    return best;
+  };
+  for (const first of backups.increments.toSorted((a, b) => b.header.since - a.header.since)) {
+    const { header, end, sha256 } = first;
+    if (end.revision <= header.since) continue;
+    const rest = bestAfter(sha256, end.revision);
+    const branches = branchesSince.get(header.since) ?? [];
+    branches.push({ first, rest, lastRevision: rest?.lastRevision ?? end.revision });
+    branchesSince.set(header.since, branches);
+  }
+  return backups.fulls.map((full) => {
+    const increments: IncrementInfo[] = [];
+    for (let branch = bestAfter(full.sha256, full.revision); branch; branch = branch.rest)
+      increments.push(branch.first);
+    return { full, increments };
+  });
 }
 
-function longestBranch(
-  sha256: string,
-  revision: number,
-  all: readonly IncrementInfo[],
-): readonly IncrementInfo[] {
-  let best: readonly IncrementInfo[] = [];
-  for (const next of all) {
-    const { since, previous } = next.header;
-    const follows = previous ? previous.sha256 === sha256 : since === revision;
-    // The recursion terminates because every accepted increment advances the revision.
-    if (!follows || since !== revision || next.end.revision <= since) continue;
-    const rest = [next, ...longestBranch(next.sha256, next.end.revision, all)];
-    if (lastRevisionOf(rest) > lastRevisionOf(best)) best = rest;
-  }
-  return best;
+/** An increment, followed by the successors that reach the highest revision. */
+interface Branch {
+  readonly first: IncrementInfo;
+  readonly rest: Branch | undefined;
+  readonly lastRevision: number;
 }
 
 function lastRevisionOf(increments: readonly IncrementInfo[]): number {

@@ -18,7 +18,7 @@
 //
 //     key length (1 byte) | key | KeyValue length (uint32 LE) | encoded KeyValue
 
-import { readUint64, writeUint64 } from "../../base/bytes.ts";
+import { readUint32, readUint64, writeUint64 } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import type { WatchEvent } from "../../client/watch/watch-event.ts";
 import { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
@@ -95,10 +95,9 @@ export function decodeRowKey(bytes: Buffer, start: number, end: number): RowKey 
   if (length !== rowKeyBytes && !isTombstone) return undefined;
   if (bytes[start + 8] !== underscore) return undefined;
   if (isTombstone && bytes[end - 1] !== tombstoneMark) return undefined;
-  const main = readUint64(bytes, start);
-  const sub = readUint64(bytes, start + 9);
-  if (!Number.isSafeInteger(main) || !Number.isSafeInteger(sub)) return undefined;
-  return { main, sub, isTombstone };
+  // Each number must be below 2^53.
+  if (Math.max(readUint32(bytes, start), readUint32(bytes, start + 9)) >= 2 ** 21) return undefined;
+  return { main: readUint64(bytes, start), sub: readUint64(bytes, start + 9), isTombstone };
 }
 
 /** Encodes an event as etcd stores it. A deletion stores only the key. */

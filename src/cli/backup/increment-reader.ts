@@ -18,6 +18,7 @@ import {
   type RowKey,
   sha256Bytes,
 } from "./increment-format.ts";
+import { fieldsOf, toEnd, toHeader, toLeases } from "./increment-json.ts";
 
 /** A backup cannot be taken or used. The message gives the cause and the hint suggests a remedy. */
 export class BackupError extends Error {
@@ -177,8 +178,12 @@ class IncrementReader {
     }
     switch (kind) {
       case BlockKind.header: {
-        const header = this.#json<IncrementHeader>(payload, position);
-        if (header.format !== 1) throw this.#damaged(position, `unknown format ${header.format}`);
+        const { format } = this.#json(payload, position, fieldsOf);
+        if (typeof format === "number" && format !== 1)
+          throw this.#damaged(position, `unknown format ${format}`);
+        const header = this.#json(payload, position, (value) =>
+          format === 1 ? toHeader(value) : undefined,
+        );
         this.#header = header;
         this.#main = header.since;
         return;
@@ -186,10 +191,10 @@ class IncrementReader {
       case BlockKind.rows:
         return this.#parseRows(payload, position);
       case BlockKind.leases:
-        this.#leases = this.#json<BackupLease[]>(payload, position);
+        this.#leases = this.#json(payload, position, toLeases);
         return;
       case BlockKind.end:
-        this.#end = this.#json<IncrementEnd>(payload, position);
+        this.#end = this.#json(payload, position, toEnd);
         return;
       default:
         throw this.#damaged(position, `unknown block kind ${kind}`);
@@ -229,21 +234,36 @@ class IncrementReader {
   }
 
   #checkValue(key: RowKey, bytes: Buffer, start: number, end: number, position: number): void {
-    const kv = this.#view.read(bytes, start, end);
-    const isValid = kv.keyEnd > kv.keyStart && (key.isTombstone || kv.modRevision === key.main);
-    if (!isValid)
+    const kv = this.#view;
+    try {
+      kv.read(bytes, start, end);
+    } catch {
+      throw this.#damaged(position, `the row for revision ${key.main} cannot be decoded`);
+    }
+    const { modRevision, createRevision, version } = kv;
+    const isCreated = createRevision > 0 && createRevision <= key.main;
+    const isPut = modRevision === key.main && isCreated && version > 0 && version < 2 ** 53;
+    if (kv.keyEnd === kv.keyStart || !(key.isTombstone || isPut))
       throw this.#damaged(
         position,
         `the row for revision ${key.main} has no key or a different revision`,
       );
   }
 
-  #json<Value>(payload: Buffer, position: number): Value {
+  #json<Value>(
+    payload: Buffer,
+    position: number,
+    convert: (parsed: unknown) => Value | undefined,
+  ): Value {
+    let parsed: unknown;
     try {
-      return JSON.parse(payload.toString()) as Value;
+      parsed = JSON.parse(payload.toString());
     } catch {
       throw this.#damaged(position, "a block is not valid JSON");
     }
+    const value = convert(parsed);
+    if (value === undefined) throw this.#damaged(position, "a block has missing or invalid fields");
+    return value;
   }
 
   async #bytes(position: number, length: number): Promise<Buffer> {

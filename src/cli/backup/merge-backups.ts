@@ -190,8 +190,9 @@ class Merge {
   }
 }
 
+/** Parses a lease id. A client may choose a negative one, which is stored with its sign. */
 function signed(id: string): bigint {
-  return BigInt.asIntN(64, BigInt(`0x${id}`));
+  return BigInt.asIntN(64, id.startsWith("-") ? -BigInt(`0x${id.slice(1)}`) : BigInt(`0x${id}`));
 }
 
 function leaseKey(id: bigint): Buffer {
