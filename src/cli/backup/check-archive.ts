@@ -1,6 +1,5 @@
-// Verifies an archive's block checksums and SHA-256, and reports its contents. Memory use does not
-// depend on the number of keys. Corruption is reported as a BackupError that names the file and the
-// offset.
+// Verifies an archive's checksums, structure and rows, and reports its contents. Corruption is
+// reported as a BackupError that names the file.
 
 import { stat } from "node:fs/promises";
 import { latin1Bytes } from "../../base/bytes.ts";
@@ -9,8 +8,8 @@ import { storageVersionIn } from "../../base/versions.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { MetaKey } from "../../store/member/apply/state-machine.ts";
 import { Membership } from "../../store/member/membership/membership.ts";
+import { checkArchiveContents } from "../../store/member/snapshot/check-archive-contents.ts";
 import { verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
-import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
 import { KeyCounts } from "../../store/mvcc/tables/key-counts.ts";
 import { readMetadata } from "../../store/mvcc/tables/meta-table.ts";
 import type { TableName, Tables } from "../../store/storage/backend.ts";
@@ -30,7 +29,6 @@ export async function checkArchive(disk: Disk, path: string): Promise<ArchiveRep
   try {
     // Check the blocks before the SHA-256, because a block checksum locates the corruption.
     const contents = await inspectArchive({ disk, path }, contentsOf);
-    checkStartRevision(contents.revision);
     const sha256 = await storedHash(disk, path);
     await verifyFileHash(disk, path, false);
     return { sha256, sizeBytes: (await stat(path)).size - sha256Bytes, ...contents };
@@ -46,6 +44,7 @@ export async function checkArchive(disk: Disk, path: string): Promise<ArchiveRep
 }
 
 function contentsOf(tables: Tables) {
+  checkArchiveContents(tables);
   const { revision, scheduledCompaction } = readMetadata(tables);
   const { clusterVersion } = new Membership(tables.get("meta", latin1Bytes(MetaKey.members)));
   return {

@@ -17,9 +17,11 @@ export interface LessorOptions {
   readonly graceMs?: number;
 }
 
+export type LeaseTables = Pick<Backend, "get" | "scanKeys" | "scan">;
+
 export interface LessorDependencies {
   readonly rows: LeaseRows;
-  readonly backend: Backend;
+  readonly backend: LeaseTables;
   readonly readClocks: () => ClockReading;
 }
 

@@ -16,7 +16,12 @@ import { LeaseKeyRows } from "./lease-key-rows.ts";
 import { LeaseKeySet } from "./lease-key-set.ts";
 import { stampOf, withStamp } from "./lease-stamp.ts";
 import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
-import type { LeaseRows, LessorDependencies, LessorOptions } from "./lessor-options.ts";
+import type {
+  LeaseRows,
+  LeaseTables,
+  LessorDependencies,
+  LessorOptions,
+} from "./lessor-options.ts";
 
 /** Maximum TTL of a lease, in seconds. */
 export const maxLeaseTtl = 9_000_000_000;
@@ -454,7 +459,7 @@ export class Lessor {
     return true;
   }
 
-  #restore(backend: Backend): LeaseTimeline {
+  #restore(backend: LeaseTables): LeaseTimeline {
     const timeline = new LeaseTimeline(backend.get("meta", anchorRow), this.#readClocks);
     this.#isPledged = backend.get("meta", pledgeRow) !== undefined;
     backend.scan("lease", {}, (_key, value) => {

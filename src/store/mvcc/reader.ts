@@ -5,9 +5,9 @@
 // Nothing may be written during a call to `walk`. Any writes are allowed between two calls to
 // `page`.
 
-import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import type { SortedKeys } from "../../base/collections/sorted-keys.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
 import { isBelow, type KeySpan, minEnd } from "./key-span.ts";
@@ -197,7 +197,13 @@ export class Reader implements ValueSource {
       visit(found.slab, found.start, found.end);
       return found.end - found.start;
     }
-    assert(this.#seek(found), "a live version is missing from history");
+    if (!this.#seek(found)) {
+      const problem = `the change at revision ${found.main} is missing from its history`;
+      throw new StatusError(
+        Status.DATA_LOSS,
+        `Cannot read the database: ${problem}. Restore a backup.`,
+      );
+    }
     const { source, keyValueStart, keyValueEnd } = this.#chunk;
     visit(source as Buffer, keyValueStart, keyValueEnd);
     return keyValueEnd - keyValueStart;

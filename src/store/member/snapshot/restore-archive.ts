@@ -11,28 +11,30 @@ import { leaseClockRows } from "../../lease/lessor.ts";
 import { ChunkWriter } from "../../mvcc/import-export/chunk-writer.ts";
 import { metaKeys, readMetadata, uint64 } from "../../mvcc/tables/meta-table.ts";
 import { type Backend, WriteBatch } from "../../storage/backend.ts";
+import { type ArchiveLocation, inspectArchive } from "../../storage/lsm/archive.ts";
 import { MetaKey } from "../apply/state-machine.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
 import type { DatabaseEdit } from "./build-database.ts";
-import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
+import { checkArchiveContents } from "./check-archive-contents.ts";
+import { bumpedRevision } from "./revision-limits.ts";
 
 /**
- * Restores the archive into `backend`, which must be empty. Rejects with a DatabaseDamagedError
- * that names the archive if it is corrupt.
+ * Restores the archive into `backend`, which must be empty. Rejects with a StatusError if the
+ * archive is corrupt.
  */
 export async function restoreArchive(
   backend: Backend,
-  path: string,
+  archive: ArchiveLocation,
   edit: DatabaseEdit,
 ): Promise<void> {
   assert(
     backend.readArchive !== undefined,
     "an archive can only be restored into an on-disk database",
   );
-  await backend.readArchive(path);
+  await inspectArchive(archive, checkArchiveContents);
+  await backend.readArchive(archive.path);
   const { revision, scheduledCompaction } = readMetadata(backend);
-  checkStartRevision(revision);
   const batch = new WriteBatch();
   replaceCluster(backend, batch, edit);
   renewLeases(backend, batch);

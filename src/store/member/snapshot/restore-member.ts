@@ -147,7 +147,7 @@ async function restoreDatabase(
   };
   await buildNextDatabase(databases, memberFolder, async (backend) => {
     if ((await snapshotFormatOf(disk, path)) === "archive")
-      await restoreArchive(backend, path, edit);
+      await restoreArchive(backend, { disk, path }, edit);
     else await buildDatabase({ disk, path, backend, clock, edit });
   });
   await installNextDatabase(databases, memberFolder);

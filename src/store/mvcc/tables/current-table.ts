@@ -22,7 +22,7 @@ import {
 import { FoldedRow } from "./folded-row.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 
-const maxMetaBytes = 80;
+export const maxMetaBytes = 80;
 const hasSubs = 1;
 const hasLease = 2;
 /** Flag: the change's chunk starts in the same main revision as the change. */
@@ -183,20 +183,25 @@ export class CurrentTable {
     const reader = this.#reader;
     reader.source = row;
     reader.at = at;
-    const flags = reader.number();
-    const main = reader.number();
-    const chunkMain = flags & isChunkNear ? main : main - reader.number();
-    const create = flags & isJustCreated ? main : main - reader.number();
-    const version = flags >> versionShift || reader.number();
-    let sub = 0;
-    let chunkSub = 0;
-    if (flags & hasSubs) {
-      sub = reader.number();
-      chunkSub = reader.number();
-    }
-    const lease = flags & hasLease ? reader.big() : 0n;
-    return { main, sub, chunkMain, chunkSub, create, version, lease };
+    return readMeta(reader);
   }
+}
+
+/** Decodes the metadata of one key at the reader's position. */
+export function readMeta(reader: RowReader): KeyMeta {
+  const flags = reader.number();
+  const main = reader.number();
+  const chunkMain = flags & isChunkNear ? main : main - reader.number();
+  const create = flags & isJustCreated ? main : main - reader.number();
+  const version = flags >> versionShift || reader.number();
+  let sub = 0;
+  let chunkSub = 0;
+  if (flags & hasSubs) {
+    sub = reader.number();
+    chunkSub = reader.number();
+  }
+  const lease = flags & hasLease ? reader.big() : 0n;
+  return { main, sub, chunkMain, chunkSub, create, version, lease };
 }
 
 function rowsOf({ start, end }: KeySpan, limit: number): ScanRange {

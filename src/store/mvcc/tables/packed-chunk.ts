@@ -134,6 +134,33 @@ export function unpackChunk(
 }
 
 /**
+ * Returns whether `unpackChunk` can safely read a chunk that Portal may not have written. The
+ * result of unpacking still needs the checks of a plain chunk.
+ */
+export function isUnpackable(stored: Buffer): boolean {
+  if (stored[0] !== packedMark) return true;
+  if (stored.length > maxChunkBytes) return false;
+  fields.fill(0);
+  reader.source = stored;
+  reader.at = 1;
+  let [firstKeyBytes, unpackedBytes] = [0, 0];
+  while (reader.at < stored.length) {
+    readDifferences();
+    for (let i = 0; i < fieldCount; i++) {
+      const value = fields[i] as number;
+      if (!Number.isSafeInteger(value) || (value < 0 && i !== Field.replacedSub)) return false;
+    }
+    const [keyBytes, shared] = [fields[Field.keyBytes], fields[Field.sharedKeyBytes]];
+    const bytes = keyBytes + fields[Field.valueBytes] + fields[Field.tailBytes];
+    unpackedBytes += bytes;
+    if (shared > Math.min(firstKeyBytes, keyBytes) || unpackedBytes > maxChunkBytes) return false;
+    firstKeyBytes ||= keyBytes;
+    reader.at += bytes - shared;
+  }
+  return reader.at === stored.length;
+}
+
+/**
  * Like `packChunk`, but for imported KeyValues. Hashes cover their exact bytes, so a chunk that
  * does not survive a round trip stays plain.
  */

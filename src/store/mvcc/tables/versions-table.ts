@@ -288,6 +288,26 @@ function nameOfRow(rowKey: Buffer, keyLength: number): string {
   return escaped.includes("\0") ? escaped.replaceAll("\0\xff", "\0") : escaped;
 }
 
+/** Decodes a row that Portal may not have written. Returns undefined if it is malformed. */
+export function readCheckedSections(rowKey: Buffer, row: Buffer): VersionSection[] | undefined {
+  const reader = new RowReader(row);
+  while (reader.at < row.length) {
+    reader.at = reader.number() + reader.at;
+    const count = reader.at < row.length ? reader.number() : 0;
+    if (!(count > 0 && count < row.length)) return undefined;
+    for (let i = 0; i < count; i++) readVersion(reader);
+  }
+  if (reader.at !== row.length || row.length === 0) return undefined;
+  if (rowKey.length <= 2 + revisionKeyBytes) return undefined;
+  const name = nameOfRow(rowKey, rowKey.length);
+  const sections = readSections(name, row);
+  const isValid = ({ key, versions }: VersionSection) =>
+    rowNameOf(key) === name &&
+    versions.every((one, i) => i === 0 || laterOf(one, versions[i - 1] as KeyVersion) === one) &&
+    versions.every(({ main }) => Number.isSafeInteger(main));
+  return sections.every(isValid) && firstKey(name, sections).equals(rowKey) ? sections : undefined;
+}
+
 function readSections(name: string, row: Buffer, start = 0, end = row.length): VersionSection[] {
   const reader = new RowReader(row, start, end);
   // Allocate the array with its first element. Most rows have one section, and pushing to an empty

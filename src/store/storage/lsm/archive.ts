@@ -2,7 +2,8 @@
 // docs/internals/storage-format.md describes the format.
 //
 // Files are copied block by block without decoding any rows. Both the writer and the reader verify
-// every block's checksum, so corruption does not spread to other members.
+// every block's checksum, so corruption does not spread to other members. An archive that does not
+// come from a member of the cluster must also pass `inspectArchive`.
 
 import { join } from "node:path";
 import { readUint32, writeUint32 } from "../../../base/bytes.ts";
@@ -11,6 +12,7 @@ import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { Tables } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
 import { rowKey, rowValue } from "../row.ts";
+import { checkSSTables } from "./check-sstables.ts";
 import { blockHeaderBytes, isValidBlock, seedOf } from "./format/block.ts";
 import { decodeManifest, ManifestEncoder, maxManifestBytes } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
@@ -101,7 +103,7 @@ export function readArchive(
 }
 
 /**
- * Verifies every block, then lets `inspect` read the tables directly from the archive. Rejects with
+ * Verifies every block and the structure of every SSTable, then lets `inspect` read the tables directly from the archive. Rejects with
  * a DatabaseDamagedError if the archive is corrupt.
  */
 export function inspectArchive<Result>(
@@ -115,6 +117,12 @@ export function inspectArchive<Result>(
       await checkBlocks(span, signal);
       files.add(span.name, span.bytes, archive, span.start);
     }
+    const starts = new Map(spans.map(({ name, start }) => [name, start]));
+    checkSSTables(version, (name) => ({
+      path,
+      start: starts.get(name) as number,
+      readBlock: (offset, length, target) => files.get(name).readBlock(offset, length, target),
+    }));
     const reader = new TableReader(files);
     return inspect({
       get(table, key) {

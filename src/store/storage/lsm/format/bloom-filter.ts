@@ -4,6 +4,8 @@
 // The filter is blocked: all bits of a key are in one 64-byte line, and 64 lines form a block. A
 // probe therefore costs one CPU cache miss, plus one read if the block is not in the block cache.
 
+import { blockFrameBytes } from "./block.ts";
+
 export const lineBytes = 64;
 export const linesPerBlock = 64;
 const bitsPerKey = 16;
@@ -22,6 +24,12 @@ export function hashKey(key: Uint8Array, length: number): number {
 
 export function linesFor(rows: number): number {
   return Math.ceil((rows * bitsPerKey) / (8 * lineBytes));
+}
+
+/** Returns the size in the file of the filter for `rows` rows, including its blocks' framing. */
+export function filterBytesFor(rows: number): number {
+  const lines = linesFor(rows);
+  return lines * lineBytes + Math.ceil(lines / linesPerBlock) * blockFrameBytes;
 }
 
 export function lineOf(hash: number, lines: number): number {

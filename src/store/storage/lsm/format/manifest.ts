@@ -5,7 +5,7 @@
 import { asBuffer } from "../../../../base/bytes.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { dataFormat } from "../../../../base/versions.ts";
-import { tableNames } from "../../backend.ts";
+import { maxBackendKeyBytes, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import {
   blockChecksumBytes,
@@ -15,7 +15,16 @@ import {
   sealBlock,
   seedOf,
 } from "./block.ts";
-import { type SortedRun, type SSTable, sstableOf, type Version, versionOf } from "./version.ts";
+import { filterBytesFor } from "./bloom-filter.ts";
+import {
+  allRuns,
+  filesOf,
+  type SortedRun,
+  type SSTable,
+  sstableOf,
+  type Version,
+  versionOf,
+} from "./version.ts";
 
 export interface Manifest {
   /** Id of the database. Its files are in `tables/<id>/`, beside the manifest. */
@@ -25,9 +34,12 @@ export interface Manifest {
 
 /** Maximum size of a manifest, enough to list about ten terabytes of files. */
 export const maxManifestBytes = 64 * 1024 * 1024;
+/** Each index level at least halves the number of blocks, and a file has less than 2^32 bytes. */
+const maxHeight = 32;
 const formatLine = `Portal database ${dataFormat}\n`;
 
 type StoredSSTable = Omit<SSTable, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;
+type StoredRun = Omit<SortedRun, "segments"> & { readonly segments: readonly StoredSSTable[] };
 
 /**
  * Encodes manifests. It caches the JSON of each sorted run, because a commit changes only a few
@@ -82,9 +94,15 @@ export function decodeManifest(bytes: Buffer, path: string): Manifest {
       bytes.toString("latin1", line.length + blockHeaderBytes, bytes.length - blockChecksumBytes),
     );
     requireCounts([id]);
-    return { id, version: versionOf((table) => tables[table].map(readRun)) };
+    const version = versionOf((table) => readRuns(tables[table]));
+    const sizes = filesOf(allRuns(version));
+    for (const { file, fileBytes } of allRuns(version).flatMap((run) => run.segments))
+      check(sizes.get(file) === fileBytes, "the manifest lists two sizes for one file");
+    return { id, version };
   } catch (error) {
-    throw new DatabaseDamagedError(path, line.length, (error as Error).message);
+    // Other errors, such as those of JSON.parse, may quote the file.
+    const problem = error instanceof InvalidManifest ? error.message : "the manifest is malformed";
+    throw new DatabaseDamagedError(path, line.length, problem);
   }
 }
 
@@ -93,27 +111,50 @@ function storedOf(sstable: SSTable): StoredSSTable {
   return { ...sstable, firstKey: text(sstable.firstKey), lastKey: text(sstable.lastKey) };
 }
 
-function readRun({
-  segments,
-  isFresh,
-  garbageBytes,
-}: Omit<SortedRun, "segments"> & { segments: StoredSSTable[] }): SortedRun {
+function readRuns(stored: readonly StoredRun[]): SortedRun[] {
+  // An L0 compaction takes only the L0 runs at the front. One that follows a compacted run would
+  // make it due again and again.
+  const compactedAt = stored.findIndex((run) => run.isFresh !== true);
+  return stored.map((run, i) => readRun(run, compactedAt < 0 || i < compactedAt));
+}
+
+function readRun({ segments, garbageBytes }: StoredRun, isFresh: boolean): SortedRun {
   requireCounts([garbageBytes, segments.length - 1]);
-  return { segments: segments.map(readSSTable), isFresh, garbageBytes };
+  const sstables = segments.map(readSSTable);
+  const isSorted = sstables.every(
+    ({ firstKey }, i) =>
+      i === 0 || Buffer.compare((sstables[i - 1] as SSTable).lastKey, firstKey) < 0,
+  );
+  check(isSorted, "the SSTables of a sorted run overlap");
+  return { segments: sstables, isFresh, garbageBytes };
 }
 
 function readSSTable(stored: StoredSSTable): SSTable {
   const { file, fileBytes, bytes, rows, tombstones, height, rootOffset, rootBytes } = stored;
-  if (!/^\d{1,15}-\d{1,15}$/.test(file)) throw new Error("the manifest lists an invalid file name");
+  // The next file's number must not get too long either.
+  const isName = typeof file === "string" && /^(?!9\d{14})\d{1,15}-\d{1,15}$/.test(file);
+  check(isName, "the manifest lists an invalid file name");
   requireCounts([fileBytes, bytes, rows - 1, tombstones, height, rootOffset, rootBytes]);
-  const key = (text: string) => Buffer.from(String(text), "base64");
-  return sstableOf(
-    { ...stored, firstKey: key(stored.firstKey), lastKey: key(stored.lastKey) },
-    fileBytes,
-  );
+  const end = rootOffset + rootBytes + filterBytesFor(rows);
+  const fits = rows < bytes && bytes <= end && end <= fileBytes && fileBytes < 2 ** 32;
+  check(fits && tombstones <= rows && height <= maxHeight, "an SSTable does not fit in its file");
+  const [firstKey, lastKey] = [readKey(stored.firstKey), readKey(stored.lastKey)];
+  return sstableOf({ ...stored, firstKey, lastKey }, fileBytes);
+}
+
+function readKey(text: unknown): Buffer {
+  const key = Buffer.from(typeof text === "string" ? text : "", "base64");
+  check(key.length > 0 && key.length <= maxBackendKeyBytes, "the manifest lists an invalid key");
+  return key;
 }
 
 function requireCounts(numbers: readonly number[]): void {
-  if (numbers.some((one) => !Number.isSafeInteger(one) || one < 0))
-    throw new Error("a number in the manifest is out of range");
+  const areCounts = numbers.every((one) => Number.isSafeInteger(one) && one >= 0);
+  check(areCounts, "a number in the manifest is out of range");
+}
+
+class InvalidManifest extends Error {}
+
+function check(condition: boolean, problem: string): void {
+  if (!condition) throw new InvalidManifest(problem);
 }

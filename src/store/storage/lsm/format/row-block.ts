@@ -126,6 +126,17 @@ export class RowBlock {
     this.valueEnd = this.valueStart + Math.max(0, valueTag - 1);
   }
 
+  /**
+   * Returns whether the current row ends within the first `length` bytes, and has a key of 1 to
+   * `maxKeyBytes` bytes. Only a block that Portal did not write can fail this.
+   */
+  isRowInBounds(length: number, maxKeyBytes: number): boolean {
+    const restLength = this.valueStart - this.#at;
+    const keyLength = this.#shared + restLength;
+    const isKeyValid = this.#shared >= 0 && this.#shared <= this.#firstLength && restLength >= 0;
+    return isKeyValid && keyLength > 0 && keyLength <= maxKeyBytes && this.valueEnd <= length;
+  }
+
   /** Copies the current row's key to `target` and returns its length. */
   copyKey(target: Uint8Array): number {
     copyRange(this.bytes, this.#firstStart, this.#firstStart + this.#shared, target, 0);
