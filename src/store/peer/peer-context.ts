@@ -30,6 +30,7 @@ export interface PeerLimits {
    * whether the peer has exited.
    */
   readonly firstRedialMs: number;
+  /** etcd probes every 4 s, which would cost an idle member a tenth of its CPU time. */
   readonly probeIntervalMs: number;
   /** Timeout for the reply to a message that is sent as a POST. */
   readonly postTimeoutMs: number;
@@ -57,7 +58,7 @@ export const defaultPeerLimits: PeerLimits = {
   minRedialMs: 100,
   maxRedialMs: 400,
   firstRedialMs: 10,
-  probeIntervalMs: 4000,
+  probeIntervalMs: 16_000,
   postTimeoutMs: 10_000,
   snapshotIdleTimeoutMs: 30_000,
   snapshotReplyTimeoutMs: 600_000,

@@ -25,7 +25,7 @@ export class Prober {
   constructor(link: PeerLink) {
     this.#link = link;
     // The first probe is sent early, so that a new member has measurements to report.
-    this.#nextMs = link.context.clock.now() + link.context.limits.probeIntervalMs / 8;
+    this.#nextMs = link.context.clock.now() + link.context.limits.probeIntervalMs / 32;
   }
 
   get roundTripMs(): number | undefined {
@@ -61,7 +61,10 @@ export class Prober {
     const settle = (failure: string | undefined): void => {
       timer.cancel();
       this.#request = undefined;
-      if (failure !== undefined) this.#warn("prober detected unhealthy status", { error: failure });
+      if (failure === undefined) return;
+      // Retry early, so that there are measurements soon after the peer is back.
+      this.#nextMs = startMs + limits.probeIntervalMs / 4;
+      this.#warn("prober detected unhealthy status", { error: failure });
     };
     request.on("error", (error) => settle(error.message));
     request.once("response", (response) => {
