@@ -70,6 +70,11 @@ describe("pm2", () => {
     ],
     [{ script: "npm", args: "run start" }, ["npm", "run", "start"]],
     [{ script: "npm start" }, ["bash", "-c", "npm start"]],
+    [
+      { script: "python3.12", args: `-m app "" a:b="c d"` },
+      ["python3.12", "-m", "app", 'a:b="c d"'],
+    ],
+    [{ env: { "log.level": 2 } }, ["env", "log.level=2", "node", "a.js"]],
     [{ script: "a.py" }, ["python3", "a.py"]],
     [{ script: "./a", interpreter: "none" }, ["HERE/a"]],
   ])("derives the command from %j", async (fields, command) => {
@@ -82,6 +87,28 @@ describe("pm2", () => {
       run: { cluster: { processes: 3 } },
     });
     expect((await app({ instances: 3, exec_mode: "fork" })).spec.count).toBe(3);
+  });
+
+  test("uses cluster mode for one instance if pm2 does, so that it can be reloaded", async () => {
+    for (const fields of [{ instances: 1 }, { exec_mode: "cluster" }]) {
+      expect((await app(fields)).spec.run.cluster.processes).toBe(1);
+    }
+  });
+
+  test.each([
+    [{}, true],
+    [{ instances: 2, exec_mode: "fork" }, true],
+    [{ script: "A=1 node a.js" }, true],
+    [{ script: "a.ts", interpreter: "./node_modules/.bin/tsx" }, true],
+    [{ script: "start.sh" }, true],
+    [{ script: "a.py" }, undefined],
+  ])("keeps standard input open, and gives JavaScript an IPC channel: %j", async (fields, ipc) => {
+    const app = { script: "a.js", shutdown_with_message: true, ...fields };
+    const { spec } = await imported({
+      "a.json": JSON.stringify(app),
+      "start.sh": "exec node a.js",
+    });
+    expect([spec.stdin, spec.ipc, spec.stop.message]).toEqual(["open", ipc, ipc && "shutdown"]);
   });
 
   test("applies a profile over env and lists the ignored settings", async () => {
@@ -102,7 +129,7 @@ test("imports a Procfile with its .env file, ports and release job", async () =>
   const { workers, notes } = await imported(
     {
       Procfile: "# ours\nweb: ./a -p $PORT\nrun: ./b\nrelease: ./c\nwhat",
-      ".env": 'PORT=3000\nexport A="x\\ny"',
+      ".env": 'PORT=3000 # the first\nexport A="x\\ny"',
     },
     "--prefix=shop-",
   );
@@ -148,7 +175,35 @@ stderr_logfile=%(ENV_UNSET)s/a.log`,
   expect(workerNotes).toContain("ignored: stderr_logfile");
 });
 
+test("passes on supervisord's own variables and unusual names, and kills with stopsignal=KILL", async () => {
+  const { spec } = await imported({
+    "a.conf": `[group:g]\nprograms=a\n[program:a]\ncommand=a\nenvironment=x.y-z="1 2"\nstopsignal=KILL
+process_name=%(program_name)s_%(process_num)02d`,
+  });
+  expect(spec).toMatchObject({
+    run: { command: ["env", "x.y-z=1 2", "a"] },
+    environment: {
+      SUPERVISOR_ENABLED: "1",
+      SUPERVISOR_PROCESS_NAME: "a_00",
+      SUPERVISOR_GROUP_NAME: "g",
+    },
+    stdin: "open",
+    stop: { timeoutMs: 0 },
+  });
+});
+
 describe("systemd", () => {
+  test("finds programs and substitutes variables as systemd does, and ignores invalid values", async () => {
+    const { spec, workerNotes } = await imported({
+      "a.service": `[Service]\nUser=app\nEnvironment=PATH=/venv/bin\nEnvironmentFile=vars
+ExecStart=env \${USER} \${A}\nRestart=always\nRestartSec=5 # seconds`,
+      vars: "A=1 # one",
+    });
+    expect(spec.run.command).toEqual([expect.stringMatching(/^\/.*bin\/env$/), "app", "1 # one"]);
+    expect(spec.restart.minDelayMs).toBe(100);
+    expect(workerNotes).toMatch(/no inline comments.*ignored: RestartSec/);
+  });
+
   test("imports a template instance with a drop-in and an environment file", async () => {
     const { spec, workerNotes } = await imported({
       "a@80.service": null,
@@ -222,6 +277,16 @@ services:
     });
     expect(workers[1].spec.kind).toBe("job");
     expect(workerNotes).toContain("deploy.mode");
+  });
+
+  test("passes on unusual variable names, inherited variables and an open input", async () => {
+    const { spec } = await imported({
+      "a.yml":
+        "services:\n  a: { image: a, stdin_open: true, env_file: vars, environment: [discovery.type=one] }",
+      vars: "GIVEN\nA: 1 # one",
+    });
+    expect(spec.run.shell).toContain("--env=discovery.type=one --interactive");
+    expect(spec).toMatchObject({ stdin: "open", environment: { GIVEN: "given", A: "1" } });
   });
 
   test("imports only services that specify a command with --on-host", async () => {

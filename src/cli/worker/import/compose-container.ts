@@ -3,7 +3,15 @@
 
 import { homedir } from "node:os";
 import { resolve } from "node:path";
-import { type Draft, type Fields, ImportError, isFields, listOf, type Variables } from "./draft.ts";
+import {
+  type AllVariables,
+  type Draft,
+  type Fields,
+  ImportError,
+  isFields,
+  listOf,
+  type Variables,
+} from "./draft.ts";
 import { joinCommand, splitCommand } from "./shell-words.ts";
 
 export interface Project {
@@ -44,10 +52,15 @@ const flags: Variables = {
   "deploy.resources.limits.cpus": "cpus",
 };
 
-/** Variables that would affect the docker command itself if they were set in its environment. */
-const dockerVariables = /^(PATH|HOME|DOCKER_.*|LD_.*)$/;
+/** Variables that would affect the docker command itself, or that its shell would overwrite. */
+const dockerVariables = /^(PATH|HOME|DOCKER_.*|LD_.*|PWD|IFS|OPTIND|PPID)$/;
 
-export function containerOf(draft: Draft, service: string, project: Project, variables: Variables) {
+export function containerOf(
+  draft: Draft,
+  service: string,
+  project: Project,
+  variables: AllVariables,
+) {
   const image = draft.text("image") ?? `${project.name}-${service.toLowerCase()}`;
   const mode = draft.text("network_mode");
   if (mode?.startsWith("service:"))
@@ -58,7 +71,7 @@ export function containerOf(draft: Draft, service: string, project: Project, var
   const aliases = mode ? [] : [service, ...listOf(draft.text("container_name"))];
   const hasEntrypoint = draft.take("entrypoint") !== undefined;
   const [entrypoint = "", ...leading] = wordsOf(draft.take("entrypoint"));
-  const pairs = Object.entries(variables);
+  const pairs = Object.entries(variables.environment);
   const words = [
     `--network=${network}`,
     ...aliases.map((alias) => `--network-alias=${alias}`),
@@ -70,6 +83,8 @@ export function containerOf(draft: Draft, service: string, project: Project, var
     // Pass variables by name where possible, so that their values do not appear in the process
     // list.
     ...pairs.map(([name, it]) => `--env=${dockerVariables.test(name) ? `${name}=${it}` : name}`),
+    ...variables.assignments.map((assignment) => `--env=${assignment}`),
+    ...(draft.boolean("stdin_open") ? ["--interactive"] : []),
     ...(hasEntrypoint ? [`--entrypoint=${entrypoint}`] : []),
     "--",
     image,

@@ -24,13 +24,18 @@ export class ComposeVariables {
     return this.#values.get(name);
   }
 
-  readFile(path: string): Variables | undefined {
+  /** The values of a raw file are taken literally, including quotes and comments. */
+  readFile(path: string, isRaw = false): Variables | undefined {
     const text = readText(path);
     if (text === undefined) return undefined;
+    if (isRaw) {
+      const lines = text.matchAll(/^[ \t]*([^\s#=]+)=(.*)/gm);
+      return Object.fromEntries(Array.from(lines, ([, name, value]) => [name, value]));
+    }
     return parseEnvFile(text, {
-      bare: (value, before) => this.#interpolateText(value.replace(/ #.*/, "").trimEnd(), before),
-      quoted: (value, before) =>
-        this.#interpolateText(withoutEscapes(value).replaceAll("\\$", "$$$$"), before),
+      bare: (value, before) => this.#interpolateText(value, before),
+      quoted: (value, before) => this.#interpolateText(withoutEscapes(value, "$$"), before),
+      inherited: (name) => this.get(name),
     });
   }
 

@@ -7,6 +7,7 @@ import { parseDuration } from "../../../base/text/durations.ts";
 import { containerName, containerOf, itemsOf, type Project, wordsOf } from "./compose-container.ts";
 import { ComposeVariables } from "./compose-variables.ts";
 import {
+  type AllVariables,
   agentLogNote,
   Draft,
   type Fields,
@@ -17,11 +18,10 @@ import {
   parseBytes,
   type Source,
   type UnsupportedSettings,
-  type Variables,
   workerName,
 } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
-import { joinCommand } from "./shell-words.ts";
+import { joinCommand, withAssignments } from "./shell-words.ts";
 
 const mergeHint = "import the output of `docker compose config` instead";
 
@@ -52,7 +52,7 @@ export function importCompose(source: Source): Imported {
   const drafts = Object.entries(top.services).map(([service, settings]) =>
     new Draft(service, flattened(settings)).fill(unsupportedSettings, (draft) => {
       if (draft.take("extends")) throw new ImportError(`"extends" is not supported: ${mergeHint}`);
-      const environment = environmentOf(draft, folder, variables);
+      const { environment, assignments } = environmentOf(draft, folder, variables);
       const profiles = listOf(draft.take("profiles"));
       draft.isStopped = profiles.length > 0 && !profiles.includes(source.profile);
       const isContained = draft.take("image", "build") !== undefined && !source.isOnHost;
@@ -60,8 +60,9 @@ export function importCompose(source: Source): Imported {
       return {
         kind: jobs.has(service) ? "job" : undefined,
         ...(isContained
-          ? containerOf(draft, service, project, environment)
-          : onHost(draft, project, environment)),
+          ? containerOf(draft, service, project, { environment, assignments })
+          : onHost(draft, project, { environment, assignments })),
+        stdin: draft.boolean("stdin_open") ? "open" : undefined,
         ...lifecycleOf(draft),
         checks: checksOf(draft, isContained),
       };
@@ -81,7 +82,7 @@ export function importCompose(source: Source): Imported {
   return { drafts, notes };
 }
 
-function onHost(draft: Draft, { folder }: Project, environment: Variables) {
+function onHost(draft: Draft, { folder }: Project, { environment, assignments }: AllVariables) {
   const command = [...wordsOf(draft.take("entrypoint")), ...wordsOf(draft.take("command"))];
   if (command.length === 0 || command[0]?.startsWith("-")) {
     throw new ImportError("the service specifies no command to run on the host");
@@ -93,7 +94,7 @@ function onHost(draft: Draft, { folder }: Project, environment: Variables) {
   const own = draft.take("image", "build") === undefined ? draft.text("working_dir") : undefined;
   const limits = "deploy.resources.limits";
   return {
-    run: { command },
+    run: { command: withAssignments(assignments, command) },
     environment,
     directory: resolve(folder, own ?? context),
     user: draft.text("user")?.split(":")[0],
@@ -120,10 +121,7 @@ function lifecycleOf(draft: Draft) {
     count: draft.number("deploy.replicas") ?? draft.number("scale"),
     dependsOn: (isFields(needed) ? Object.keys(needed) : itemsOf(needed)).map(workerName),
     restart: { policy, attempts: policy === "never" ? undefined : attempts } as const,
-    stop: {
-      signal: draft.signal("stop_signal"),
-      timeoutMs: draft.duration("stop_grace_period", parseDuration),
-    },
+    stop: draft.stop("stop_signal", draft.duration("stop_grace_period", parseDuration)),
   };
 }
 
@@ -149,11 +147,11 @@ function checksOf(draft: Draft, isContained: boolean) {
   return { ready };
 }
 
-function environmentOf(draft: Draft, folder: string, variables: ComposeVariables): Variables {
+function environmentOf(draft: Draft, folder: string, variables: ComposeVariables): AllVariables {
   const all: Record<string, string | undefined> = {};
   for (const file of listOf(draft.take("env_file"))) {
-    const { path, required }: Fields = isFields(file) ? file : { path: file };
-    const read = variables.readFile(resolve(folder, String(path)));
+    const { path, required, format }: Fields = isFields(file) ? file : { path: file };
+    const read = variables.readFile(resolve(folder, String(path)), format === "raw");
     if (!read && required !== false) throw new ImportError(`the env_file ${path} does not exist`);
     Object.assign(all, read);
   }
@@ -161,7 +159,7 @@ function environmentOf(draft: Draft, folder: string, variables: ComposeVariables
     const [name = "", value] = item.split(/=(.*)/s);
     all[name] = value ?? variables.get(name);
   }
-  return draft.variables(all);
+  return draft.allVariables(all);
 }
 
 function completedDependencies(service: unknown): string[] {

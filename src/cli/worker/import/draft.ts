@@ -6,6 +6,11 @@ import type { WorkerSpecInput } from "../../../scheduler/model/worker-spec.ts";
 export type Fields = Readonly<Record<string, unknown>>;
 export type Variables = Readonly<Record<string, string>>;
 
+export interface AllVariables {
+  readonly environment: Record<string, string>;
+  readonly assignments: readonly string[];
+}
+
 /** A file to import, with the context that its importer may need. */
 export interface Source {
   /** The absolute path of the file. */
@@ -47,6 +52,7 @@ export const agentLogNote = "the agent stores the log; view it with `portal work
 type Spec = Omit<WorkerSpecInput, "name">;
 type Signal = NonNullable<Spec["stop"]>["signal"];
 
+export const variableName = /^[A-Za-z_]\w*$/;
 const dayMs = 86_400_000;
 
 export class Draft {
@@ -59,6 +65,8 @@ export class Draft {
   isStopped = false;
   /** Whether the job runs again before each update of the workers that depend on it. */
   isReleaseJob = false;
+  /** Whether an invalid value is ignored with a note, as the original supervisor would. */
+  ignoresInvalid = false;
   readonly #settings: Map<string, unknown>;
   readonly #used = new Set<string>();
 
@@ -107,9 +115,11 @@ export class Draft {
     const text = this.text(name);
     if (text === undefined) return undefined;
     const value = parse(text);
-    if (value === undefined)
-      throw new ImportError(`${name} has the invalid value ${JSON.stringify(text)}`);
-    return value;
+    if (value !== undefined) return value;
+    const invalid = `the invalid value ${JSON.stringify(text)}`;
+    if (!this.ignoresInvalid) throw new ImportError(`${name} has ${invalid}`);
+    this.noteIgnored(name, `it has ${invalid}, so the default applies`);
+    return undefined;
   }
 
   number(name: string): number | undefined {
@@ -126,7 +136,13 @@ export class Draft {
     return ms === undefined ? undefined : Math.min(Math.round(ms), dayMs);
   }
 
-  signal(name: string): Signal {
+  /** Returns the signal and timeout of the worker's `stop` field. */
+  stop(signalSetting: string, timeoutMs: number | undefined) {
+    const isKill = /^((SIG)?KILL|9)$/i.test(this.text(signalSetting) ?? "");
+    return isKill ? { timeoutMs: 0 } : { signal: this.#signal(signalSetting), timeoutMs };
+  }
+
+  #signal(name: string): Signal {
     const text = this.text(name)?.toUpperCase().replace(/^SIG/, "");
     if (text === undefined) return undefined;
     const short = { 1: "HUP", 2: "INT", 3: "QUIT", 15: "TERM" }[text] ?? text;
@@ -139,8 +155,7 @@ export class Draft {
   variables(values: Fields): Record<string, string> {
     const taken = Object.entries(values).flatMap(([name, value]) => {
       if (value === undefined) return [];
-      const text = typeof value === "object" ? JSON.stringify(value) : String(value);
-      if (/^[A-Za-z_]\w*$/.test(name)) return [[name, text]];
+      if (variableName.test(name)) return [[name, textOf(value)]];
       this.noteIgnored(
         `the variable ${JSON.stringify(name)}`,
         "names may contain only letters, digits and _",
@@ -148,6 +163,19 @@ export class Draft {
       return [];
     });
     return Object.fromEntries(taken);
+  }
+
+  /**
+   * Like `variables`, but keeps names such as `log.level`, which a worker's `environment` cannot
+   * hold because shells drop them. They are returned as NAME=value.
+   */
+  allVariables(values: Fields): AllVariables {
+    const isOdd = (name: string) => !variableName.test(name) && /^[^=\0-][^=\0]*$/.test(name);
+    const entries = Object.entries(values).filter(([, value]) => value !== undefined);
+    return {
+      environment: this.variables(Object.fromEntries(entries.filter(([name]) => !isOdd(name)))),
+      assignments: entries.flatMap(([name, it]) => (isOdd(name) ? `${name}=${textOf(it)}` : [])),
+    };
   }
 
   noteIgnored(what: string, why: string): void {
@@ -204,6 +232,10 @@ export function isFields(value: unknown): value is Fields {
 
 export function listOf(value: unknown): readonly unknown[] {
   return isPresent(value) ? [value].flat() : [];
+}
+
+function textOf(value: unknown): string {
+  return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 
 function isPresent(value: unknown): boolean {

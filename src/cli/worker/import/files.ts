@@ -11,14 +11,14 @@ export const maxFileBytes = 4 * 1024 * 1024;
  * Reads a file, or returns undefined if it does not exist. Pipes and devices report no size, so the
  * limit is enforced while reading.
  */
-export function readBytes(path: string): Uint8Array | undefined {
+export function readBytes(path: string): Buffer | undefined {
   const bytes = readUpTo(maxFileBytes + 1, path);
   if (!bytes || bytes.length <= maxFileBytes) return bytes;
   throw new ImportError(`${path} is larger than 4 MiB`, path);
 }
 
-export function readFileStart(path: string): string {
-  return readUpTo(256, path)?.toString("latin1") ?? "";
+export function readFileStart(path: string, bytes = 256): string {
+  return readUpTo(bytes, path)?.toString("latin1") ?? "";
 }
 
 function readUpTo(maxBytes: number, path: string): Buffer | undefined {

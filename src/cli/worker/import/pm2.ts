@@ -1,12 +1,13 @@
 // Converts the apps of a pm2 ecosystem file to workers, using pm2's defaults where they differ from
 // Portal's.
 
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { availableParallelism, homedir } from "node:os";
 import { basename, dirname, extname, join, parse, resolve } from "node:path";
 import { parseDuration } from "../../../base/text/durations.ts";
 import { isProgram } from "../../../io/process/spawn-checks.ts";
 import {
+  type AllVariables,
   agentLogNote,
   Draft,
   type Fields,
@@ -19,10 +20,11 @@ import {
   type Source,
   type UnsupportedSettings,
   type Variables,
+  variableName,
 } from "./draft.ts";
 import { readFileStart } from "./files.ts";
 import { readPm2File } from "./pm2-file.ts";
-import { runAfter } from "./shell-words.ts";
+import { runAfter, withAssignments } from "./shell-words.ts";
 
 const interpreters: Variables = {
   ".js": "node",
@@ -35,15 +37,24 @@ const interpreters: Variables = {
   ".rb": "ruby",
   ".php": "php",
   ".pl": "perl",
+  ".coffee": "coffee",
 };
 
-/** Memory allowance for a cluster's primary process, which counts towards the instance's limit. */
+/** Memory allowance for the primary process, which counts towards the instance's limit. */
 const primaryBytes = 64 * 1024 * 1024;
+
+/** Matches a command or shell script that runs JavaScript, and so can use an IPC channel. */
+const usesJavaScript =
+  /(^|[\s/\\;&|])(node|nodejs|bun|tsx|ts-node|babel-node|coffee)(\.exe)?(\s|$)/;
 
 const unsupportedSettings: UnsupportedSettings = [
   [/^(ignore_watch|watch_|merge_logs|combine_logs|vizion|pmx|automation|windowsHide|force)/, null],
+  [/^env_file$/, "pm2 does not read it either"],
   [/^env_/, "pass --profile NAME to use env_NAME"],
-  [/^(time|log_date_format|log_type)$/, "log lines are stored unchanged"],
+  [
+    /^(time|log_date_format|log_type)$/,
+    "`portal worker logs --timestamps` shows the time of each line",
+  ],
   [/^(out|err|log|disable_logs)/, agentLogNote],
   [/^watch$/, "Portal does not watch files; run `portal worker restart` after a change"],
   [/^shutdown_with_message$/, "the worker receives SIGINT instead"],
@@ -64,29 +75,43 @@ export function importPm2(source: Source): Imported {
     return new Draft(name + suffix, app).fill(unsupportedSettings, (draft) => {
       draft.take("name", "append_env_to_name");
       const port = draft.take("port");
-      const environment = draft.variables({
+      const variables = draft.allVariables({
+        name: name + suffix,
         ...fieldsOf(draft.take("env")),
         ...(port !== undefined && { PORT: port }),
         ...fieldsOf(fieldsOf(deployed).env),
         ...fieldsOf(profile && draft.take(`env_${profile}`)),
       });
-      return specOf(draft, environment, source);
+      return specOf(draft, variables, source);
     });
   });
   return {
     drafts,
-    notes: top.deploy ? ["ignored: deploy (Portal does not copy code to machines)"] : [],
+    notes: [
+      ...(top.deploy ? ["ignored: deploy (`portal worker deploy` copies code to machines)"] : []),
+      ...(top.static ? ["ignored: static (Portal has no file server)"] : []),
+    ],
   };
 }
 
-function specOf(draft: Draft, environment: Record<string, string>, source: Source) {
+function specOf(draft: Draft, { environment, assignments }: AllVariables, source: Source) {
   const directory = resolve(dirname(source.path), withHome(draft.text("cwd") ?? "."));
   const command = commandOf(draft, directory, source.env.PATH ?? "");
   if (command[0]?.includes("python")) environment.PYTHONUNBUFFERED = "1";
   draft.isStopped = draft.boolean("autostart") === false;
   const lifecycle = lifecycleOf(draft);
-  const processes = processesOf(draft, command, environment, lifecycle.kind === "job");
+  const processes = processesOf(
+    draft,
+    command,
+    { environment, assignments },
+    {
+      isJob: lifecycle.kind === "job",
+      restarts: lifecycle.restart.policy !== "never",
+      hasChannel: usesChannel(command, directory),
+    },
+  );
   const cluster = "cluster" in processes.run ? processes.run.cluster : undefined;
+  const hasPrimary = cluster !== undefined || processes.ipc;
   const bytes = draft.parsed("max_memory_restart", parseBytes);
   const processCount = cluster?.processes ?? 1;
   if (bytes && processCount > 1)
@@ -98,15 +123,17 @@ function specOf(draft: Draft, environment: Record<string, string>, source: Sourc
     ...lifecycle,
     directory,
     user: draft.text("uid", "user"),
+    stdin: processCount === 1 ? ("open" as const) : undefined,
     resources: {
-      memoryBytesMax: bytes ? bytes * processCount + (cluster ? primaryBytes : 0) : undefined,
+      memoryBytesMax: bytes ? bytes * processCount + (hasPrimary ? primaryBytes : 0) : undefined,
     },
     logs: { stderrApart: draft.has("error_file", "error", "err", "err_file", "err_log") },
     stop: {
       signal: "SIGINT" as const,
       timeoutMs: draft.duration("kill_timeout", parseMs) ?? 1_600,
-      // A cluster's primary process forwards the signal to its children.
+      // Agents of earlier releases would signal the processes of a cluster twice.
       wholeGroup: draft.boolean("treekill") !== false && !cluster,
+      message: hasPrimary && draft.boolean("shutdown_with_message") ? "shutdown" : undefined,
     },
   };
 }
@@ -125,7 +152,10 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
       .split(":")
       .map((at) => join(at, name))
       .find(isProgram);
-  const isFile = existsSync(path) || /[/.]/.test(script);
+  // pm2 tries the app's directory and then the PATH. If the script is in neither on this machine,
+  // its name decides: "app.js" is a file, and "python3.12" is a program.
+  const isFile =
+    existsSync(path) || /[/\\]/.test(script) || (/\.\D\w*$/.test(script) && !find(script));
   let interpreter = draft.text("interpreter", "exec_interpreter");
   if (interpreter?.startsWith("node@")) {
     draft.noteIgnored(interpreter, "the worker uses the node on the agent's PATH");
@@ -147,41 +177,65 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
  * Converts pm2's instances either to Portal instances or to cluster processes that share their
  * ports.
  */
-function processesOf(draft: Draft, command: string[], environment: Variables, isJob: boolean) {
+function processesOf(
+  draft: Draft,
+  program: string[],
+  { environment, assignments }: AllVariables,
+  app: { readonly isJob: boolean; readonly restarts: boolean; readonly hasChannel: boolean },
+) {
   const instances = instancesOf(draft);
-  const mode = draft.text("exec_mode") ?? "cluster";
+  const mode = draft.text("exec_mode") ?? (draft.has("instances") ? "cluster" : "fork");
   const numberAs = draft.text("instance_var") ?? "NODE_APP_INSTANCE";
   const counted = draft.text("increment_var");
-  if (![numberAs, counted ?? "_"].every((name) => /^[A-Za-z_]\w*$/.test(name))) {
+  if (![numberAs, counted ?? "_"].every((name) => variableName.test(name))) {
     throw new ImportError("instance_var and increment_var must be valid variable names");
   }
-  const isNode = /^node(js)?$/.test(basename(command[0] ?? "")) && !isJob;
-  const sharesPorts = isNode && instances > 1 && mode.startsWith("cluster") && !counted;
-  // `process.send` exists only when the parent is a Node.js process, so wait_ready needs cluster
-  // mode.
-  const sendsReady = isNode && (sharesPorts || instances === 1) && draft.boolean("wait_ready");
+  const isNode = /^node(js)?$/.test(basename(program[0] ?? "")) && program.length > 1 && !app.isJob;
+  // A cluster of one process is useful only because it can be reloaded.
+  const isCluster =
+    isNode && mode.startsWith("cluster") && !counted && (instances > 1 || app.restarts);
+  const sharesPorts = isCluster && instances > 1;
+  const sendsReady = app.hasChannel && !app.isJob && draft.boolean("wait_ready");
   if (sharesPorts)
     draft.notes.push(`runs as one instance with ${instances} processes that share their ports`);
   if (sendsReady) draft.notes.push('becomes ready only after it calls process.send("ready")');
-  // If the file does not set `instances`, the worker keeps its current count. In cluster mode,
-  // `instances` sets the number of processes instead.
-  const count = draft.has("instances") && !sharesPorts ? instances : undefined;
-  if (sharesPorts || sendsReady) {
-    const checks = sendsReady ? { ready: { probe: { message: "ready" as const } } } : {};
-    const run = { command, cluster: { processes: instances, numberAs } };
-    return { run, environment, checks, count };
-  }
+  const common = {
+    environment,
+    // If the file does not set `instances`, the worker keeps its current count. In cluster mode,
+    // `instances` sets the number of processes instead.
+    count: draft.has("instances") && !sharesPorts ? instances : undefined,
+    ipc: app.hasChannel && !isCluster,
+    checks: sendsReady ? { ready: { probe: { message: "ready" as const } } } : {},
+  };
+  const command = withAssignments(assignments, program);
+  if (isCluster)
+    return { run: { command, cluster: { processes: instances, numberAs } }, ...common };
   if (instances === 1 && !counted) {
-    return { run: { command }, environment: { ...environment, [numberAs]: "0" }, count };
+    return { run: { command }, ...common, environment: { ...environment, [numberAs]: "0" } };
   }
   const steps = [`export ${numberAs}=$PORTAL_SLOT`];
   if (counted) steps.push(`export ${counted}=$((${counted} + PORTAL_SLOT))`);
-  return { run: runAfter(steps, command), environment, count };
+  return { run: runAfter(steps, command), ...common };
+}
+
+/**
+ * pm2 gives every app an IPC channel. In Portal it costs a process, so only the apps get one that
+ * can call `process.send`.
+ */
+function usesChannel([program = "", ...args]: readonly string[], directory: string): boolean {
+  const isShell = /^(ba|z|da)?sh$/.test(basename(program));
+  if (isShell && args[0] === "-c") return usesJavaScript.test(args[1] ?? "");
+  if (usesJavaScript.test(program)) return true;
+  const script = resolve(directory, isShell ? (args[0] ?? "") : program);
+  if (!existsSync(script) || !statSync(script).isFile()) return false;
+  const isScript = isShell || readFileStart(script).startsWith("#!");
+  return isScript && usesJavaScript.test(readFileStart(script, 65_536));
 }
 
 function instancesOf(draft: Draft): number {
-  const requested =
-    draft.text("instances")?.toLowerCase() === "max" ? 0 : draft.number("instances");
+  const text = draft.text("instances");
+  // pm2 reads any word, such as "max", as 0.
+  const requested = text === undefined ? undefined : Number.parseInt(text, 10) || 0;
   if (requested === undefined || requested > 0) return requested ?? 1;
   draft.notes.push("the number of instances is based on this machine's core count");
   return Math.max(1, availableParallelism() + requested);
@@ -218,12 +272,12 @@ function lifecycleOf(draft: Draft) {
 
 /**
  * Splits arguments as pm2 does. It removes quotes only around whole words, so the quotes in
- * --name="a b" reach the program.
+ * --name="a b" reach the program. It drops empty words.
  */
 function wordsOf(value: unknown): string[] {
   if (typeof value !== "string") return listOf(value).map(String);
-  const words = value.matchAll(/(["'])(.*?)\1|[\w.-]+=(["']).*?\3|\S+/g);
-  return [...words].map(([word, , inner]) => inner ?? word);
+  const words = value.matchAll(/(["'])(.*?)\1|[^\s"'=]+=(["']).*?\3|\S+/g);
+  return [...words].map(([word, , inner]) => inner ?? word).filter((word) => word.trim() !== "");
 }
 
 /**

@@ -1,6 +1,7 @@
 // Converts a Procfile to workers that run as they would under foreman. Each process type is a shell
 // command with the variables from `.env`. PORT increases by 100 for each type and by 1 for each
-// instance. As on Heroku, `release` runs before each deployment.
+// instance. Standard input stays open like foreman's terminal, because file watchers exit when it
+// ends. As on Heroku, `release` runs before each deployment.
 
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -32,14 +33,15 @@ export function importProcfile({ path, text, env }: Source): Imported {
           `PORT is ${port} for the first instance and increases by 1 for each further instance`,
         );
       draft.isReleaseJob = name === "release";
+      const numbering = `export PORT=$((PORT + PORTAL_SLOT)) PS=${name}.$((PORTAL_SLOT + 1))`;
       return {
-        run: { shell: `PORT=$((PORT + PORTAL_SLOT)); ${withExec(command)}` },
+        run: { shell: `${numbering}; ${withExec(command)}` },
         directory,
         environment: draft.variables({ ...variables, PORT: port }),
         stop: { wholeGroup: true },
         ...(draft.isReleaseJob
           ? { kind: "job", restart: { policy: "never" } }
-          : { dependsOn: types.has("release") ? ["release"] : [] }),
+          : { stdin: "open", dependsOn: types.has("release") ? ["release"] : [] }),
       };
     }),
   );
@@ -54,5 +56,7 @@ function variablesIn(path: string): Variables {
 
 /** Prefixes a simple command with `exec`, so that it replaces the shell as the main process. */
 function withExec(command: string): string {
-  return /[;&|(`]|^(\w+=|(exec|exit|eval|\.|:)(\s|$))/.test(command) ? command : `exec ${command}`;
+  return /[;&|(`]|^(\w+=|(exec|exit|eval|command|[.:!#])(\s|$))/.test(command)
+    ? command
+    : `exec ${command}`;
 }

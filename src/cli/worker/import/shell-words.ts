@@ -41,3 +41,11 @@ export function runAfter(steps: readonly string[], command: readonly string[], q
   if (steps.length === 0) return { command: [...command] };
   return { shell: [...steps, `exec ${command.map(quoted).join(" ")}`].join("; ") };
 }
+
+/** Returns a command that runs `command` with the variables in `assignments`, each NAME=value. */
+export function withAssignments(
+  assignments: readonly string[],
+  command: readonly string[],
+): string[] {
+  return assignments.length === 0 ? [...command] : ["env", ...assignments, ...command];
+}

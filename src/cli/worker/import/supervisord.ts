@@ -15,7 +15,7 @@ import {
   type Variables,
 } from "./draft.ts";
 import { matchFiles, readText } from "./files.ts";
-import { quote, runAfter, splitCommand } from "./shell-words.ts";
+import { quote, runAfter, splitCommand, withAssignments } from "./shell-words.ts";
 
 interface Section {
   /** The directory of the file that contains the section, which is the value of `%(here)s`. */
@@ -27,7 +27,7 @@ interface Section {
 type Names = Readonly<Record<string, string | undefined>>;
 
 const unsupportedSettings: UnsupportedSettings = [
-  [/^(process_name|killasgroup|serverurl)$/, null],
+  [/^(killasgroup|serverurl)$/, null],
   [/^std(out|err)_/, agentLogNote],
   [/^priority$/, "set a start order with `portal worker set --depends-on`"],
 ];
@@ -53,18 +53,21 @@ export function importSupervisord({ path, text, env }: Source): Imported {
   const { environment = "", user, umask, directory } = sections.get("supervisord")?.settings ?? {};
   const shared = pairsOf(expand(environment, common));
   const drafts: Draft[] = [];
+  const groups = groupsIn(sections);
   for (const [title, { here, settings }] of sections) {
     const [kind = "", name = ""] = title.split(":").map((part) => part.trim());
     if (kind === "eventlistener" || kind === "fcgi-program") {
       notes.push(`ignored: [${title}] (it works only with supervisord)`);
     }
     if (kind.toLowerCase() !== "program") continue;
-    const group = groupOf(name, sections);
+    const group = groups.get(name) ?? name;
     const names = { ...common, ...asNames(shared), here, program_name: name, group_name: group };
     const inherited = { user, umask, directory, ...sections.get("DEFAULT")?.settings };
     const all = Object.entries({ ...inherited, ...settings }).map(([key, value]) => [
       key,
-      /^(command|environment|directory)$/.test(key) ? value : value && expandKnown(value, names),
+      /^(command|environment|directory|process_name)$/.test(key)
+        ? value
+        : value && expandKnown(value, names),
     ]);
     const draft = new Draft(name, Object.fromEntries(all));
     drafts.push(draft.fill(unsupportedSettings, () => specOf(draft, names, shared, common.here)));
@@ -81,12 +84,25 @@ function specOf(draft: Draft, baseNames: Names, shared: Variables, folder: strin
   const command = splitCommand(expand(draft.text("command") ?? "", names));
   if (command.length === 0) throw new ImportError("the program has no command");
   const directory = resolve(folder, expand(draft.text("directory") ?? ".", names));
-  const variables = Object.entries(draft.variables({ ...shared, ...own }));
+  // With a single process, its name is known now, so that no shell is needed for it.
+  const number = (count ?? 1) === 1 && { process_num: String(first) };
+  const { environment, assignments } = draft.allVariables({
+    SUPERVISOR_ENABLED: 1,
+    SUPERVISOR_PROCESS_NAME: expandKnown(draft.text("process_name") ?? "%(program_name)s", {
+      ...names,
+      ...number,
+    }),
+    SUPERVISOR_GROUP_NAME: baseNames.group_name,
+    ...shared,
+    ...own,
+  });
+  const variables = Object.entries(environment);
+  const words = withAssignments(assignments, command);
   const steps = variables
     .filter(([, value]) => isNumbered(value))
     .map(([name, value]) => `export ${name}=${quoteNumbered(value)}`);
   if (isNumbered(directory)) steps.push(`cd ${quoteNumbered(directory)} || exit`);
-  if (steps.length > 0 || command.some(isNumbered)) {
+  if (steps.length > 0 || words.some(isNumbered)) {
     steps.unshift(`process_num=$((PORTAL_SLOT + ${first}))`);
   }
   const umask = draft.text("umask");
@@ -95,15 +111,15 @@ function specOf(draft: Draft, baseNames: Names, shared: Variables, folder: strin
   const backups = draft.number("stdout_logfile_backups");
   const logBytes = draft.parsed("stdout_logfile_maxbytes", parseBytes);
   return {
-    run: runAfter(steps, command, quoteNumbered),
+    run: runAfter(steps, words, quoteNumbered),
     count,
     directory: isNumbered(directory) ? undefined : directory,
     user: draft.text("user"),
+    stdin: "open" as const,
     environment: Object.fromEntries(variables.filter(([, value]) => !isNumbered(value))),
     restart: restartOf(draft),
     stop: {
-      signal: draft.signal("stopsignal"),
-      timeoutMs: draft.duration("stopwaitsecs", parseSeconds),
+      ...draft.stop("stopsignal", draft.duration("stopwaitsecs", parseSeconds)),
       wholeGroup: draft.boolean("stopasgroup") ?? false,
     },
     logs: {
@@ -134,6 +150,7 @@ function restartOf(draft: Draft) {
  * `:`. An indented line continues the previous value, and an inline comment must follow whitespace.
  */
 function readSections(path: string, text: string, into: Map<string, Section>): void {
+  if (text.includes(placeholderMark)) throw new ImportError(`${path} contains a zero byte`, path);
   let settings: Section["settings"] | undefined;
   let last: { readonly key: string; readonly depth: number } | undefined;
   for (const [index, raw] of text.split("\n").entries()) {
@@ -196,12 +213,16 @@ function pairsOf(text: string): Variables {
   return Object.fromEntries(pairs.map(([, name, ...forms]) => [name, forms.join("")]));
 }
 
-function groupOf(program: string, sections: ReadonlyMap<string, Section>): string {
+/** Maps each program that is listed in a [group:x] section to that group. */
+function groupsIn(sections: ReadonlyMap<string, Section>): Map<string, string> {
+  const groups = new Map<string, string>();
   for (const [title, { settings }] of sections) {
-    const isIn = settings.programs?.split(/[\s,]+/).includes(program);
-    if (isIn && title.startsWith("group:")) return title.slice("group:".length);
+    if (!title.startsWith("group:")) continue;
+    for (const program of settings.programs?.split(/[\s,]+/) ?? []) {
+      groups.set(program, title.slice("group:".length).trim());
+    }
   }
-  return program;
+  return groups;
 }
 
 function isNumbered(text: string): boolean {

@@ -2,7 +2,7 @@
 // expressions. See systemd.syntax(7), systemd.unit(5) and systemd.time(7).
 
 import { homedir, hostname, userInfo } from "node:os";
-import { basename } from "node:path";
+import { basename, dirname } from "node:path";
 import { ImportError, type Variables } from "./draft.ts";
 import { matchFiles, readText } from "./files.ts";
 import { splitCommand } from "./shell-words.ts";
@@ -55,6 +55,10 @@ export function withSpecifiers(text: string, path: string): string {
     p: prefix,
     i: instance,
     H: hostname(),
+    l: hostname().replace(/\..*/, ""),
+    j: prefix.replace(/.*-/, ""),
+    y: path,
+    Y: dirname(path),
     I: unescaped(instance.replaceAll("-", "/")),
     U: String(process.getuid?.()),
     T: "/tmp",

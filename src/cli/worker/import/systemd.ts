@@ -4,6 +4,7 @@
 
 import { totalmem } from "node:os";
 import { basename, dirname, resolve } from "node:path";
+import { isProgram } from "../../../io/process/spawn-checks.ts";
 import {
   agentLogNote,
   Draft,
@@ -16,8 +17,8 @@ import {
   type Variables,
   workerName,
 } from "./draft.ts";
-import { type EnvDialect, parseEnvFile } from "./env-file.ts";
-import { matchFiles, readText } from "./files.ts";
+import { parseSystemdEnvFile } from "./env-file.ts";
+import { matchFiles, readBytes, readText } from "./files.ts";
 import { joinCommand, quote, runAfter, splitCommand } from "./shell-words.ts";
 import {
   parseCalendar,
@@ -34,6 +35,7 @@ const unsupportedSettings: UnsupportedSettings = [
   [/^(Standard(Output|Error)|Syslog)/, agentLogNote],
   [/^(Supplementary)?Groups?$/, "the worker runs with its user's primary group"],
   [/^(Runtime|State|Cache|Logs|Configuration)Directory/, "create the directory yourself"],
+  [/^ExecReload$/, "send a signal with `portal worker signal`"],
   [/^ExecStop$/, "the worker is stopped with a signal"],
   [/^(Condition|Assert)/, "the worker runs regardless of this condition"],
   [
@@ -42,11 +44,9 @@ const unsupportedSettings: UnsupportedSettings = [
   ],
 ];
 
-const dialect: EnvDialect = {
-  bare: (text) => text.replace(/\\(.)/g, "$1"),
-  quoted: (text) => text.replace(/\\(["\\`$])/g, "$1"),
-  joinsLines: true,
-};
+/** systemd looks programs up here, whatever PATH the unit sets. It is also the default PATH. */
+const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const restartValues = /^(no|always|on-(success|failure|abnormal|abort|watchdog))$/;
 
 export function importSystemd({ path, text }: Source): Imported {
   if (/\.timer$/i.test(path))
@@ -56,6 +56,7 @@ export function importSystemd({ path, text }: Source): Imported {
     throw new ImportError(`the unit is a template; name an instance, such as ${name}one.service`);
   }
   const draft = new Draft(name, readUnit(path, text));
+  draft.ignoresInvalid = true;
   return { drafts: [draft.fill(unsupportedSettings, () => specOf(draft, path))], notes: [] };
 }
 
@@ -72,32 +73,49 @@ function specOf(draft: Draft, path: string) {
   if (/^(notify|dbus)/.test(type))
     draft.noteIgnored(`Type=${type}`, "the worker counts as ready after one second");
   const environment = environmentOf(draft, path);
+  const user = userOf(draft, path);
   const schedule = scheduleOf(draft, path);
   const directory = withSpecifiers(draft.text("WorkingDirectory") ?? "/", path);
   // The home directory ("~") and an optional directory ("-") can be resolved only on the machine
   // that runs the worker.
   const isResolvedAtStart = /^[-~]/.test(directory);
-  const enter = /^-?~$/.test(directory) ? "cd" : `cd ${quote(directory.slice(1))}`;
+  const enter = `cd ${directory.replace(/^-?(~\/?)?(.*)/s, (_, home, rest) => (home ? "~/" : "") + quote(rest))}`;
   const bothMs = draft.duration("TimeoutSec", parseLimitMs);
   return {
     kind: type === "oneshot" || schedule ? ("job" as const) : undefined,
-    run: runOf(draft, path, environment, isResolvedAtStart ? [enter] : []),
+    run: runOf(
+      draft,
+      path,
+      { ...variablesFor(user), ...environment },
+      isResolvedAtStart ? [enter] : [],
+    ),
     schedule,
     directory: isResolvedAtStart ? "/" : directory,
-    user: userOf(draft, path),
+    user,
     environment,
     dependsOn: unitsBefore(draft),
     resources: resourcesOf(draft),
     restart: restartOf(draft),
     stop: {
-      signal: draft.signal("KillSignal"),
-      timeoutMs: draft.duration("TimeoutStopSec", parseLimitMs) ?? bothMs ?? 90_000,
+      ...draft.stop(
+        "KillSignal",
+        draft.duration("TimeoutStopSec", parseLimitMs) ?? bothMs ?? 90_000,
+      ),
       wholeGroup: signalsAll(draft),
     },
   };
 }
 
 function runOf(draft: Draft, path: string, environment: Variables, steps: string[]) {
+  const locate = (program: string) => {
+    if (program.includes("/") || environment.PATH === systemPath) return program;
+    return (
+      systemPath
+        .split(":")
+        .map((folder) => `${folder}/${program}`)
+        .find(isProgram) ?? program
+    );
+  };
   const commands = (setting: string) =>
     linesOf(draft, setting)
       .flatMap(unitCommands)
@@ -110,7 +128,10 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
         const args = prefix.includes(":")
           ? rawArgs
           : rawArgs.flatMap((it) => substituted(it, environment, draft));
-        return { words: [first.slice(prefix.length), ...args], mayFail: prefix.includes("-") };
+        return {
+          words: [locate(first.slice(prefix.length)), ...args],
+          mayFail: prefix.includes("-"),
+        };
       });
   const starts = commands("ExecStart");
   const main = starts.pop();
@@ -125,7 +146,7 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
     steps.push(`${joinCommand(words)}${mayFail ? "" : " || exit"}`);
   }
   const nice = draft.number("Nice");
-  return runAfter(steps, nice ? ["nice", "-n", String(nice), ...main.words] : main.words);
+  return runAfter(steps, nice ? [locate("nice"), "-n", String(nice), ...main.words] : main.words);
 }
 
 /**
@@ -140,6 +161,17 @@ function substituted(word: string, environment: Variables, draft: Draft): string
   };
   if (/^\$\w+$/.test(word)) return splitCommand(lookUp(word.slice(1)));
   return [word.replace(/\$\$|\$\{(\w+)\}/g, (_, name?: string) => (name ? lookUp(name) : "$"))];
+}
+
+/** Returns the variables that systemd sets itself, for substitution in commands. */
+function variablesFor(user: string | undefined): Variables {
+  if (user === undefined) return { PATH: systemPath };
+  const accounts = readBytes("/etc/passwd")?.toString().split("\n") ?? [];
+  const account = accounts
+    .map((line) => line.split(":"))
+    .find(([name, , id]) => [name, id].includes(user));
+  const [name = user, , , , , home] = account ?? [];
+  return { PATH: systemPath, USER: name, LOGNAME: name, ...(home && { HOME: home }) };
 }
 
 function environmentOf(draft: Draft, path: string): Variables {
@@ -158,7 +190,16 @@ function environmentOf(draft: Draft, path: string): Variables {
       );
     else if (!line.startsWith("-"))
       throw new ImportError(`the EnvironmentFile ${pattern} does not exist`);
-    for (const text of texts) Object.assign(variables, parseEnvFile(text, dialect));
+    for (const [name, value] of texts.flatMap((text) =>
+      Object.entries(parseSystemdEnvFile(text)),
+    )) {
+      if (/(^|\s)#(\s|$)|\S# /.test(value)) {
+        draft.notes.push(
+          `the value of ${name} includes a "#", because systemd has no inline comments`,
+        );
+      }
+      variables[name] = value;
+    }
   }
   return draft.variables(variables);
 }
@@ -221,7 +262,7 @@ function resourcesOf(draft: Draft) {
 }
 
 function restartOf(draft: Draft) {
-  const when = draft.text("Restart") ?? "no";
+  const when = draft.parsed("Restart", (text) => restartValues.exec(text)?.[0]) ?? "no";
   if (when === "no") return { policy: "never" } as const;
   const policy = when === "always" || when === "on-success" ? "always" : "on-failure";
   if (policy !== when) draft.noteIgnored(`Restart=${when}`, `the policy ${policy} is used instead`);

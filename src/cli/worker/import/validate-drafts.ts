@@ -85,6 +85,12 @@ function validateDraft(
     dependsOn: needed.filter((name) => names.has(name)).map((name) => prefix + name),
     placement: { labels: label },
   });
+  if (hasZeroByte(minimalSpec)) {
+    throw new ControlError(
+      "invalid",
+      "a setting contains a zero byte, which no program can receive",
+    );
+  }
   const spec = specOfRequest(check(createRequestSchema, minimalSpec, "the resulting worker"));
   const secrets = Object.keys(spec.environment).filter((name) => secretNamePattern.test(name));
   if (secrets.length > 0) {
@@ -94,6 +100,11 @@ function validateDraft(
   }
   const { isStopped, isReleaseJob } = draft;
   return { spec, minimalSpec, isStopped, isReleaseJob, notes: [...new Set(draft.notes)] };
+}
+
+function hasZeroByte(value: unknown): boolean {
+  if (typeof value === "string") return value.includes("\0");
+  return value instanceof Object && Object.values(value).some(hasZeroByte);
 }
 
 /**
