@@ -67,8 +67,101 @@ test("the processes of a pm2 cluster share a port, restart individually and stop
     .toEqual(["goodbye from 0", "goodbye from 1"]);
 });
 
+test("a cluster is reloaded without a failed request, survives broken code and receives signals", async () => {
+  const [port] = await freePorts(1);
+  const serve = (version: string) =>
+    write(
+      "site.cjs",
+      `process.on("SIGHUP", () => console.log("hup"));
+      const server = require("node:http").createServer((_, reply) => {
+        setTimeout(() => reply.end("${version} " + process.env.WORD), 20);
+      }).listen(process.env.PORT, "127.0.0.1");
+      process.on("SIGINT", () => { console.log("goodbye"); server.close(() => process.exit()); });`,
+    );
+  const apply = (WORD: string) => {
+    const app = {
+      script: "site.cjs",
+      instances: 2,
+      kill_timeout: 60_000,
+      env: { PORT: port, WORD },
+    };
+    return scheduler.portal("worker", "apply", write("site.json", JSON.stringify(app)));
+  };
+  const count = async (word: string) => (await logOf("site")).split(word).length - 1;
+  const ask = () =>
+    new Promise<string>((resolve) => {
+      get({ host: "127.0.0.1", port, agent: false }, (reply) => resolve(text(reply))).on(
+        "error",
+        (error) => resolve(String(error)),
+      );
+    });
+  serve("old");
+  await apply("a");
+  await expect.poll(ask).toBe("old a");
+  const answers = new Set<string>();
+  let isOver = false;
+  const load = (async () => {
+    while (!isOver) answers.add(await ask().catch(String));
+  })();
+  const untilView = (isMet: (view: WorkerView) => boolean) =>
+    scheduler.until<WorkerView>("/manage/workers/site", isMet);
+  await untilView(({ deployment }) => deployment?.state === "succeeded");
+
+  write("site.cjs", "throw new Error('broken')");
+  await scheduler.call("POST", "/manage/workers/site/restart");
+  // The rollback keeps the processes of generation 1, because the code on disk is still broken.
+  await untilView(({ generation, status }) => generation === 3 && status === "running");
+  expect([...answers, await count("goodbye")]).toEqual(["old a", 0]);
+
+  serve("new");
+  await apply("b");
+  await untilView(({ instances }) => instances[0]?.generation === 4 && instances[0].ready);
+  isOver = true;
+  await load;
+  expect([...answers, await count("goodbye")]).toEqual(["old a", "new b", 2]);
+
+  expect(await scheduler.portal("worker", "signal", "site/0", "hup")).toMatch(
+    /SIGHUP to processes \d+, \d+\n/,
+  );
+  await expect.poll(() => count("hup")).toBe(2);
+  // A signal that is sent to the primary by hand must not disable its restarts.
+  const { pid = 0 } = (await untilView(() => true)).instances[0] ?? {};
+  expect(pid).toBeGreaterThan(1);
+  process.kill(pid, "SIGHUP");
+  await expect.poll(() => count("hup")).toBe(4);
+  await scheduler.call("POST", "/manage/workers/site/signal", { signal: "SIGUSR2" });
+  await expect.poll(() => logOf("site")).toContain("; restarting");
+});
+
+test("a pm2 app has process.send and an open input, and its lines have timestamps", async () => {
+  write(
+    "bot.cjs",
+    `process.stdin.on("end", () => console.log("end of input")).resume();
+    process.on("message", (message) => { console.log(message); process.exit(); });
+    process.send("ready");
+    console.log(require("node:cluster").isPrimary, process.env["log.level"]);`,
+  );
+  const app = {
+    script: "bot.cjs",
+    wait_ready: true,
+    shutdown_with_message: true,
+    kill_timeout: 60_000,
+    env: { "log.level": 2 },
+  };
+  await scheduler.portal("worker", "import", write("bot.json", JSON.stringify(app)));
+  await scheduler.running("bot");
+  await expect.poll(() => logOf("bot")).toBe("true 2\n");
+  const since = new Date(Date.now() + 20);
+  await expect.poll(Date.now).toBeGreaterThan(since.getTime() + 20);
+  await scheduler.call("POST", "/manage/workers/bot/stop");
+  await expect.poll(() => logOf("bot")).toBe("true 2\nshutdown\n");
+  expect(
+    await scheduler.portal("worker", "logs", "bot", "-t", "--since", since.toISOString()),
+  ).toMatch(/^\S+Z shutdown\n$/);
+});
+
 test("imported arguments and variables reach the programs verbatim", async () => {
-  write("say", 'printf "<%s>" "$@" "$WORD"; echo; exec sleep 1000');
+  write("say", 'printf "<%s>" "$@" "$WORD" $PS $SUPERVISOR_PROCESS_NAME; echo; exec sleep 1000');
   write(".env", "PORT=7000\nWORD=a b");
   await scheduler.portal(
     "worker",
@@ -76,15 +169,15 @@ test("imported arguments and variables reach the programs verbatim", async () =>
     write("Procfile", "web: sh say $PORT\nrelease: true"),
     write(
       "queue.conf",
-      `[program:queue]\ncommand=sh say 80%(process_num)02d "it's $(id)"\nnumprocs=2\nnumprocs_start=8\nenvironment=WORD="* %(process_num)s"`,
+      `[program:queue]\ncommand=sh say 80%(process_num)02d "it's $(id)"\nnumprocs=2\nprocess_name=q%(process_num)d\nnumprocs_start=8\nenvironment=WORD="* %(process_num)s"`,
     ),
     write(
       "unit.service",
       `[Service]\nWorkingDirectory=${scheduler.folder}\nExecStartPre=-false\nExecStartPre=echo before\nExecStart=sh say "a b" | \`id\``,
     ),
   );
-  await expect.poll(() => logOf("web")).toContain("<7000><a b>");
-  await expect.poll(() => logOf("queue")).toContain("<8009><it's $(id)><* 9>");
+  await expect.poll(() => logOf("web")).toContain("<7000><a b><web.1>");
+  await expect.poll(() => logOf("queue")).toContain("<8009><it's $(id)><* 9><q9>");
   await expect.poll(() => logOf("unit")).toContain("before\n<a b><|><`id`><>");
 });
 

@@ -13,17 +13,15 @@ import type {
   InstanceFacts,
   InstanceOutcome,
 } from "../instance/types.ts";
-import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../model/records.ts";
-import { restartPolicy } from "../model/worker-spec.ts";
-import { recordOf } from "../store/record.ts";
+import type { OrderRecord, StateRecord } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
 import type { InstanceTraffic } from "../traffic/instance-traffic.ts";
 import type { Traffic } from "../traffic/traffic.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
+import { hasExitedBefore } from "./has-exited-before.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { LogTails } from "./log-tails.ts";
 import { type ReleaseStatus, SlotRelease } from "./slot-release.ts";
@@ -102,6 +100,8 @@ export class Assignment {
   /** Explains why the instance has not been started. */
   #message = "";
   readonly #detached = new AbortController();
+  /** Detaches the latest instance, when the agent detaches or the next instance is created. */
+  #handedOver = new AbortController();
   #isFinished = false;
   /** True if the instance was adopted and that has not been logged yet. */
   #isAdoptionUnlogged = false;
@@ -158,8 +158,10 @@ export class Assignment {
     if (this.#instance === undefined) return { worker, slot, generation, ...none, ...release };
     // An instance that is being replaced reports its own generation, so that its restarts do not
     // count against its successor.
-    const facts = this.#traffic.describe(this.#instance.facts);
-    return { worker, slot, generation: this.#instanceOrder.generation, ...facts, ...release };
+    const own = this.#traffic.describe(this.#instance.facts);
+    const { generation: running = this.#instanceOrder.generation, ...facts } = own;
+    const message = this.#message || facts.message;
+    return { worker, slot, generation: running, ...facts, message, ...release };
   }
 
   /** Applies a new version of the order, or resumes the order after a hold. */
@@ -196,6 +198,7 @@ export class Assignment {
   /** Detaches from the processes and leaves them running. */
   detach(): void {
     this.#detached.abort();
+    this.#handedOver.abort();
     this.#traffic.hurry();
   }
 
@@ -244,8 +247,8 @@ export class Assignment {
       const release = this.#release.require(this.#order);
       if (release.state !== "ready") return this.#stepWithoutRelease(release);
       if (this.#instance === undefined) await this.#start();
-      else if (!isCurrent) await this.#stop();
-      else await this.#wakeup.wait();
+      else if (isCurrent) await this.#wakeup.wait();
+      else await (this.#instance.canReload(this.#order.spec) ? this.#start() : this.#stop());
       return false;
     }
     if (this.#mayHaveProcesses) {
@@ -272,7 +275,10 @@ export class Assignment {
     return false;
   }
 
-  /** Adopts the process that an earlier agent left running, or starts a new one. */
+  /**
+   * Adopts the process that an earlier agent left running, or starts a new one. If there is an
+   * instance, the new one takes over its cluster and reloads it.
+   */
   async #start(): Promise<void> {
     const order = this.#order;
     let environment: Record<string, string>;
@@ -286,8 +292,12 @@ export class Assignment {
     if (this.#desired !== "run" || this.#isDetached) return;
     const instance = await this.#create(order, environment);
     this.#mayHaveProcesses = true;
-    const isAdopted = await instance.adopt();
-    if (!isAdopted && (await this.#hasExitedBefore(order))) {
+    const { store } = this.#dependencies;
+    const isAdopted = await instance.adopt(true).catch((error) => {
+      this.#instance = undefined; // It has been detached.
+      throw error;
+    });
+    if (!isAdopted && (await hasExitedBefore(order, this.createRevision, store))) {
       // Release the order. The planner's record of the exit keeps the slot empty.
       return this.follow({ ...this.#order, stop: true });
     }
@@ -311,19 +321,6 @@ export class Assignment {
       this.#wakeup.set();
     });
     this.#changed();
-  }
-
-  /**
-   * Whether the planner has recorded a final exit of this order. An agent that returns under the
-   * same name with an empty data directory inherits the order, but has no record of its own that
-   * the program has already run.
-   */
-  async #hasExitedBefore({ worker, slot, generation, spec }: OrderRecord): Promise<boolean> {
-    if (spec.kind === "job" || restartPolicy(spec) === "always") return false;
-    const [entry] = (await this.#dependencies.store.readKeys([keys.setback(worker, slot)])).entries;
-    if (!entry || entry.modRevision < this.createRevision) return false;
-    const setback = recordOf(setbackRecordSchema, entry);
-    return setback?.final !== undefined && setback.generation === generation;
   }
 
   async #environment(order: OrderRecord): Promise<Record<string, string>> {
@@ -358,10 +355,12 @@ export class Assignment {
     const spec = this.#release.use(order);
     const { folder, createInstance } = this.#dependencies;
     const place = { folder: await folder.acquire(worker, slot), fencingToken: this.createRevision };
+    this.#handedOver.abort();
+    if (!this.#isDetached) this.#handedOver = new AbortController();
     const instance = createInstance(
       { worker, slot, generation, spec, environment, restartsAsked, ...place },
       {
-        detached: this.#detached.signal,
+        detached: this.#handedOver.signal,
         changed: () => {
           if (this.#instance === instance) this.#changed();
         },

@@ -6,15 +6,26 @@
 // processes that already run the generation.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import type { CommandOptions } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import type { InstanceHost, Program, ReloadReport } from "./types.ts";
+import type { Ports } from "../model/ports.ts";
+import { commandOf } from "./launch.ts";
+import { processRulesOf } from "./primary.ts";
+import type { RunRecord } from "./run-record.ts";
+import type {
+  InstanceFacts,
+  InstanceHost,
+  InstanceOptions,
+  Program,
+  ReloadReport,
+} from "./types.ts";
 
 export type ReloadResult =
   | { readonly state: "done" | "cancelled" }
   /** The primary does not answer, so the instance has to be restarted instead. */
   | { readonly state: "unanswered" }
-  | { readonly state: "failed"; readonly problem: string };
+  | { readonly state: "failed"; readonly message: string };
 
 const maxAttempts = 3;
 const repeatMs = 1_000;
@@ -51,7 +62,8 @@ export class ClusterReload {
       if (signal.aborted) return { state: "cancelled" };
       const problem = this.#result()?.problem;
       if (problem === undefined) return { state: "done" };
-      if (attempt === maxAttempts) return { state: "failed", problem };
+      const message = `the reload failed and the old processes keep running: ${problem}`;
+      if (attempt === maxAttempts) return { state: "failed", message };
       await delay(this.#clock, repeatMs, signal);
     }
   }
@@ -70,4 +82,29 @@ export class ClusterReload {
   #result(): ReloadReport | undefined {
     return this.#report?.isOver ? this.#report : undefined;
   }
+}
+
+export function programOf(
+  { spec, generation }: InstanceOptions,
+  { environment, directory }: Omit<CommandOptions, "command">,
+  ports: Ports | undefined,
+): Program {
+  const command = commandOf(spec, [], ports);
+  return { generation, rules: processRulesOf(spec), command, environment, directory };
+}
+
+/**
+ * Returns the run's record after a reload. If a probe decides about readiness, the run has to pass
+ * it again, because its earlier results came from the old processes.
+ */
+export function reloadedRecord(
+  { readySince: _, ...record }: RunRecord,
+  { spec, generation }: InstanceOptions,
+  { readySince }: InstanceFacts,
+): RunRecord {
+  const probes = [spec.checks.start, spec.checks.ready].flatMap((check) => check?.probe ?? []);
+  // A "ready" message is sent only once, so the run would wait for it forever.
+  const isProbed = probes.length > 0 && !probes.some((probe) => "message" in probe);
+  const staysReady = readySince !== undefined && !isProbed;
+  return { ...record, generation, isReloading: false, ...(staysReady && { readySince }) };
 }

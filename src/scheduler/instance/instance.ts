@@ -7,20 +7,21 @@ import { Status } from "../../base/status.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
 import { type Ports, portNames, portVariables } from "../model/ports.ts";
-import { restartPolicy } from "../model/worker-spec.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+import { ClusterReload, programOf, reloadedRecord } from "./cluster-reload.ts";
 import { describeBytes, describeMs } from "./describe.ts";
+import { ExitPolicy, type RunResult } from "./exit-policy.ts";
 import type { HealthListener } from "./health-monitor.ts";
 import { InstanceLogs } from "./instance-logs.ts";
 import { hasFinalExits, type LaunchDependencies, type Launched, launch } from "./launch.ts";
 import type { LogIndexerDependencies } from "./log-indexer.ts";
 import type { PortAllocator } from "./port-allocator.ts";
+import { hasKeyOf } from "./primary.ts";
 import type { RunProbe } from "./probes.ts";
 import { redactSecrets } from "./redact-secrets.ts";
-import { RestartPolicy } from "./restart-policy.ts";
 import { Run } from "./run.ts";
-import { type ExitResult, RunMonitor } from "./run-monitor.ts";
+import { RunMonitor, type RunMonitorOptions } from "./run-monitor.ts";
 import type { RunRecord } from "./run-record.ts";
-import { TimeLimit } from "./time-limit.ts";
 import type {
   Instance,
   InstanceFacts,
@@ -44,15 +45,16 @@ export interface InstanceDependencies extends LaunchDependencies, LogIndexerDepe
 type Intent = "run" | "restart" | "stop";
 type CommandContext = Omit<CommandOptions, "command">;
 
-interface RunResult extends ExitResult {
-  /**
-   * True if the machine lacked the resources to start the program, which is not the program's
-   * fault.
-   */
-  readonly lacksResources?: boolean;
+interface CurrentRun {
+  readonly run: Run;
+  readonly reloadKey: string | undefined;
+  monitor: RunMonitor;
+  reload?: ClusterReload;
 }
 
 const gone = {
+  generation: undefined,
+  refusal: undefined,
   pid: undefined,
   ports: undefined,
   ready: false,
@@ -64,20 +66,13 @@ const gone = {
  * The log lines of the last failure are reported until the instance has been ready for this long.
  */
 const recoveredMs = 60_000;
-const machineRetryMs = 10_000;
-/**
- * After this many failed starts, a service is given up so that it can move to another machine. A
- * job keeps retrying, because giving up would be stored as its result.
- */
-const maxMachineRetries = 18;
 
 export class ProcessInstance implements Instance {
   readonly ended: Promise<InstanceOutcome>;
   readonly #options: InstanceOptions;
   readonly #host: InstanceHost;
   readonly #dependencies: InstanceDependencies;
-  readonly #policy: RestartPolicy;
-  readonly #timeLimit: TimeLimit;
+  readonly #exits: ExitPolicy;
   readonly #logs: InstanceLogs;
   #configured: Readonly<Record<string, string>> = {};
   #facts: InstanceFacts = {
@@ -90,11 +85,9 @@ export class ProcessInstance implements Instance {
   };
   #intent: Intent = "run";
   #restartsAsked: number;
-  /** Number of consecutive starts that failed for lack of resources. */
-  #machineRetries = 0;
   /** Grace period for a stop that is requested while the processes are still being launched. */
   #graceMs: number;
-  #current: { readonly run: Run; readonly monitor: RunMonitor } | undefined;
+  #current: CurrentRun | undefined;
   /** Resolves when the supervision loop exits. Undefined while the loop is not running. */
   #loop: Promise<void> | undefined;
   #pause: AutoResetEvent | undefined;
@@ -106,8 +99,7 @@ export class ProcessInstance implements Instance {
     this.#dependencies = dependencies;
     this.#restartsAsked = options.restartsAsked;
     this.#graceMs = options.spec.stop.timeoutMs;
-    this.#policy = new RestartPolicy(options.spec.restart, dependencies.random);
-    this.#timeLimit = new TimeLimit(options.spec.timeLimitMs, dependencies);
+    this.#exits = new ExitPolicy(options.spec, dependencies);
     this.#logs = new InstanceLogs(options, dependencies, (bytes) => {
       const message = `the disk is full: discarded ${describeBytes(bytes)} of log output`;
       if (!host.detached.aborted) this.#set({ message, backoffCause: undefined });
@@ -125,7 +117,7 @@ export class ProcessInstance implements Instance {
     if (this.#loop === undefined && this.#intent === "run") this.#begin(undefined);
   }
 
-  async adopt(): Promise<boolean> {
+  async adopt(mayReload = false): Promise<boolean> {
     const { files, processes } = this.#dependencies;
     const { generation, fencingToken, restartsAsked, spec } = this.#options;
     const outcome = await files.readOutcome(this.#options);
@@ -139,10 +131,14 @@ export class ProcessInstance implements Instance {
     const isOfThisBoot = record.bootId === (await processes.bootId());
     const isAlive = isOfThisBoot && (await processes.startTimeOf(record.pid)) === record.startTime;
     const hasExitStatus = hasFinalExits(spec) && (await files.readStatus()) !== undefined;
-    if (isOurs && (isAlive || hasExitStatus)) {
+    const isReloadable =
+      mayReload && record.fencingToken === fencingToken && hasKeyOf(record, spec);
+    const isReloading = isAlive && isReloadable && (!isOurs || record.isReloading === true);
+    if (isReloading || (isOurs && (isAlive || hasExitStatus))) {
       if (record.ports) await this.#dependencies.ports.reclaim(record.ports);
       this.#restartsAsked = record.restartsAsked;
-      this.#begin(record);
+      const renewed = isReloading && { restarts: 0, stop: spec.stop };
+      this.#begin({ ...record, ...renewed, isReloading });
       if (restartsAsked > record.restartsAsked) this.restart(restartsAsked);
       return true;
     }
@@ -152,11 +148,14 @@ export class ProcessInstance implements Instance {
     return false;
   }
 
+  canReload(spec: WorkerSpec): boolean {
+    return this.#facts.phase !== "stopping" && hasKeyOf(this.#current, spec);
+  }
+
   restart(restartsAsked: number): void {
     this.#restartsAsked = Math.max(restartsAsked, this.#restartsAsked);
     if (this.#intent === "stop" || this.#host.detached.aborted) return;
-    this.#policy.reset();
-    this.#timeLimit.reset();
+    this.#exits.reset();
     if (this.#loop === undefined) return this.#begin(undefined);
     this.#intent = "restart";
     this.#requestStop(this.#options.spec.stop.timeoutMs, "is being restarted");
@@ -198,7 +197,7 @@ export class ProcessInstance implements Instance {
     if (health === undefined) return;
     if (message.type === "ready") return health.noteReady();
     if (message.type === "heartbeat") return health.noteHeartbeat();
-    if (message.type === "reload") return;
+    if (message.type === "reload") return this.#current?.reload?.receive(message);
     const { value: progress = this.#facts.progress, text } = message;
     const shown = text === undefined ? this.#facts.message : redactSecrets(text, this.#options);
     this.#set({ progress, message: shown });
@@ -224,7 +223,7 @@ export class ProcessInstance implements Instance {
     for (let record = found; ; record = undefined) {
       const end = await this.#runOnce(record);
       if (end === undefined || this.#host.detached.aborted) return undefined;
-      const delayMs = this.#wants("run") ? this.#delayAfter(end) : 0;
+      const delayMs = this.#wants("run") ? this.#exits.delayAfter(end) : 0;
       if (delayMs === undefined) {
         const outcome = await this.#saveOutcome(end);
         if (!this.#wants("restart")) return outcome;
@@ -252,7 +251,7 @@ export class ProcessInstance implements Instance {
    * Starts or adopts one run and waits for its end. Returns undefined if the agent has detached.
    */
   async #runOnce(found: RunRecord | undefined): Promise<RunResult | undefined> {
-    if (found !== undefined) return this.#monitor(found, this.#contextWith(found.ports));
+    if (found !== undefined) return this.#monitor(found);
     this.#set({
       phase: "starting",
       progress: undefined,
@@ -263,7 +262,7 @@ export class ProcessInstance implements Instance {
       lacksResources: undefined,
     });
     return this.#launch().then(
-      ({ context, ...launched }) => this.#monitor(launched.record, context, launched),
+      (launched) => this.#monitor(launched.record, launched),
       (error) => {
         const { code, message } = toStartError(error);
         return {
@@ -276,20 +275,14 @@ export class ProcessInstance implements Instance {
     );
   }
 
-  async #launch(): Promise<Launched & { readonly context: CommandContext }> {
+  async #launch(): Promise<Launched> {
     const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
     const names = portNames(this.#options.spec);
     const assigned =
       names.length > 0 ? { ports: await this.#dependencies.ports.assign(names) } : {};
     const context = this.#contextWith(assigned.ports);
     const dependencies = { ...this.#dependencies, logs: this.#logs };
-    const launched = await launch(
-      this.#options,
-      context,
-      { ...counted, ...assigned },
-      dependencies,
-    );
-    return { ...launched, context };
+    return launch(this.#options, context, { ...counted, ...assigned }, dependencies);
   }
 
   #contextWith(ports: Ports = {}): CommandContext {
@@ -308,19 +301,17 @@ export class ProcessInstance implements Instance {
   }
 
   /**
-   * Supervises one run until it exits. The third argument is present for a new run, whose process
+   * Supervises one run until it exits. The second argument is present for a new run, whose process
    * is still held.
    */
   async #monitor(
     record: RunRecord,
-    context: CommandContext,
     { held, warning }: Partial<Launched> = {},
   ): Promise<RunResult | undefined> {
     const { pid, startedAt, readySince, restarts } = record;
     const ready = readySince !== undefined;
     const isNew = held !== undefined;
     if (warning !== undefined) this.#host.warn(warning);
-    this.#machineRetries = 0;
     this.#logs.noteRun(record, isNew);
     this.#set({
       phase: ready ? "running" : "starting",
@@ -330,28 +321,27 @@ export class ProcessInstance implements Instance {
       ready,
       readySince,
       restarts,
-      message: "",
+      message: record.isReloading ? "is replacing its processes one at a time" : "",
+      generation: record.isReloading ? record.generation : undefined,
     });
     const run = this.#createRun(record, held);
-    const world = { ...this.#dependencies, run, runProbe: this.#probesIn(context) };
-    const monitor = new RunMonitor(
-      { spec: this.#options.spec, record, isNew, warning },
-      this.#listener,
-      world,
-    );
-    this.#current = { run, monitor };
+    const monitor = this.#createMonitor(run, { record, isNew, warning });
+    const current: CurrentRun = { run, monitor, reloadKey: record.reloadKey };
+    this.#current = current;
     if (held && this.#wants("run") && this.#host.mayBegin()) held.release();
     else if (held) run.stopWithin(0);
     else if (!this.#wants("run")) this.#requestStop(this.#graceMs, "");
-    const timer = this.#timeLimit.watch(record, (why) => {
-      if (this.#current?.run === run) monitor.fail(why);
+    else if (record.isReloading) void this.#reload(current, record);
+    const timer = this.#exits.watch(record, (why) => {
+      if (this.#current === current) current.monitor.fail(why);
     });
     const end = await run.ended;
     timer?.cancel();
-    monitor.health.stop();
+    current.reload?.cancel();
+    current.monitor.health.stop();
     this.#current = undefined;
     if (end === undefined) return undefined;
-    const verdict = monitor.classifyExit(end);
+    const verdict = current.monitor.classifyExit(end);
     const isDone = verdict.succeeded && this.#options.spec.kind === "job";
     const lastLines = this.#wants("run") && !isDone ? await this.#logs.readLastLines() : undefined;
     // Do not notify the host yet. These changes are reported together with the next phase.
@@ -374,12 +364,50 @@ export class ProcessInstance implements Instance {
     );
   }
 
-  #probesIn(context: CommandContext): RunProbe {
-    const probe = this.#dependencies.createProbes(context);
-    return async (...question) => {
+  #createMonitor(run: Run, options: Omit<RunMonitorOptions, "spec">, listener = this.#listener) {
+    const probe = this.#dependencies.createProbes(this.#contextWith(options.record.ports));
+    const runProbe: RunProbe = async (...question) => {
       const wrong = await probe(...question);
       return wrong && redactSecrets(wrong, this.#options);
     };
+    const world = { ...this.#dependencies, run, runProbe };
+    return new RunMonitor({ ...options, spec: this.#options.spec }, listener, world);
+  }
+
+  /**
+   * Moves an adopted cluster to this generation. The instance reports its earlier generation until
+   * the new processes have been checked, so that it stays ready and keeps its traffic.
+   */
+  async #reload(current: CurrentRun, record: RunRecord): Promise<void> {
+    const { files, clock } = this.#dependencies;
+    const program = programOf(this.#options, this.#contextWith(record.ports), record.ports);
+    current.reload = new ClusterReload(program, this.#host, clock);
+    await ignoreFailure(files.writeRun(record));
+    const result = await current.reload.run();
+    if (result.state === "cancelled") return;
+    if (result.state === "unanswered") return this.restart(this.#restartsAsked);
+    if (result.state === "failed") {
+      const message = redactSecrets(result.message, this.#options);
+      const refusal = { generation: program.generation, message };
+      const lastLines = await this.#logs.readLastLines();
+      if (this.#current === current) this.#set({ message, lastLines, refusal });
+      return;
+    }
+    const reloaded = reloadedRecord(record, this.#options, this.#facts);
+    const finish = () => this.#set({ generation: undefined, message: "" });
+    const onReady: HealthListener["onReady"] = (...report) => {
+      if (this.#facts.generation !== undefined) finish();
+      this.#listener.onReady(...report);
+    };
+    const listener = { ...this.#listener, onReady };
+    void ignoreFailure(files.writeRun(reloaded));
+    current.monitor.health.stop();
+    current.monitor = this.#createMonitor(
+      current.run,
+      { record: reloaded, isNew: false },
+      listener,
+    );
+    if (reloaded.readySince !== undefined) finish();
   }
 
   readonly #listener: HealthListener = {
@@ -396,42 +424,9 @@ export class ProcessInstance implements Instance {
     onUnhealthy: (why) => this.#requestStop(this.#options.spec.stop.timeoutMs, why),
   };
 
-  /**
-   * Returns the delay before the next start in milliseconds, or undefined if the instance must not
-   * restart.
-   */
-  #delayAfter(end: RunResult): number | undefined {
-    const { spec } = this.#options;
-    if (end.lacksResources) {
-      const isOver = ++this.#machineRetries > maxMachineRetries && spec.kind === "service";
-      return isOver ? undefined : machineRetryMs;
-    }
-    const policy = restartPolicy(spec);
-    if (policy === "never" || (end.succeeded && (policy === "on-failure" || spec.kind === "job"))) {
-      return undefined;
-    }
-    return this.#timeLimit.admit(this.#policy.next(this.#dependencies.clock.now(), end.ranMs));
-  }
-
   async #saveOutcome(end: RunResult): Promise<InstanceOutcome> {
-    const { clock, files } = this.#dependencies;
-    const { exitCode, signal, startedAt, lastLines } = this.#facts;
-    const { attempts, windowMs } = this.#options.spec.restart;
-    const mayRestart = restartPolicy(this.#options.spec) !== "never" && attempts > 0;
-    const hitRestartLimit = !end.succeeded && mayRestart && !end.lacksResources;
-    const limit = `reached the limit of ${attempts} restarts within ${describeMs(windowMs)}`;
-    const outcome: InstanceOutcome = {
-      succeeded: end.succeeded,
-      exitCode,
-      signal,
-      startedAt,
-      endedAt: clock.wallNow(),
-      ...(lastLines && !end.succeeded && { lastLines }),
-      ...(end.lacksResources && { lacksResources: true }),
-      message:
-        this.#timeLimit.explain(end.message) ??
-        (hitRestartLimit ? `${end.message}; ${limit}` : end.message),
-    };
+    const { files } = this.#dependencies;
+    const outcome = this.#exits.outcomeOf(end, this.#facts);
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
     // If the outcome cannot be written, run.json and the status file remain, and the next agent
     // derives it from them.
@@ -458,6 +453,7 @@ export class ProcessInstance implements Instance {
   #requestStop(graceMs: number, message: string): void {
     this.#pause?.set();
     if (this.#current === undefined) return;
+    this.#current.reload?.cancel();
     this.#current.monitor.health.stop();
     this.#set({ phase: "stopping", ready: false, readySince: undefined, message });
     this.#host.send({ type: "stopping", graceMs });

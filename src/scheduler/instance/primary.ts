@@ -50,10 +50,20 @@ export function childPolicy(spec: WorkerSpec): ProcessRules["policy"] {
 export function reloadKeyOf(spec: WorkerSpec): string | undefined {
   const policy = restartPolicy(spec);
   if (!clusterOf(spec) || spec.kind !== "service" || policy === "never") return undefined;
+  // A release may be removed once the next one starts, while the old processes would still use it.
+  if (spec.artifact) return undefined;
   const { user, stdin, whenCutOff, resources, logs, directory } = spec;
   const limits = [resources.cpuMax, resources.memoryBytesMax];
   const files = [stdin, logs.stderrApart, directory === undefined];
   return JSON.stringify([user, whenCutOff, policy, limits, files, portNames(spec)]);
+}
+
+/** Whether the run can be reloaded with `spec`. */
+export function hasKeyOf(
+  run: { readonly reloadKey?: string | undefined } | undefined,
+  spec: WorkerSpec,
+): boolean {
+  return run?.reloadKey !== undefined && run.reloadKey === reloadKeyOf(spec);
 }
 
 function clusterOf({ run }: WorkerSpec) {

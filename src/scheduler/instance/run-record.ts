@@ -36,6 +36,8 @@ export interface RunRecord {
   readonly hasPrimary?: boolean;
   /** Present if the primary can reload its cluster. See `reloadKeyOf`. */
   readonly reloadKey?: string;
+  /** True while the cluster may have processes of other generations than `generation`. */
+  readonly isReloading?: boolean;
   readonly stop?: WorkerSpec["stop"];
   /** Position at which this run's output begins, for each of the instance's logs. */
   readonly logPositions?: readonly number[];
@@ -108,6 +110,7 @@ function pick(record: RunRecord): RunRecord {
     ...(isWrapper && { isWrapper }),
     ...(record.hasPrimary && { hasPrimary: true }),
     ...(record.reloadKey && { reloadKey: record.reloadKey }),
+    ...(record.isReloading && { isReloading: true }),
     ...(stop && { stop }),
     ...(logPositions && { logPositions }),
     ...(record.ports && { ports: record.ports }),

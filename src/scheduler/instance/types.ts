@@ -30,7 +30,10 @@ export interface InstanceOptions {
 }
 
 /** The reported status of an instance. A `cpuUsed` of 1 is one full core. */
-export type InstanceFacts = Readonly<Omit<StateRecord, "worker" | "slot" | "generation">>;
+export type InstanceFacts = Readonly<Omit<StateRecord, "worker" | "slot" | "generation">> & {
+  /** Until a reload has succeeded, the generation that the cluster had before. */
+  readonly generation?: number | undefined;
+};
 
 /** The final result of an instance that will not be restarted. */
 export type InstanceOutcome = Readonly<
@@ -63,9 +66,12 @@ export interface Instance {
   /**
    * Adopts the process that run.json names if its pid, start time, boot id, generation and fencing
    * token match. Returns false otherwise. All processes of earlier runs are then dead, and the
-   * caller may call `start`.
+   * caller may call `start`. With `mayReload`, it also adopts a cluster of another generation, and
+   * replaces its processes one at a time.
    */
-  adopt(): Promise<boolean>;
+  adopt(mayReload?: boolean): Promise<boolean>;
+  /** Whether an instance with `spec` could adopt and reload this instance's processes. */
+  canReload(spec: WorkerSpec): boolean;
   /**
    * Restarts the instance immediately, without counting a failure. See
    * `InstanceOptions.restartsAsked`.

@@ -11,6 +11,7 @@ export const agentFeatures = [
   "expose",
   "publish",
   "timeLimitMs",
+  "ipc",
 ] as const satisfies readonly (keyof WorkerSpec)[];
 
 export function featuresOf(spec: WorkerSpec): string[] {

@@ -295,7 +295,7 @@ export const stateRecordSchema = z.object({
   isBlocked: z.boolean().optional(),
   /** The first digits of the checksum of the artifact that the instance runs. */
   release: z.string().optional(),
-  /** Set if the instance keeps running because the release of its next generation is unusable. */
+  /** Set if the instance keeps running because its next generation cannot be installed or reloaded. */
   refusal: z.object({ generation, message: z.string() }).optional(),
   /** Free text that explains why the instance is not ready, or what went wrong. */
   message: z.string().default(""),

@@ -116,7 +116,7 @@ export function describeAllocation({ worker, slot, state }: Allocation): string 
  */
 export function lastWordsIn(worker: WorkerState, generation: number): LastWords | undefined {
   for (const { slot, state } of worker.slots.values()) {
-    if (state?.generation !== generation || !state.lastLines) continue;
+    if ((state?.refusal ?? state)?.generation !== generation || !state?.lastLines) continue;
     return { instance: instanceId(worker.name, slot), lines: state.lastLines };
   }
   for (const [slot, { value }] of worker.setbacks) {

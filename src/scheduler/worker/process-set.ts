@@ -110,7 +110,7 @@ export class ProcessSet {
       for (let index = 0; index < processes; index++) {
         if (this.#slots[index]?.member.program.generation === program.generation) continue;
         const problem = await this.#replace(index, program, isFirst);
-        if (problem !== undefined) return `process ${index} ${problem}`;
+        if (problem !== undefined) return `the new process ${index} ${problem}`;
         isFirst = false;
       }
       await Promise.all(this.#slots.splice(processes).map((slot) => this.#vacate(slot)));
@@ -121,7 +121,7 @@ export class ProcessSet {
 
   async #replace(index: number, program: Program, isFirst: boolean): Promise<string | undefined> {
     const isCancelled = () => this.#isStopping || this.#wanted !== program;
-    const cancelled = "was not replaced, because the reload was cancelled";
+    const cancelled = "is no longer needed";
     if (isCancelled()) return cancelled;
     // The replacement serves when it has done what its predecessor did.
     const model = (this.#slots[index] ?? this.#slots.at(-1))?.member;

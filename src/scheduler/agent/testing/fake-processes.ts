@@ -189,6 +189,10 @@ class FakeInstance implements Instance {
     return this.facts.pid === undefined ? [] : [this.facts.pid];
   }
 
+  canReload(): boolean {
+    return false;
+  }
+
   restart(): void {
     this.#world.processes.end(this.#options.folder);
     this.start();
