@@ -64,7 +64,13 @@ export const probeSchema = z.union([
   z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
   /** Passes if the status is between 200 and 399. A path addresses the instance's own port. */
   z.strictObject({
-    http: z.string().trim().refine(isProbeUrl, `must be a URL, or a path such as /health; \${PORT} stands for the instance's port`),
+    http: z
+      .string()
+      .trim()
+      .refine(
+        isProbeUrl,
+        `must be a URL, or a path such as /health; \${PORT} stands for the instance's port`,
+      ),
   }),
   /** Passes if a connection to "host:port" succeeds. */
   z.strictObject({ tcp: z.string().min(1) }),

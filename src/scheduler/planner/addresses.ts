@@ -1,6 +1,7 @@
 // Derives the state of a worker's stable address from the agents' listener records.
 
-import type { ClusterState } from "./cluster-state.ts";
+import { loopback } from "../model/ports.ts";
+import type { ClusterState, WorkerState } from "./cluster-state.ts";
 
 export interface AddressState {
   readonly address: string;
@@ -30,6 +31,18 @@ export function addressStates(cluster: ClusterState, worker: string): AddressSta
     const message = `agent ${agent} cannot listen on ${address}: ${causes[error.code] ?? error.message}`;
     return { address, agent, state: "failed", message };
   });
+}
+
+/** Lists sentences about agents that cannot serve the worker's stable address in full. */
+export function addressProblems(cluster: ClusterState, worker: WorkerState): string[] {
+  const closed = addressStates(cluster, worker.name).find(({ state }) => state === "failed");
+  const problems = closed ? [`The stable address is closed: ${closed.message}`] : [];
+  const reports = [...(cluster.listeners.get(worker.name)?.values() ?? [])];
+  if (new Set(reports.map(({ value }) => value.machine)).size < 2) return problems;
+  const hidden = [...worker.slots.values()].find(({ state }) => state?.host === loopback)?.state;
+  if (hidden === undefined) return problems;
+  const what = `Other machines cannot forward to the instances on agent ${hidden.agent}`;
+  return [...problems, `${what}: restart that agent with --advertise-host`];
 }
 
 const causes: Readonly<Record<string, string>> = {

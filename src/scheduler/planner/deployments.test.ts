@@ -182,3 +182,13 @@ test("an agent that cannot listen is on standby only if its machine has another 
     problems: [expect.stringContaining("agent b cannot listen")],
   });
 });
+
+test("reports instances on a loopback address once another machine listens", () => {
+  const world = serving();
+  const key = keys.state("a", "web", "0");
+  world.put(key, { ...world.json<object>(key), host: "127.0.0.1" });
+  reportListener(world, "a", "here");
+  expect(world.view("web")?.problems).toEqual([]);
+  reportListener(world, "b", "there");
+  expect(world.view("web")?.problems).toEqual([expect.stringContaining("--advertise-host")]);
+});

@@ -8,7 +8,7 @@ import {
   orderRecordSchema,
   type WorkerRecord,
 } from "../model/records.ts";
-import { addressStates } from "../planner/addresses.ts";
+import { addressProblems, addressStates } from "../planner/addresses.ts";
 import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
@@ -244,10 +244,7 @@ function problemsOf(
   if (deployment?.state === "failed" && deployment.generation === generation) {
     problems.push(withReason(`Generation ${generation} failed`, deployment.message));
   }
-  const closed = addressStates(cluster, worker.name).find(({ state }) => state === "failed");
-  if (closed && !problems.some((text) => text.includes(closed.message))) {
-    problems.push(withReason("The stable address is closed", closed.message));
-  }
+  problems.push(...addressProblems(cluster, worker));
   const byMessage = new Map<string, InstanceView[]>();
   for (const instance of instances) {
     const { id, message } = instance;
