@@ -8,6 +8,7 @@ import { pinArtifact } from "../artifacts/stored-artifacts.ts";
 import type { EventWriter } from "../events/event-writer.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import {
+  type DeploymentRecord,
   deploymentRecordSchema,
   generationsKept,
   orderRecordSchema,
@@ -189,7 +190,7 @@ export function stopWorker(
 /**
  * Starts a new generation with an earlier generation's specification, keeping the current count.
  * The default is the last generation that succeeded, or else the last one with a different
- * specification.
+ * specification that did not fail.
  */
 export async function rollBackWorker(
   author: Author,
@@ -203,7 +204,7 @@ export async function rollBackWorker(
   const deploymentEntry = entries.find(({ key }) => key === keys.deployment(name));
   const deployment = deploymentEntry && recordOf(deploymentRecordSchema, deploymentEntry);
   return change(author, name, expectedRevision, (record) => {
-    const wanted = generation ?? rollbackTarget(record, revisions, deployment?.goodGeneration);
+    const wanted = generation ?? rollbackTarget(record, revisions, deployment);
     const target = revisions.find((revision) => revision.generation === wanted);
     if (!target) {
       const known = revisions.map((revision) => revision.generation).join(", ");
@@ -345,11 +346,15 @@ function describeCount(count: number): string {
 function rollbackTarget(
   { generation, spec }: WorkerRecord,
   revisions: readonly RevisionRecord[],
-  good: number | undefined,
+  deployment: DeploymentRecord | undefined,
 ): number | undefined {
+  const { goodGeneration: good, history = [] } = deployment ?? {};
   if (good !== undefined && good < generation) return good;
+  const failed = history.filter(({ state }) => state === "failed").map((one) => one.generation);
   const differs = (revision: RevisionRecord) =>
-    revision.generation < generation && needsGeneration(revision.spec, spec);
+    revision.generation < generation &&
+    !failed.includes(revision.generation) &&
+    needsGeneration(revision.spec, spec);
   return revisions.findLast(differs)?.generation;
 }
 

@@ -1,9 +1,12 @@
 // Formats exit statuses, sizes and durations for the messages of instances.
 
-import type { ExitStatus } from "../../io/process/processes.ts";
+import type { StateRecord } from "../model/records.ts";
 
 /** Describes how a process ended, for example "exited with code 1". */
-export function describeProcessEnd({ exitCode, signal }: ExitStatus): string {
+export function describeProcessEnd({
+  exitCode,
+  signal,
+}: Pick<StateRecord, "exitCode" | "signal">): string {
   if (signal !== undefined) return `was terminated by ${signal}`;
   if (exitCode !== undefined) return `exited with code ${exitCode}`;
   return "exited with an unknown status after its agent restarted";

@@ -192,3 +192,25 @@ test("reports instances on a loopback address once another machine listens", () 
   reportListener(world, "b", "there");
   expect(world.view("web")?.problems).toEqual([expect.stringContaining("--advertise-host")]);
 });
+
+test("a manual rollback after an automatic one skips the generation that failed", async () => {
+  const world = serving();
+  world.outcomes.set("web/3", "failed");
+  for (const priority of [2, 3]) {
+    world.worker({ ...startFirst, priority });
+    world.run();
+  }
+  expect(world.record("web")).toMatchObject({ generation: 4, sameAs: 2 });
+  expect((await rollBackWorker(world.author, "web")).record.sameAs).toBe(1);
+});
+
+test("blames a crash loop on the last exit, not on the first check of the next process", () => {
+  const world = serving();
+  world.outcomes.set("web/2", "starting");
+  world.worker({ ...startFirst, priority: 1 });
+  world.settle();
+  const key = keys.state("a", "web", "3");
+  world.put(key, { ...world.json<object>(key), pid: 7, restarts: 3, exitCode: 1 });
+  world.step();
+  expect(world.view("web")?.deployment?.message).toContain("exited with code 1, after 3 restarts");
+});

@@ -5,6 +5,7 @@
 // A failed generation is rolled back once, by a new generation with the last good specification.
 // Instances that still run that specification are kept.
 
+import { describeProcessEnd } from "../instance/describe.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { stableAddress } from "../model/ports.ts";
@@ -179,7 +180,13 @@ function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
       allocation.state.restarts >= maxCrashes &&
       !isReady(allocation),
   );
-  return crashed && `${describeAllocation(crashed)}, after ${crashed.state?.restarts} restarts`;
+  const state = crashed?.state;
+  if (!crashed || !state) return undefined;
+  // The message of a process that has only just started again says nothing about the crashes.
+  const hasExit = state.exitCode !== undefined || state.signal !== undefined;
+  const message = state.phase === "starting" && hasExit ? describeProcessEnd(state) : state.message;
+  const what = describeAllocation({ ...crashed, state: { ...state, message } });
+  return `${what}, after ${state.restarts} restarts`;
 }
 
 /**
