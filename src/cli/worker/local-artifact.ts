@@ -4,12 +4,11 @@
 import { createHash } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { z } from "zod";
 import { errorText } from "../../base/error-text.ts";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import { type StoredArtifact, storeArtifact } from "../../scheduler/artifacts/stored-artifacts.ts";
 import { check } from "../../scheduler/control/check.ts";
-import { artifactLimits } from "../../scheduler/model/artifact.ts";
+import { artifactLimits, localArtifactSchema } from "../../scheduler/model/artifact.ts";
 import type { Store } from "../../scheduler/store/store.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { isFields } from "./import/draft.ts";
@@ -20,13 +19,6 @@ export interface LocalArtifact {
 }
 
 const alwaysExcluded = [".git"];
-
-const localSchema = z.object({
-  artifact: z.strictObject({
-    path: z.string().min(1),
-    exclude: z.array(z.string().min(1).max(1024)).max(1000).default([]),
-  }),
-});
 
 /** Packs a directory, or reads an archive. Throws a CommandError that names the cause. */
 export async function readLocalArtifact(
@@ -82,7 +74,7 @@ export async function resolveArtifactPaths(
       requests.push(worker);
       continue;
     }
-    const { path, exclude } = check(localSchema, worker, "The worker").artifact;
+    const { path, exclude } = check(localArtifactSchema, worker, "The worker").artifact;
     const absolute = resolve(dirname(file), path);
     const key = JSON.stringify([absolute, exclude]);
     const artifact = artifacts.get(key) ?? (await readLocalArtifact(absolute, exclude));

@@ -34,6 +34,11 @@ export async function allowTraversal(directory: string): Promise<void> {
   await chmod(directory, (mode & 0o777) | 0o011);
 }
 
+/** Lets all users read the file, if the file system has modes. */
+export async function allowReading(path: string): Promise<void> {
+  await chmod(path, 0o644).catch(() => undefined);
+}
+
 /**
  * Sets mode 0600 on a socket, whose mode otherwise follows the umask. If the file system has no
  * modes, the enclosing directory must protect the socket.

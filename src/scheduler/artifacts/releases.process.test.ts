@@ -148,6 +148,16 @@ test.runIf(process.getuid?.() === 0)("another user can run and write its release
   await settled(1);
 });
 
+test("a package.json above the agent's directory does not apply to a release", async () => {
+  writeTree(root, { "package.json": '{ "type": "module" }' });
+  const archive = tarOf([{ path: "app/a.js", content: 'require("node:fs");' }]);
+  const { sha256 } = await storeArtifact(author.store, archive);
+  const run = { command: [process.execPath, "a.js"] };
+  await apply({ kind: "job", artifact: { sha256 }, run, restart: { policy: "never" } });
+  await expect.poll(view).toMatchObject({ runs: [{ exitCode: expect.any(Number) }] });
+  expect(await view()).toMatchObject({ runs: [{ exitCode: 0 }] });
+});
+
 test("a working directory that is a symbolic link is resolved at each start", async () => {
   writeTree(root, { "v1/run": script("v1"), "v2/run": script("v2") });
   const current = join(root, "current");

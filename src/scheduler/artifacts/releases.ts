@@ -11,9 +11,10 @@ import { dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import { allowTraversal } from "../../io/disk/directory-access.ts";
+import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
+import { writeTextFile } from "../../io/disk/text-file.ts";
 import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
@@ -161,6 +162,10 @@ export class Releases {
     }
     await this.#moves.run(async () => {
       signal.throwIfAborted();
+      // Node searches upwards for a package.json. Without this one, a project that contains the data
+      // directory would decide whether a release's .js files are ES modules.
+      const boundary = join(dirname(this.#root), "package.json");
+      if (!(await disk.exists(boundary))) await writeBoundary(boundary);
       await disk.makeFolder(dirname(path));
       await disk.rename(unpacked, path);
     });
@@ -215,6 +220,11 @@ export class Releases {
       this.#staged.delete(staged);
     }
   }
+}
+
+async function writeBoundary(path: string): Promise<void> {
+  await writeTextFile(disk, path, "{}\n", { durable: true });
+  await allowReading(path);
 }
 
 function directoryName({ artifact, user = "" }: ReleaseRequest): string {

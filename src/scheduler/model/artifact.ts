@@ -35,6 +35,14 @@ export const artifactSchema = z.strictObject({
     .optional(),
 });
 
+/** The part of a worker file that names local code. The command line replaces it with a checksum. */
+export const localArtifactSchema = z.object({
+  artifact: z.strictObject({
+    path: z.string().min(1),
+    exclude: z.array(z.string().min(1).max(1024)).max(1000).default([]),
+  }),
+});
+
 /** Describes an artifact in the store. It exists before the first chunk, and until the last is gone. */
 export const artifactRecordSchema = z.object({
   bytes: z.number().int().min(1).max(artifactLimits.maxStoredBytes),

@@ -1,6 +1,7 @@
 // Builds a worker's history: its generations and the differences between them.
 
 import { isDeepStrictEqual } from "node:util";
+import { releaseId } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type EventRecord, eventRecordSchema, revisionRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
@@ -36,6 +37,10 @@ export async function readHistory(store: Store, name: string): Promise<HistoryVi
  */
 export function differences(before: unknown, after: unknown, path: string): string[] {
   if (isDeepStrictEqual(before, after)) return [];
+  if (path === "artifact.sha256") {
+    const [from, to] = [before, after].map((sha256) => releaseId({ sha256: String(sha256) }));
+    return [`release: ${from} -> ${to}`];
+  }
   if (!isPlain(before) || !isPlain(after))
     return [`${path}: ${excerpts(before, after).join(" -> ")}`];
   const names = new Set([...Object.keys(before), ...Object.keys(after)]);
