@@ -2,10 +2,13 @@
 
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { freePorts } from "../support/free-ports.mjs";
 import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
 import { findChromium, TestBrowser } from "./browser.ts";
 
 const chromium = findChromium();
+/** A script that returns the width that overflows the page and each table. */
+const hidden = `[...document.querySelectorAll("html, .table-box")].map((box) => box.scrollWidth - box.clientWidth)`;
 
 // This suite starts its own store, so running it for an external cluster would add nothing.
 const isSkipped = !chromium || process.env.PORTAL_TEST_ENDPOINTS !== undefined;
@@ -45,7 +48,6 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
       .toMatch(/exited with code 3.*in [23]\d.min.*<b>last words/s);
     for (const width of [1024, 390]) {
       await page.setViewportSize({ width, height: 800 });
-      const hidden = `[...document.querySelectorAll("html, .table-box")].map((box) => box.scrollWidth - box.clientWidth)`;
       await expect.poll(() => page.evaluate(hidden)).toEqual([0, 0]);
     }
     await page.evaluate("{ const { now } = Date; Date.now = () => now() + 3_600_000; }");
@@ -72,6 +74,45 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
       page.getByText("Download").click(),
     ]);
     expect(await text(await download.createReadStream())).toMatch(/^needle\n1\n.*\n1000\n/s);
+    await page.context().close();
+  });
+
+  test("shows the address, ports and releases, and restarts one instance", async () => {
+    const [port] = await freePorts(1);
+    const flags = ["-n", "2", "--port", `${port}`, "update.healthyMs=0"];
+    await scheduler.portal(
+      "worker",
+      "deploy",
+      "web",
+      "examples/app",
+      ...flags,
+      "--",
+      "node",
+      "server.js",
+    );
+    const { spec, instances } = await scheduler.running("web");
+    const release = spec.artifact?.sha256.slice(0, 12);
+    const page = await open("workers/web");
+    await expect
+      .poll(() => page.locator(".worker-facts").innerText())
+      .toContain(`127.0.0.1:${port} on agent-1`);
+    const row = await page.locator("tbody tr").first().innerText();
+    expect(row).toMatch(new RegExp(`${release}.*http ${instances[0]?.ports?.http}`, "s"));
+    for (const width of [390, 1024]) {
+      await page.setViewportSize({ width, height: 800 });
+      await expect.poll(() => page.evaluate(hidden)).toEqual([0, 0]);
+    }
+    await page.getByRole("button", { name: "Restart web/1" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Restart" }).click();
+    const after = await scheduler.running(
+      "web",
+      (now) => now.instances[1]?.pid !== instances[1]?.pid,
+    );
+    expect([after.generation, after.instances[0]?.pid]).toEqual([1, instances[0]?.pid]);
+    await page.getByRole("link", { name: "History" }).click();
+    await expect
+      .poll(() => page.locator(".generations").innerText())
+      .toContain(`${release} created`);
     await page.context().close();
   });
 });

@@ -35,6 +35,11 @@ export function formatMs(milliseconds: number): string {
   return `${digits(milliseconds)}${narrowSpace}ms`;
 }
 
+/** Shortens an artifact's checksum to the id of its release, as the command line does. */
+export function formatRelease({ sha256 }: { readonly sha256: string }): string {
+  return sha256.slice(0, 12);
+}
+
 export function formatPercent(share: number): string {
   const percent = share * 100;
   return `${percent < 10 ? digits(Number(percent.toFixed(1))) : Math.round(percent)}${narrowSpace}%`;

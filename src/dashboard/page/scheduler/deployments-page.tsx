@@ -5,7 +5,7 @@ import { Empty } from "../components/empty.tsx";
 import { Header } from "../components/header.tsx";
 import { Meter } from "../components/meter.tsx";
 import { Pill, type Tone } from "../components/pill.tsx";
-import { formatAgo, formatDuration } from "../lib/format.ts";
+import { formatAgo, formatDuration, formatRelease } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { useNow } from "../lib/use-now.ts";
 import { useScheduler } from "./live-scheduler.ts";
@@ -74,6 +74,7 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
   const { name, deployment, instances, wanted } = worker;
   const { generation, state, startedAt, progressAt, message } = deployment;
   const done = instances.filter((one) => one.generation === generation && one.ready).length;
+  const { artifact } = worker.spec;
   const isRolling = state === "rolling";
   return (
     <>
@@ -82,6 +83,11 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
           <a data-row href={linkTo(["workers", name])} title={name}>
             {name}
           </a>
+          {artifact && (
+            <code class="release" title={`Release ${artifact.sha256}`}>
+              {formatRelease(artifact)}
+            </code>
+          )}
         </th>
         <td data-label="Generation" class="number">
           {generation}

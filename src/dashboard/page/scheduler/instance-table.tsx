@@ -1,9 +1,12 @@
-// The instances of a worker or an agent, with their state, resource usage and links to their logs.
+// The instances of a worker or an agent, with their state, release, ports, usage and actions.
 
+import { useState } from "preact/hooks";
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
 import { Pill } from "../components/pill.tsx";
 import { formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
+import { usePermissions } from "../lib/use-permissions.ts";
+import { ConfirmRestart, isRestartable } from "./confirm-restart.tsx";
 import { phaseLabel, phaseTone } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";
@@ -15,36 +18,55 @@ interface InstanceTableProps {
   readonly of: "worker" | "agent";
 }
 
+interface InstanceRowProps extends Pick<InstanceTableProps, "of"> {
+  readonly instance: InstanceView;
+  readonly showsPorts: boolean;
+  /** Undefined if the user may not change the worker. */
+  readonly onRestart: (() => void) | undefined;
+}
+
 export function InstanceTable({ instances, of }: InstanceTableProps) {
+  const permissions = usePermissions();
+  const [target, setTarget] = useState<InstanceView>();
+  const showsPorts = instances.some(({ ports }) => ports !== undefined);
+  const mayChange = ({ worker }: InstanceView) =>
+    permissions.mayWrite(`scheduler/workers/${worker}`);
   return (
     <div class="table-box">
-      <table class="stacked">
+      <table class="stacked instances">
         <thead>
           <tr>
             <th>Instance</th>
             <th>State</th>
             {of === "worker" && <th>Agent</th>}
+            {showsPorts && <th>Ports</th>}
             <th class="number">Uptime</th>
             <th class="number">Restarts</th>
             <th class="number">CPU</th>
             <th class="number">Memory</th>
             <th>
-              <span class="unseen">Logs</span>
+              <span class="unseen">Actions</span>
             </th>
           </tr>
         </thead>
         <tbody>
           {instances.map((instance) => (
-            <InstanceRow key={`${instance.id} ${instance.agent}`} instance={instance} of={of} />
+            <InstanceRow
+              key={`${instance.id} ${instance.agent}`}
+              instance={instance}
+              of={of}
+              showsPorts={showsPorts}
+              onRestart={mayChange(instance) ? () => setTarget(instance) : undefined}
+            />
           ))}
         </tbody>
       </table>
+      {target && <ConfirmRestart instance={target} onClose={() => setTarget(undefined)} />}
     </div>
   );
 }
 
-function InstanceRow(props: { readonly instance: InstanceView; readonly of: "worker" | "agent" }) {
-  const { instance, of } = props;
+function InstanceRow({ instance, of, showsPorts, onRestart }: InstanceRowProps) {
   const { id, worker, slot, agent, startedAt, restarts, cpuUsed, memoryBytes, progress } = instance;
   const isAlive = startedAt !== undefined && instance.pid !== undefined;
   return (
@@ -58,6 +80,11 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
               {id}
             </a>
           )}
+          {instance.release && (
+            <code class="release" title="Release">
+              {instance.release}
+            </code>
+          )}
         </th>
         <td data-label="State" class="state">
           <Pill tone={phaseTone(instance)}>
@@ -66,6 +93,7 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
           </Pill>
         </td>
         {of === "worker" && <AgentCell agent={agent} />}
+        {showsPorts && <PortsCell instance={instance} />}
         <td data-label="Uptime" class="number">
           {isAlive ? formatDuration(Date.now() - startedAt) : "–"}
         </td>
@@ -79,6 +107,11 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
           {isAlive ? formatBytes(memoryBytes) : "–"}
         </td>
         <td class="row-actions">
+          {onRestart && isRestartable(instance) && (
+            <button type="button" class="link" aria-label={`Restart ${id}`} onClick={onRestart}>
+              Restart
+            </button>
+          )}{" "}
           {agent && (
             <a
               data-row={of === "worker" ? true : undefined}
@@ -91,11 +124,27 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
         </td>
       </tr>
       <ReasonRow
-        columns={of === "worker" ? 8 : 7}
+        columns={7 + Number(of === "worker") + Number(showsPorts)}
         reasons={[messageOf(instance, Date.now())]}
         lastLines={instance.ready ? undefined : instance.lastLines}
       />
     </>
+  );
+}
+
+function PortsCell({ instance: { ports = {}, host } }: { readonly instance: InstanceView }) {
+  const named = Object.entries(ports);
+  return (
+    <td data-label="Ports" class="ports" title={host && `Reachable at ${host}`}>
+      {named.length === 0 && "–"}
+      <div>
+        {named.map(([name, port]) => (
+          <div key={name}>
+            <span class="muted">{name}</span> {port}
+          </div>
+        ))}
+      </div>
+    </td>
   );
 }
 

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { GenerationView, HistoryView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { Confirm } from "../components/confirm.tsx";
 import { FailureNotice } from "../components/notice.tsx";
-import { formatAgo, formatDate } from "../lib/format.ts";
+import { formatAgo, formatDate, formatRelease } from "../lib/format.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
@@ -43,9 +43,10 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
           onClose={() => setTarget(undefined)}
         >
           <p>
-            Instances of {worker.name} will be replaced with the specification from{" "}
-            {formatDate(target.at)}, following the worker's update policy. The rollback creates a
-            new generation, so no history is lost.
+            Instances of {worker.name} will be replaced with the{" "}
+            {target.spec.artifact && "code and "}specification from {formatDate(target.at)},
+            following the worker's update policy. The rollback creates a new generation, so no
+            history is lost.
           </p>
         </Confirm>
       )}
@@ -57,12 +58,17 @@ function Generation(props: {
   readonly generation: GenerationView;
   readonly onRollBack: (() => void) | undefined;
 }) {
-  const { generation, at, by, reason, isCurrent, changes } = props.generation;
+  const { generation, at, by, reason, isCurrent, changes, spec } = props.generation;
   return (
     <li>
       <div class="generation-head">
         <strong class="number">{generation}</strong>
         <span>
+          {spec.artifact && (
+            <>
+              <code title={spec.artifact.sha256}>{formatRelease(spec.artifact)}</code>{" "}
+            </>
+          )}
           {reason} <span class="muted">by {by || "an unknown user"} ·</span>{" "}
           <time class="muted" title={formatDate(at)}>
             {formatAgo(at)}

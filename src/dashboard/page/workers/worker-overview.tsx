@@ -2,7 +2,7 @@
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { Empty } from "../components/empty.tsx";
-import { formatAgo, formatBytes, formatDate, formatPercent } from "../lib/format.ts";
+import { formatAgo, formatBytes, formatDate, formatPercent, formatRelease } from "../lib/format.ts";
 import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { RunTable } from "./run-table.tsx";
 
@@ -26,9 +26,12 @@ export function WorkerOverview({ worker }: { readonly worker: WorkerView }) {
 
 function Facts({ worker }: { readonly worker: WorkerView }) {
   const { spec, nextRunAt, generation, changedAt, changedBy } = worker;
-  const { run, directory, user, schedule, resources, dependsOn } = spec;
+  const { run, artifact, directory, user, schedule, resources, dependsOn } = spec;
   const facts = {
     Command: <code title={commandOf(run)}>{commandOf(run)}</code>,
+    Address: spec.expose && <Addresses worker={worker} />,
+    Release: artifact && <code title={artifact.sha256}>{formatRelease(artifact)}</code>,
+    Source: artifact?.url && <code>{artifact.url.split("?")[0]}</code>,
     Directory: directory && <code>{directory}</code>,
     User: user,
     "Processes per instance": "command" in run && run.cluster?.processes,
@@ -56,6 +59,28 @@ function Facts({ worker }: { readonly worker: WorkerView }) {
           </div>
         ))}
     </dl>
+  );
+}
+
+/** Shows each stable address with the agents that listen on it. Failures are listed as problems. */
+function Addresses({ worker: { addresses = [], spec } }: { readonly worker: WorkerView }) {
+  const listeners = new Map<string, string[]>();
+  for (const { address, agent, state } of addresses) {
+    if (state === "listening") listeners.set(address, [...(listeners.get(address) ?? []), agent]);
+  }
+  if (listeners.size === 0)
+    return <span class="muted">No agent listens on port {spec.expose?.port}</span>;
+  return (
+    <>
+      {[...listeners].map(([address, agents]) => (
+        <div key={address}>
+          <code>{address}</code>{" "}
+          <span class="muted" title={agents.join(", ")}>
+            on {agents.length > 1 ? `${agents.length} agents` : agents[0]}
+          </span>
+        </div>
+      ))}
+    </>
   );
 }
 

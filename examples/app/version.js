@@ -1,0 +1,2 @@
+// The tour replaces this file to get a new version of the code.
+export const version = "one";
