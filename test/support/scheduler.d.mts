@@ -15,6 +15,8 @@ export interface SchedulerOptions {
   readonly portalCommand?: readonly string[];
   readonly agents?: number;
   readonly transfers?: number;
+  /** If false, only the Transfers campaign to be the planner. Defaults to true. */
+  readonly agentsPlan?: boolean;
   /** The agents' lease TTL. Defaults to 20 s, as in production. */
   readonly leaseTtlMs?: number;
 }

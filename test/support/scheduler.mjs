@@ -46,11 +46,13 @@ class Scheduler {
 
   async start() {
     const { agents = 3, transfers = 2, leaseTtlMs = 20_000, command } = this.#options;
+    const { agentsPlan = true } = this.#options;
     const endpoints = ["--endpoints", this.cluster.endpoints.join(",")];
     for (let at = 1; at <= agents; at += 1) {
       const name = `agent-${at}`;
       const words = ["agent", "--name", name, "--data-dir", join(this.folder, name)];
       const more = ["--lease-ttl", `${leaseTtlMs}ms`, "--stop-workers"];
+      if (!agentsPlan) more.push("--no-plan");
       this.agents.push(new SchedulerProcess(name, [...command, ...words, ...more, ...endpoints]));
     }
     for (const port of await freePorts(transfers)) {
@@ -66,7 +68,7 @@ class Scheduler {
     // Start the agents first, so that they precede the Transfers in the planner election.
     for (const agent of this.agents) agent.start();
     await waitFor(
-      async () => (await this.#candidates()).length === agents,
+      async () => (await this.#candidates()).length === (agentsPlan ? agents : 0),
       () => this.agents.map(({ output }) => output).join("\n"),
     );
     for (const transfer of this.transfers) transfer.start();

@@ -1,0 +1,109 @@
+// Deploys a web server with the command line to two agents that have separate data directories,
+// while clients keep sending requests to its stable address. No request may fail.
+
+import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { Agent, get } from "node:http";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { patienceMs } from "../../src/base/testing/patience.ts";
+import type { WorkerView } from "../../src/scheduler/transfer/api.ts";
+import { freePorts } from "../support/free-ports.mjs";
+import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
+import { measureStretch } from "../support/stretch.ts";
+
+let scheduler: Scheduler;
+
+beforeAll(async () => {
+  const leaseTtlMs = 10_000 * Math.min(measureStretch(), 4);
+  scheduler = await startScheduler({ kinds: ["portal"], agents: 2, agentsPlan: false, leaseTtlMs });
+});
+afterAll(() => scheduler?.stop(), 60_000);
+
+/** Runs `portal worker deploy` on a copy of the example, which is deleted afterwards. */
+async function deploy(versionFile: string, ...words: string[]): Promise<string> {
+  const app = join(scheduler.folder, "app");
+  cpSync(join(import.meta.dirname, "../../examples/app"), app, { recursive: true });
+  writeFileSync(join(app, "version.js"), versionFile);
+  try {
+    return await scheduler.portal("worker", "deploy", "web", app, ...words);
+  } finally {
+    rmSync(app, { recursive: true });
+  }
+}
+
+const version = (name: string) => `export const version = "${name}";`;
+
+/** Resolves to the version that answered, or to a description of the failure. */
+function ask(port: number, agent: Agent | false): Promise<string> {
+  return new Promise<string>((resolve, reject) => {
+    const signal = AbortSignal.timeout(patienceMs);
+    get({ host: "127.0.0.1", port, agent, signal }, (response) => resolve(text(response))).on(
+      "error",
+      reject,
+    );
+  }).then((body) => /^hello from version (\w+)\n$/.exec(body)?.[1] ?? `body: ${body}`, String);
+}
+
+/** Sends requests from clients with and without keep-alive, and collects the distinct answers. */
+function startLoad(port: number) {
+  const answers = new Set<string>();
+  const keepAlive = new Agent({ keepAlive: true });
+  let isStopped = false;
+  const clients = [keepAlive, keepAlive, false as const].map(async (agent) => {
+    for (; !isStopped; await sleep(20)) answers.add(await ask(port, agent));
+  });
+  return {
+    answers,
+    async [Symbol.asyncDispose]() {
+      isStopped = true;
+      await Promise.all(clients);
+      keepAlive.destroy();
+    },
+  };
+}
+
+test("new code, broken code and a rollback lose no request, even if an agent and the planner die", async () => {
+  const [port = 0] = await freePorts(1);
+  const flags = ["--count", "3", "--port", `${port}`, "--check", "/health"];
+  const timing = ["update.healthyMs=1s", "update.deadlineMs=10m"];
+  await deploy(version("one"), ...flags, ...timing, "--", "node", "server.js");
+  const first = await scheduler.running("web", ({ addresses = [] }) =>
+    addresses.some(({ state }) => state === "standby"),
+  );
+  expect(new Set(first.instances.map(({ agent }) => agent)).size).toBe(2);
+  await using load = startLoad(port);
+  await expect.poll(() => [...load.answers]).toEqual(["one"]);
+
+  // Both agents share this machine, so one of them listens. Its death would close the clients'
+  // connections, so the test kills the other.
+  const standby = first.addresses?.find(({ state }) => state === "standby")?.agent;
+  const agent = scheduler.agents.find(({ name }) => name === standby);
+  const planner = await scheduler.planner();
+  const update = deploy(version("two"));
+  await scheduler.until<WorkerView>("/manage/workers/web", ({ instances }) =>
+    instances.some(({ generation, ready }) => generation === 2 && ready),
+  );
+  await Promise.all([agent?.kill(), planner.kill()]);
+  const halfway = await scheduler.call("GET", "/manage/workers/web");
+  expect(halfway.deployment).toMatchObject({ generation: 2, state: "rolling" });
+  expect(await update).toContain("web is running: 3 of 3 ready");
+  expect([await ask(port, false), [...load.answers]]).toEqual(["two", ["one", "two"]]);
+
+  agent?.start();
+  await scheduler.until(
+    "/manage/agents",
+    ({ agents }) => agents.filter(({ state }) => state === "ready").length === 2,
+  );
+  const pids = (worker: WorkerView) => worker.instances.map(({ pid }) => pid);
+  const serving = pids(await scheduler.running("web"));
+  const broken = `${version("three")} throw new Error("broken on purpose");`;
+  await expect(deploy(broken)).rejects.toThrow(
+    /exited with status 1:.*web was rolled back: .*exited with code 1.*broken on purpose/s,
+  );
+  expect(pids(await scheduler.call("GET", "/manage/workers/web"))).toEqual(serving);
+
+  await scheduler.portal("worker", "rollback", "web", "--wait");
+  expect([await ask(port, false), [...load.answers]]).toEqual(["one", ["one", "two"]]);
+});
