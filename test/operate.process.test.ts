@@ -139,6 +139,12 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       for m in m1 m2 m3; do stop $m.yaml; start $m.yaml; healthy; done`,
     finish: `wait $puts; cat puts.txt; test "$(grep -cx OK puts.txt)" = 40`,
   },
+  "scheduler/README.md": {
+    setUp: `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`,
+    before: [["app/version.js", "while curl -sf 127.0.0.1:8080; do sleep 0.2; done &\nload=$!"]],
+    // The loop ends at the first failed request, and then there is nothing to kill.
+    finish: "kill $load; stop node-1",
+  },
   "start/quickstart.md": {
     setUp: `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`,
     finish: "stop node-1",
