@@ -57,6 +57,14 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
+  test("runs a schedule now", async () => {
+    await create("yearly", "true", { kind: "job", schedule: { cron: "@yearly" } });
+    const page = await open("workers/yearly");
+    await page.getByRole("button", { name: "Run now" }).click();
+    await page.getByRole("cell", { name: "succeeded" }).waitFor();
+    await page.context().close();
+  });
+
   test("filters a log by stream, searches beyond the visible lines and downloads all of it", async () => {
     await scheduler.running(long);
     const page = await open(`workers/${long}?tab=logs&stream=stderr`);

@@ -53,3 +53,13 @@ test("shows a difference at the end of a long value", async () => {
   const run = (last: string) => ({ run: { shell: `${"x".repeat(500)} ${last}` } });
   expect((await changesOf(run("old"), run("new")))?.join()).toMatch(/x old" -> \.\.\.x+ new"$/);
 });
+
+test("hides the password of a URL in a command", async () => {
+  const run = (url: string) => ({ run: { shell: `migrate ${url}` } });
+  expect(await changesOf(run("pg://u:s1@a"), run("pg://u:s2@b"))).toEqual([
+    'run.shell: "migrate pg://u:(hidden)@a" -> "migrate pg://u:(hidden)@b"',
+  ]);
+  expect(await changesOf(run("pg://u:s1@a"), run("pg://u:s2@a"))).toEqual([
+    "the password in a URL has changed",
+  ]);
+});

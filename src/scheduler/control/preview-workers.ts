@@ -2,6 +2,7 @@
 // writes to itself, so a preview cannot disagree with the change, and fails for the same reasons.
 
 import { keys, prefixes } from "../model/keys.ts";
+import { specsDiffer } from "../model/spec-changes.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Entry, Store } from "../store/store.ts";
 import type { AppliedView } from "../transfer/operations-api.ts";
@@ -11,6 +12,7 @@ import type { Author } from "./worker-changes.ts";
 
 /** Names of variables whose values are hidden, although they are not declared as secrets. */
 const secretName = /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|AUTH|PRIVATE|SALT|DSN|WEBHOOK/i;
+const urlPassword = /(:\/\/[^/:@\s]*:)[^@\s]{1,1000}@/g;
 
 /**
  * Returns what `applyWorkers` would, and writes nothing. `uploads` are the checksums of the
@@ -53,6 +55,8 @@ export function appliedView({ record, previous, isNew, existed }: Applied): Appl
         "",
       )
     : differences({ environment: {} }, { run, count, environment }, "");
+  const hasOnlyHidden = before && changes.length === 0 && specsDiffer(before, spec);
+  if (hasOnlyHidden) changes.push("the password in a URL has changed");
   const isStarted = !stopped && spec.count > 0 && !spec.schedule;
   return {
     name: spec.name,
@@ -68,10 +72,14 @@ function withoutSecrets(
   placeholder: (name: string, value: string) => string,
 ): WorkerSpec {
   const variables = Object.entries(spec.environment).map(([name, value]) => {
-    const hasPassword = /:\/\/[^/:@\s]*:[^@\s]{1,1000}@/.test(value);
+    const hasPassword = value.search(urlPassword) >= 0;
     return [name, isSecret(name) || hasPassword ? placeholder(name, value) : value];
   });
-  return { ...spec, environment: Object.fromEntries(variables) };
+  const text = JSON.stringify({ ...spec, environment: Object.fromEntries(variables) });
+  // Commands, checks and artifacts can contain URLs as well.
+  return JSON.parse(text, (_, value) =>
+    typeof value === "string" ? value.replace(urlPassword, "$1(hidden)@") : value,
+  );
 }
 
 /** Returns a store whose commits succeed. Only its own reads of a worker's key see them. */

@@ -24,7 +24,7 @@ export interface Remaining {
 }
 
 export interface GoalOptions {
-  /** Limits the whole wait. Without it, the wait fails after a minute without progress. */
+  /** Limits the whole wait. Without it, the wait fails after a long time without progress. */
   readonly timeoutMs?: number | undefined;
   readonly signal: AbortSignal;
   readonly onProgress?: (text: string) => void;
@@ -57,7 +57,11 @@ export async function waitForGoal(
     if (isBusy || !seen.has(text)) progressMs = ms;
     if (!seen.has(text)) onProgress?.(text);
     seen.add(text);
-    if (timeoutMs === undefined ? ms - progressMs <= stalledMs : ms - startedMs <= timeoutMs) {
+    if (
+      timeoutMs === undefined
+        ? ms - progressMs <= maxStallMs(watch.cluster, workers)
+        : ms - startedMs <= timeoutMs
+    ) {
       continue;
     }
     await watch.confirm();
@@ -70,4 +74,13 @@ export async function waitForGoal(
     });
   }
   return false;
+}
+
+/** Returns a minute plus the pauses that the workers' own settings can cause in a healthy move. */
+function maxStallMs({ workers }: ClusterState, names: readonly string[]): number {
+  const pausesMs = names.map((name) => {
+    const spec = workers.get(name)?.record?.value.spec;
+    return spec ? spec.update.healthyMs + spec.stop.timeoutMs + (spec.stop.drainMs ?? 0) : 0;
+  });
+  return stalledMs + pausesMs.reduce((a, b) => Math.max(a, b), 0);
 }
