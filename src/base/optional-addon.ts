@@ -22,6 +22,16 @@ export function optionalAddon<Name extends AddonName>(name: Name): Addons[Name] 
   }
 }
 
+/** Returns the first line of the error with which an addon fails to load. */
+export function addonFailure(name: AddonName): string | undefined {
+  try {
+    loadAddon(name);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message.split("\n")[0];
+  }
+}
+
 /** Returns the message that tells the user about a missing addon. */
 export function missingAddonText(name: AddonName): string {
   const work = name === "@node-rs/crc32" ? "checksums and password checks" : "password checks";

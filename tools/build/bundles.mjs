@@ -34,6 +34,9 @@ export const agentPrograms = [
   "src/scheduler/worker/run-threads",
 ];
 
+/** A file of each package that only the bundles of threads contain, for the list of licences. */
+export const threadPackages = [join(root, "node_modules/bcryptjs/index.js")];
+
 export const nativePackages = ["@node-rs/bcrypt", "@node-rs/crc32"];
 
 /**
@@ -49,7 +52,7 @@ const nodeCheck = `{
 const realTimers = Object.fromEntries(
   [
     ...["setTimeout", "clearTimeout", "setInterval", "clearInterval", "setImmediate"],
-    ...["queueMicrotask", "performance", "process.nextTick"],
+    ...["queueMicrotask", "performance", "process.hrtime", "process.nextTick"],
   ].map((name) => [name, [join(root, "src/io/time/real-timers.ts"), name.split(".").at(-1)]]),
 );
 

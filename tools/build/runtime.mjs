@@ -12,6 +12,7 @@ import {
   entries,
   libraryOptions,
   provideRequire,
+  threadPackages,
 } from "./bundles.mjs";
 import { licensesOf } from "./licenses.mjs";
 
@@ -27,7 +28,10 @@ const files = new Map([
   ["program/launch.cjs", (await bundleAlone("src/launch/from-package.ts")).code],
   [provideRequire, readFileSync(join(root, "tools/build/provide-require.mjs"))],
   ["src/main.js", 'import "../program/launch.cjs";\n'],
-  ["THIRD-PARTY-LICENSES", licensesOf(chunks.flatMap((chunk) => chunk.moduleIds))],
+  [
+    "THIRD-PARTY-LICENSES",
+    licensesOf([...chunks.flatMap((chunk) => chunk.moduleIds), ...threadPackages]),
+  ],
 ]);
 for (const [name, text] of files) {
   mkdirSync(dirname(join(dist, name)), { recursive: true });

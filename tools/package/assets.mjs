@@ -10,6 +10,7 @@ import {
   bundleProgram,
   bundleThread,
   nativePackages,
+  threadPackages,
   threads,
 } from "../build/bundles.mjs";
 import { licensesOf } from "../build/licenses.mjs";
@@ -42,6 +43,7 @@ export async function gatherAssets() {
   assets.set("assets.json", JSON.stringify([...assets.keys()]));
   const sources = [
     ...chunks.flatMap((chunk) => chunk.moduleIds),
+    ...threadPackages,
     ...addons.map((name) => require.resolve(name)),
   ];
   return { main: main.code, assets, licenses: licensesOf(sources) };

@@ -36,6 +36,7 @@ export const clearTimeout = originalOf(real, "clearTimeout");
 export const setInterval = originalOf(real, "setInterval");
 export const clearInterval = originalOf(real, "clearInterval");
 export const queueMicrotask = originalOf(globalThis, "queueMicrotask");
+export const hrtime = originalOf(host, "hrtime");
 export const performance = { now: nodePerformance.now.bind(nodePerformance) };
 export const setImmediate = timers.setImmediate.name.startsWith("bound #")
   ? yieldThen

@@ -1,7 +1,12 @@
 // Reports that a member runs without a native addon.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
-import { type AddonName, missingAddonText, warnOfMissingAddon } from "../../base/optional-addon.ts";
+import {
+  type AddonName,
+  addonFailure,
+  missingAddonText,
+  warnOfMissingAddon,
+} from "../../base/optional-addon.ts";
 import { installation } from "../../io/installation.ts";
 
 /**
@@ -12,5 +17,5 @@ export function reportMissingAddon(name: AddonName, log: Logger): void {
   const text = missingAddonText(name);
   if (installation.isBundled()) log.named("api/server").info(text);
   else if (log === silentLogger) warnOfMissingAddon(name);
-  else log.named("api/server").warn(text);
+  else log.named("api/server").warn(text, { cause: addonFailure(name) });
 }
