@@ -7,6 +7,8 @@ import { checkTimeoutMs, Project } from "./project.mjs";
 
 const node = process.execPath;
 
+export const download = () => needPackages({ bubblewrap: "bwrap" });
+
 export async function run({ checks, folder }) {
   const check = (name, body) => checks.check(name, body, checkTimeoutMs);
   const [complete, withoutAddons] = [
@@ -46,9 +48,10 @@ export async function run({ checks, folder }) {
  * file, variables or a network beyond loopback.
  */
 function sandboxFor(folder) {
-  needPackages({ bubblewrap: "bwrap" });
+  download();
   const libraries = String(execFileSync("ldd", [node])).match(/\/\S+/g);
-  const visible = [node, ...new Set(libraries.map(dirname)), ...sharedFilesOfNode];
+  // Debian's Node keeps some of its built-in modules in /usr/share.
+  const visible = [node, ...new Set(libraries.map(dirname)), "/usr/share/nodejs"];
   const prefix = [
     ...["bwrap", "--unshare-all", "--die-with-parent", "--uid", "65532", "--clearenv"],
     ...visible.flatMap((path) => ["--ro-bind-try", path, path]),
@@ -61,6 +64,3 @@ function sandboxFor(folder) {
     return undefined;
   }
 }
-
-/** Debian's Node keeps some of its built-in modules here. */
-const sharedFilesOfNode = ["/usr/share/nodejs"];

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { root } from "../../tools/support.mjs";
-import { checkLog, checkTimeoutMs, Project } from "./project.mjs";
+import { checkLog, checkTimeoutMs, lockedPackages, Project } from "./project.mjs";
 
 const node = process.execPath;
 const flags = { "io-threads": "1" };
@@ -30,6 +30,8 @@ const bundlers = {
     return join(path, "main.js");
   },
 };
+
+export const download = () => lockedPackages("project");
 
 export async function run({ checks, folder }) {
   const project = new Project(folder, { hasTools: true });

@@ -1,7 +1,9 @@
 // Runs Portal on platforms other than Node on Linux x64. Each part installs what it needs. See
 // docs/reference/platforms.md.
 //
-//     npm run test:platforms [-- PART ...]
+//     npm run test:platforms [-- [--download] PART ...]
+//
+// `--download` only installs what the parts need, so that CI can do that beside other work.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +13,8 @@ import { createChecks } from "../support/checks.mjs";
 
 /**
  * The module of each part exports `run({ checks, folder })`, where `folder` is an empty directory. If
- * `run` rejects, for example because a download fails, that counts as one failure.
+ * `run` rejects, for example because a download fails, that counts as one failure. The module also
+ * exports `download()`.
  */
 const parts = {
   wine: () => import("./wine.mjs"),
@@ -23,10 +26,17 @@ const parts = {
   arm64: async () => (await import("./runtimes.mjs")).arm64,
 };
 
-const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(parts);
+const words = process.argv.slice(2).filter((word) => word !== "--download");
+const names = words.length > 0 ? words : Object.keys(parts);
 for (const name of names) {
   if (!Object.hasOwn(parts, name))
     fail(`there is no part "${name}". The parts are: ${Object.keys(parts).join(", ")}`);
+}
+
+if (process.argv.includes("--download")) {
+  for (const name of names) (await parts[name]()).download();
+  say(`downloaded the packages for: ${names.join(", ")}`);
+  process.exit();
 }
 
 ensureBuilt();

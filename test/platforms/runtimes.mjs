@@ -4,17 +4,22 @@ import { join } from "node:path";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { checkTimeoutMs, lockedPackages, Project } from "./project.mjs";
 
+const download = () => lockedPackages("runtimes");
+const libraries = "/usr/aarch64-linux-gnu";
+
 export const bun = {
+  download,
   async run({ checks, folder }) {
-    const command = [join(lockedPackages("runtimes"), "@oven/bun-linux-x64/bin/bun"), "main.mjs"];
+    const command = [join(download(), "@oven/bun-linux-x64/bin/bun"), "main.mjs"];
     const env = { DO_NOT_TRACK: "1", BUN_RUNTIME_TRANSPILER_CACHE_PATH: "0" };
     await checkRuntime("Bun", command, { checks, project: new Project(folder), env });
   },
 };
 
 export const deno = {
+  download,
   async run({ checks, folder }) {
-    const run = [join(lockedPackages("runtimes"), "@deno/linux-x64-glibc/deno"), "run"];
+    const run = [join(download(), "@deno/linux-x64-glibc/deno"), "run"];
     const env = { DENO_NO_UPDATE_CHECK: "1", DENO_DIR: join(folder, "deno"), NO_COLOR: "1" };
     const project = new Project(folder);
     await checkRuntime("Deno", [...run, "--allow-all", "main.mjs"], { checks, project, env });
@@ -29,14 +34,16 @@ export const deno = {
 };
 
 export const arm64 = {
-  async run({ checks, folder }) {
-    const libraries = "/usr/aarch64-linux-gnu";
+  download() {
     needPackages({
       "qemu-user": "qemu-aarch64",
       "libc6-arm64-cross": `${libraries}/lib/libc.so.6`,
       "libstdc++6-arm64-cross": `${libraries}/lib/libstdc++.so.6`,
     });
-    const packages = lockedPackages("runtimes");
+    return download();
+  },
+  async run({ checks, folder }) {
+    const packages = arm64.download();
     const project = new Project(folder);
     const addons = "node_modules/@node-rs";
     cpSync(join(packages, "@node-rs"), join(project.portal, addons), { recursive: true });

@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/support.mjs";
-import { checkTimeoutMs, Project } from "./project.mjs";
+import { checkTimeoutMs, lockedPackages, Project } from "./project.mjs";
 
 const node = process.execPath;
+
+export const download = () => lockedPackages("project");
 
 export async function run({ checks, folder }) {
   const project = new Project(folder, { hasTools: true });

@@ -5,12 +5,17 @@ import { cpSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { lockHash, root } from "../../tools/support.mjs";
 import { installed } from "./downloads.mjs";
-import { forWindows, WineMachine } from "./wine-machine.mjs";
+import { forWindows, installWineAndNode, WineMachine } from "./wine-machine.mjs";
 
 const copied = [
   ...["bin", "dist", "examples", "proto", "tools", "test/platforms/windows"],
   ...["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"],
 ];
+
+export function download() {
+  installWineAndNode();
+  windowsPackages();
+}
 
 export async function run({ checks, folder }) {
   const machine = new WineMachine(folder);
@@ -40,13 +45,17 @@ function copyCheckout(clone) {
       recursive: true,
       filter: (path) => path === join(root, name),
     });
+  cpSync(windowsPackages(), join(clone, "node_modules"), { recursive: true });
+  writeFileSync(join(clone, "node_modules/.portal-installed"), lockHash());
+  const later = new Date(Date.now() + 1_000);
+  utimesSync(join(clone, "dist/.stamp"), later, later);
+}
+
+/** Returns a node_modules directory with Portal's dependencies for Windows. */
+function windowsPackages() {
   const { dependencies, optionalDependencies } = JSON.parse(
     readFileSync(join(root, "package.json"), "utf8"),
   );
   const packages = Object.entries({ ...dependencies, ...optionalDependencies });
-  const modules = installed([...forWindows, ...packages.map((pair) => pair.join("@"))]);
-  cpSync(modules, join(clone, "node_modules"), { recursive: true });
-  writeFileSync(join(clone, "node_modules/.portal-installed"), lockHash());
-  const later = new Date(Date.now() + 1_000);
-  utimesSync(join(clone, "dist/.stamp"), later, later);
+  return installed([...forWindows, ...packages.map((pair) => pair.join("@"))]);
 }

@@ -27,7 +27,7 @@ export async function runJob(step, folder, flags = {}) {
   };
   const portal = await Portal.start({
     dataDir: join(folder, "data"),
-    flags: { "bcrypt-cost": "4", ...flags },
+    flags: { "bcrypt-cost": "4", "warning-unary-request-duration": "2m", ...flags },
     log,
   });
   try {
@@ -62,12 +62,15 @@ async function restart({ client, endpoints }) {
     assert.equal((await client.get(`key/${index}`, patient)).text, valueAt(index));
   assert.equal((await client.get("late/0", patient)).text, "x");
 
-  // Only a compaction of more than a megabyte runs on the compaction thread.
+  // Only an LSM compaction of more than a megabyte runs on the compaction thread.
   for (let round = 0; round < 2; round++) {
     const keys = Array.from({ length: 1_000 }, (_, index) => `many/${2 * index + round}`);
     await Promise.all(keys.map((key) => client.put(key, randomBytes(1_500), patient)));
-    await client.maintenance.defragment(patient);
+    // This flushes the memtable.
+    const { revision } = await client.put("round", `${round}`, patient);
+    await client.kv.compact(revision, { physical: true, ...patient });
   }
+  await client.maintenance.defragment(patient);
 
   for (const path of ["/health", "/metrics", "/debug/vars"])
     assert.equal(await statusOf(endpoints[0] + path), 200, path);
