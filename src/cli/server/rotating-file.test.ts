@@ -1,6 +1,6 @@
 // Tests that log rotation follows lumberjack's rules for names, counts, ages and compression.
 
-import { openSync } from "node:fs";
+import { openSync, renameSync } from "node:fs";
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { RotatingFile } from "./rotating-file.ts";
 
 vi.mock("node:fs", async (original) => {
   const fs = await original<typeof import("node:fs")>();
-  return { ...fs, openSync: vi.fn(fs.openSync) };
+  return { ...fs, openSync: vi.fn(fs.openSync), renameSync: vi.fn(fs.renameSync) };
 });
 
 let folder: string;
@@ -55,6 +55,18 @@ test("rotates a full file to a timestamped name without losing lines", async () 
   );
   expect(texts).toEqual([line("a"), line("b"), line("c")]);
   expect((await stat(join(folder, "log", "etcd.log"))).mode & 0o777).toBe(0o600);
+});
+
+test("keeps writing while another program prevents the rename", async () => {
+  const file = open();
+  file.write(line("a"));
+  vi.mocked(renameSync).mockImplementationOnce(() => {
+    throw Object.assign(new Error("busy"), { code: "EBUSY" });
+  });
+  for (const mark of ["b", "c"]) file.write(line(mark));
+  await file.waitForCleanup();
+  const [backup = ""] = await names();
+  expect(await readFile(join(folder, "log", backup), "utf8")).toBe(line("a") + line("b"));
 });
 
 test("does not overwrite a backup when it rotates several times in one millisecond", async () => {

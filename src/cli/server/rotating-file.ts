@@ -66,7 +66,13 @@ export class RotatingFile {
     for (let later = 1; exists(backup) || exists(`${backup}.gz`); later++) {
       backup = this.#backupPath(new Date(this.#now().getTime() + later));
     }
-    renameSync(path, backup);
+    try {
+      renameSync(path, backup);
+    } catch (error) {
+      // On Windows, a log viewer can hold the file. It then grows until a later line finds it free.
+      if ((error as NodeJS.ErrnoException).code === "EBUSY") return;
+      throw error;
+    }
     // Close the old descriptor only after the new file is open. Otherwise a failed open would leave
     // a stale descriptor number, and later lines would go to whichever file reuses it.
     const full = this.#file;

@@ -1,9 +1,10 @@
 // Opens the server's log on the destinations in --log-outputs: standard error, standard output or
 // files.
 
-import { openSync, writeSync } from "node:fs";
+import { fstatSync, openSync, writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
+import { requireFile } from "../../io/disk/disk.ts";
 import { preciseWallClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { LogSettings } from "../../store/config/log-settings.ts";
@@ -59,6 +60,7 @@ function fileWriter(path: string, rotation: LogSettings["rotation"]): LineWriter
     return (line) => rotating.write(line);
   }
   const file = openSync(path, "a", 0o600);
+  requireFile(fstatSync(file));
   return (line) => {
     writeSync(file, line);
   };

@@ -233,12 +233,18 @@ class SystemFile implements DiskFile {
   }
 
   async size(): Promise<number> {
-    return (await settle<fs.Stats>((done) => fs.fstat(this.#descriptor, done))).size;
+    return requireFile(await settle<fs.Stats>((done) => fs.fstat(this.#descriptor, done))).size;
   }
 
   close(): Promise<void> {
     return settleVoid((done) => fs.close(this.#descriptor, done));
   }
+}
+
+/** Throws EISDIR for a directory, which Windows opens like an empty file. */
+export function requireFile(stats: fs.Stats): fs.Stats {
+  if (!stats.isDirectory()) return stats;
+  throw Object.assign(new Error("EISDIR: illegal operation on a directory"), { code: "EISDIR" });
 }
 
 export function readNow(

@@ -1,7 +1,7 @@
 // Reads the files for an import: the one that the user named, and any that it refers to.
 
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
-import { join } from "node:path";
+import { join, parse, sep } from "node:path";
 import { parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { ImportError } from "./draft.ts";
 
@@ -52,8 +52,9 @@ export function readText(path: string): string | undefined {
 
 /** Expands an absolute glob pattern with `*`, `?` and `[...]` to a sorted list of paths. */
 export function matchFiles(pattern: string): string[] {
-  let paths = ["/"];
-  for (const part of pattern.split("/")) {
+  const { root } = parse(pattern);
+  let paths = [root];
+  for (const part of pattern.slice(root.length).replaceAll(sep, "/").split("/")) {
     const isPattern = /[*?[]/.test(part);
     paths = paths.flatMap((folder) =>
       (isPattern ? matchingNames(part, folder) : [part]).map((name) => join(folder, name)),

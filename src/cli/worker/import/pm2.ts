@@ -3,7 +3,7 @@
 
 import { existsSync, statSync } from "node:fs";
 import { availableParallelism, homedir } from "node:os";
-import { basename, dirname, extname, join, parse, resolve } from "node:path";
+import { basename, delimiter, dirname, extname, join, parse, resolve } from "node:path";
 import { parseDuration } from "../../../base/text/durations.ts";
 import { isProgram } from "../../../io/process/spawn-checks.ts";
 import {
@@ -149,7 +149,7 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
   const flags = wordsOf(draft.take("node_args", "interpreter_args", "interpreterArgs"));
   const find = (name: string) =>
     searchPath
-      .split(":")
+      .split(delimiter)
       .map((at) => join(at, name))
       .find(isProgram);
   // pm2 tries the app's directory and then the PATH. If the script is in neither on this machine,
