@@ -6,7 +6,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { patience } from "./src/base/testing/patience.ts";
-import { withSlashes } from "./tools/platform.mjs";
+import { isWindows, withSlashes } from "./tools/platform.mjs";
 import { root } from "./tools/support.mjs";
 import { compiledModules } from "./tools/test/compiled-modules.mjs";
 import { isolationOf, isTestFile } from "./tools/test/kinds.mjs";
@@ -22,6 +22,7 @@ const tests = PORTAL_TEST_LIST
 
 const common = {
   pool: "forks",
+  setupFiles: isWindows ? ["tools/test/skip-posix.mjs"] : [],
   // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
   testTimeout: 600_000,
   hookTimeout: 300_000,

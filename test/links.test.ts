@@ -1,6 +1,6 @@
 // Checks that every link between the documents points to an existing file and heading.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { dirname, join, relative, sep } from "node:path";
 import { expect, test } from "vitest";
 
 const root = dirname(import.meta.dirname);
@@ -15,7 +15,7 @@ test("no link between the documents is dead", () => {
 
 test("the manual's index links to every page", () => {
   const index = proseOf("docs/README.md");
-  const pages = documentsIn("docs").map((page) => relative("docs", page));
+  const pages = documentsIn("docs").map((page) => relative("docs", page).replaceAll(sep, "/"));
   expect(pages.filter((page) => !index.includes(`](${page})`))).toEqual(["README.md"]);
 });
 

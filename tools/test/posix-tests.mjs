@@ -1,24 +1,64 @@
-// Lists the test files that cannot run on Windows, with the reason. The runner omits them there and
-// prints the reasons. A single test in a portable file uses `needsPosix` (src/io/testing) instead.
+// Lists the tests that cannot run on Windows, with the reasons. The runner omits whole files and
+// prints why, and skip-posix.mjs skips single tests.
 import { kindOf } from "./kinds.mjs";
 
 /** The process tests that use neither a shell nor signals. */
 const portableProcessTests = ["tools/docs/"];
 
-/** Returns why a test file needs POSIX, or undefined if it does not. */
-export function posixReason(path) {
+/** For each reason, the start of a file's path and then parts of test titles. No title means all. */
+export const posixTests = {
+  "they need Unix sockets": [
+    ["src/io/net/socket-folder.", "sockets of a deep directory"],
+    ["src/rpc/grpc-js/connections.", "fails without a server"],
+    ["src/rpc/http2/listener.", "serves on a Unix socket"],
+    ["src/scheduler/worker/agent-link.", "resends readiness"],
+  ],
+  "they need file modes, symbolic links or names that Windows forbids": [
+    ["src/io/archive/pack-directory.", "the archive ignores times", "makes an absolute link"],
+    ["src/io/archive/unpack-archive.", "unpacks files, executable bits", "no combination of paths"],
+    ["src/rpc/grpc/schema/proto-source.", "loads a file once"],
+    ["src/store/config/file-reloader.", "retargeted symlink"],
+    ["src/store/config/sources/file-formats.", "unless that exact directory exists"],
+    ["src/store/config/tls/server-tls.", "--auto-tls generates a certificate once"],
+  ],
+  "they replace or remove a file that is open": [
+    ["src/cli/server/rotating-file."],
+    ["src/io/disk/gradual-remover."],
+    ["test/micro/no-silent-loss.", "keeps a record that replaces an expired one"],
+  ],
+  "they expect POSIX paths or commands": [
+    ["src/cli/tool-name.", "finds the command name"],
+    ["src/cli/worker/import-action."],
+    ["src/rpc/grpc/schema/load-proto.", "names a missing or malformed file"],
+    ["src/scheduler/agent/orphan-reaper.", "kills a process that left"],
+    ["src/scheduler/agent/worker-channel.", "ignores invalid messages"],
+    ["src/store/member/disk-health."],
+    ["src/store/member/snapshot/snapshot.", "a crash at any step", "that no database holds"],
+    ["src/store/storage/lsm/lsm-backend.", "detects a flipped bit"],
+    ["src/store/wal/wal.", "reports a truncated or missing segment"],
+  ],
+  "they need a boot ID": [["src/micro/store/file-store.", "when the wall clock jumps"]],
+};
+
+/** Returns why a test needs POSIX, or undefined. Without a title, it answers for the whole file. */
+export function posixReason(path, title = "") {
   if (kindOf(path) === "process" && !portableProcessTests.some((start) => path.startsWith(start)))
     return "they start programs through /bin/sh and control them with signals";
-  return undefined;
+  const matches = ([start, ...titles]) =>
+    path.startsWith(`${start}test.`) &&
+    (titles.length === 0 || titles.some((part) => title.includes(part)));
+  return Object.keys(posixTests).find((reason) => posixTests[reason].some(matches));
 }
 
-/** Splits test files into those that run on Windows, and one line about each group of the others. */
+/** Returns the test files that run on Windows, and one line about each reason to skip tests. */
 export function withoutPosixTests(files) {
-  const counts = new Map();
-  for (const reason of files.map(posixReason).filter(Boolean))
-    counts.set(reason, (counts.get(reason) ?? 0) + 1);
-  return {
-    files: files.filter((file) => posixReason(file) === undefined),
-    notes: [...counts].map(([why, count]) => `${count} test files are skipped on Windows: ${why}`),
-  };
+  const notes = new Set();
+  for (const file of files) {
+    const entry = Object.entries(posixTests).find(([, tests]) =>
+      tests.some(([start]) => file.startsWith(`${start}test.`)),
+    );
+    const reason = posixReason(file) ?? entry?.[0];
+    if (reason !== undefined) notes.add(`some tests are skipped on Windows because ${reason}`);
+  }
+  return { files: files.filter((file) => posixReason(file) === undefined), notes: [...notes] };
 }

@@ -1,6 +1,6 @@
 import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, sep } from "node:path";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -37,7 +37,7 @@ async function unpack(...chunks: Buffer[]): Promise<Record<string, string> | Arc
   expect(readdirSync(parent)).toEqual(["release"]);
   const tree = readTree(release);
   for (const path of Object.keys(tree).map((name) => join(release, name))) {
-    if (existsSync(path)) expect(`${realpathSync.native(path)}/`).toContain(`${release}/`);
+    if (existsSync(path)) expect(realpathSync.native(path) + sep).toContain(release + sep);
   }
   return refusal ?? tree;
 }

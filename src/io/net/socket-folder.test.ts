@@ -2,14 +2,12 @@ import { existsSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { needsPosix } from "../testing/needs-posix.ts";
 import { systemNetwork } from "./network.ts";
 import { socketFolder } from "./socket-folder.ts";
 
 const deep = `/${"deep/".repeat(30)}channels`;
 
-test("sockets of a deep directory go to the same private place after every start", async (context) => {
-  needsPosix(context, "Unix sockets");
+test("sockets of a deep directory go to the same private place after every start", async () => {
   const options = { wanted: deep, secret: String(Math.random()), nameBytes: 22 };
   expect((await socketFolder({ ...options, wanted: "/short" })).path).toBe("/short");
   const { path, ensure, close } = await socketFolder(options);
