@@ -13,7 +13,13 @@ import {
 import type { LeaseRules } from "./checkers/lease-rules.ts";
 import type { EventLog } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
-import { decodeReply, encodeCommand, outcomeOfError, type Proposed, readNow } from "./requests.ts";
+import {
+  decodeReply,
+  encodeCommand,
+  outcomeOfError,
+  type Proposed,
+  readLocally,
+} from "./requests.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 
 /** The user that clients act as once authentication is enabled. It can read and write every key. */
@@ -156,10 +162,10 @@ function perform(
   }
   if (action.kind === "read") {
     if (action.isSerializable || replica.canReadNow()) {
-      answer(readNow(replica, action));
+      readLocally(replica, action, answer);
       return;
     }
-    const onReadable = (): void => answer(readNow(replica, action));
+    const onReadable = (): void => readLocally(replica, action, answer);
     replica.readIndex({ onReadable, fail });
     return;
   }

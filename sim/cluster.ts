@@ -120,6 +120,7 @@ class Cluster {
       const dependencies: MachineDependencies = {
         ...this,
         random: random.fork(),
+        isCold: seed % 4 === 0,
         onBug: (machine, error) => this.#onBug(machine, error),
         ...(plant ? { plant } : {}),
         ...(onOpened ? { onOpened } : {}),

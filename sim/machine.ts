@@ -25,6 +25,8 @@ export interface MachineDependencies {
   readonly random: Random;
   readonly peers: PeerNetwork;
   readonly eventLog: EventLog;
+  /** Makes the database cold, so that its readers prefetch, and gives reads a latency. */
+  readonly isCold: boolean;
   /** Called when a member fails with an error that no injected fault should cause. */
   readonly onBug: (machine: Machine, error: Error) => void;
   /** Replaces a member's dependencies, to plant a bug. */
@@ -120,7 +122,9 @@ export class Machine {
       initialCluster,
       clusterState,
     };
+    const { isCold } = this.#dependencies;
     const diskDependencies = {
+      delaysReads: isCold,
       disk: this.disk,
       queue,
       life,
@@ -133,7 +137,7 @@ export class Machine {
     };
     const dependencies: MemberDependencies = {
       ...world,
-      databases: new LsmDatabaseFiles(tuning, world),
+      databases: new LsmDatabaseFiles({ ...tuning, isAlwaysCold: isCold }, world),
       lockFolder: async () => ({ release: async () => {} }),
       createTransport: ({ memberId }) => peers.transport(this, memberId),
       peerClient: peers.client(this),

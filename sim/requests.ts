@@ -74,20 +74,39 @@ export function decodeReply(action: Proposed, reply: Uint8Array): Outcome {
   }
 }
 
-/** Reads from the replica's local store, without a read index. */
-export function readNow(
+/**
+ * Reads from the replica's local store, without a read index. It answers before it returns, unless
+ * it has to wait for cold data.
+ */
+export function readLocally(
   { store }: MemberReplica,
   action: Extract<Action, { kind: "read" }>,
-): Outcome {
-  const result = store.range({
+  answer: (outcome: Outcome) => void,
+): void {
+  const scan = store.scan({
     key: bytes(action.key),
     ...(action.rangeEnd === undefined ? {} : { rangeEnd: bytes(action.rangeEnd) }),
     revision: action.revision,
   });
-  if ("error" in result) return { kind: "refused", reason: result.error };
-  const kvs = result.kvs.map((kv) => toKeyValue(KeyValue.decode(kv)));
-  const results = [{ kind: "get", kvs } as const];
-  return { kind: "ok", revision: store.currentRevision, succeeded: true, results };
+  if ("error" in scan) return answer({ kind: "refused", reason: scan.error });
+  const revision = store.currentRevision;
+  const kvs: ObservedKeyValue[] = [];
+  const release = store.hold(scan.revision);
+  const steps = scan.read((source, start, end) => {
+    kvs.push(toKeyValue(KeyValue.decode(source.subarray(start, end))));
+  });
+  const resume = (): void => {
+    let step = steps.next();
+    for (; !step.done; step = steps.next()) {
+      const load = store.prefetcher.takePending();
+      if (load) return void load.then(resume);
+    }
+    release();
+    // A snapshot can replace the database, and with it the held revision.
+    if (step.value) answer(outcomeOfError("the database was replaced during the read"));
+    else answer({ kind: "ok", revision, succeeded: true, results: [{ kind: "get", kvs }] });
+  };
+  resume();
 }
 
 /** Errors which guarantee that the request had no effect and cannot take effect later. */

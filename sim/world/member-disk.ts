@@ -19,10 +19,12 @@ export interface MemberDiskDependencies {
   readonly life: ProcessLife;
   readonly speed: DiskSpeed;
   readonly random: Random;
+  /** Whether asynchronous reads take as long as writes. Otherwise they take no time. */
+  readonly delaysReads?: boolean;
 }
 
 export function memberDisk(dependencies: MemberDiskDependencies): Disk {
-  const { disk, queue, life, speed, random } = dependencies;
+  const { disk, queue, life, speed, random, delaysReads } = dependencies;
   const never = new Promise<never>(() => {});
   /** Resolves after a random disk latency. */
   const delay = (): Promise<void> =>
@@ -42,7 +44,7 @@ export function memberDisk(dependencies: MemberDiskDependencies): Disk {
     return result;
   };
   const wrap = (file: DiskFile, isDurable: boolean): DiskFile => ({
-    read: (buffer, position) => alive(() => file.read(buffer, position)),
+    read: (buffer, position) => (delaysReads ? slow : alive)(() => file.read(buffer, position)),
     readNow: (buffer, length, position) => file.readNow(buffer, length, position),
     write: async (source, start, end, position) => {
       if (life.isOver) return never;

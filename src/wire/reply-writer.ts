@@ -1,5 +1,5 @@
 // Encodes responses back to back into large shared buffers, so that a batch of responses costs one
-// allocation. A response is never overwritten: when a buffer is full, a new one is allocated, and
+// allocation. A response in use is never overwritten: when a buffer is full, a new one is allocated, and
 // pending sends keep the old one alive. Sizes are computed before writing, so no bytes are moved
 // afterwards.
 
@@ -7,15 +7,33 @@ import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/
 
 const chunkBytes = 64 * 1024;
 
+interface ReplyTarget {
+  reply(source: Uint8Array, start: number, end: number): void;
+  readonly holdsReply?: boolean;
+}
+
 /**
  * Writes one message at a time into buffer[start, end). Those bytes stay valid for as long as they
  * are referenced.
  */
 export class ReplyWriter {
-  buffer: Buffer = Buffer.allocUnsafeSlow(chunkBytes);
+  buffer: Buffer;
   /** The offset at which the current message starts. `end` is the write position. */
   start = 0;
   end = 0;
+
+  constructor(buffer: Buffer = Buffer.allocUnsafeSlow(chunkBytes)) {
+    this.buffer = buffer;
+  }
+
+  /** Sends the current message. If the call has copied it, the next message reuses its space. */
+  sendTo(call: ReplyTarget): void {
+    const { buffer, start, end } = this;
+    call.reply(buffer, start, end);
+    // Sending can serve another request, whose message must not be overwritten.
+    const isCurrent = this.buffer === buffer && this.start === start;
+    if (isCurrent && call.holdsReply === false) this.end = start;
+  }
 
   /** Starts a message of at most `sizeBytes` bytes. */
   begin(sizeBytes: number): void {

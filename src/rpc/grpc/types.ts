@@ -165,6 +165,11 @@ export interface RawUnaryCall extends ServerCall {
    * should do so.
    */
   readonly isCongested: boolean;
+  /**
+   * False if the transport has copied or dropped all response bytes so far, so that their buffers
+   * may be reused. A call that lacks this property may refer to them indefinitely.
+   */
+  readonly holdsReply?: boolean;
   fail(code: StatusCode, message: string, trailers?: MetadataLike): void;
   /**
    * Called if the call is cancelled. It is called at most once, and never after the call is

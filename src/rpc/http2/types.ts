@@ -133,7 +133,10 @@ export interface Http2Session {
    * the first call.
    */
   account?: unknown;
-  /** True if the consumer buffers all output, so there is no backpressure. */
+  /**
+   * True if the consumer buffers all output, so there is no backpressure. Only in-process sessions
+   * have this property.
+   */
   readonly keepsOutput?: boolean;
   readonly activeStreams: number;
   /** The total number of streams opened. */

@@ -257,6 +257,7 @@ function openLeasesAndWatches(
   const { store } = state;
   const lessor = openLessor(options, dependencies, state);
   const watchHub = new WatchHub(store);
+  store.prefetcher.watchesPrevious = () => watchHub.watchesPrevious;
   store.onEvents = (batch) => watchHub.publish(batch);
   store.onManyEvents = (batch, stepKeys) => watchHub.prepare(batch, stepKeys);
   store.onLargeRevision = () => watchHub.publishFromHistory();

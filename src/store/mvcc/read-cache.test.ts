@@ -25,3 +25,20 @@ test("keys that are read once do not evict hot keys", () => {
     expect(hot.filter((key) => !read(cache, key))).toEqual([]);
   }
 });
+
+test("uniform reads of more large values than fit are rarely admitted", () => {
+  const cache = new ReadCache(1024 * 1024);
+  const large = new Uint8Array(3000);
+  const keys = Array.from({ length: 2000 }, (_, at) => `key/${at}`);
+  for (const key of [...keys, ...keys]) cache.offer(key, large);
+  expect(keys.filter((key) => cache.get(key)).length).toBeLessThan(20);
+});
+
+test("caches a copy, because the offered bytes are reused", () => {
+  const cache = new ReadCache(1024 * 1024);
+  const bytes = Uint8Array.of(1);
+  cache.offer("a", bytes);
+  cache.offer("a", bytes);
+  bytes[0] = 2;
+  expect(cache.get("a")?.[0]).toBe(1);
+});

@@ -18,10 +18,11 @@ const entryOverheadBytes = 160;
 const maxInvalidatedKeys = 30_000;
 /**
  * Size of the doorkeeper, a bitmap of recently read keys. It is cleared when one bit in sixteen is
- * set, which is about as many keys as the cache holds.
+ * set, or when the values of these keys would fill the young map.
  */
 const seenBits = 1 << 19;
 const maxSeenKeys = seenBits / 16;
+const generationSlots = 1 << 16;
 
 export class ReadCache {
   readonly #maxGenerationBytes: number;
@@ -30,12 +31,21 @@ export class ReadCache {
   #youngBytes = 0;
   readonly #seen = new Uint8Array(seenBits / 8);
   #seenKeys = 0;
+  #seenBytes = 0;
+  /**
+   * The generation in which a key with each hash was last added, modulo 256. It answers most misses
+   * with one CPU cache miss, where the two maps take several each.
+   */
+  readonly #addedIn = new Uint8Array(generationSlots);
+  #generation = 2;
 
   constructor(maxBytes: number) {
     this.#maxGenerationBytes = maxBytes / 2;
   }
 
   get(key: string): Uint8Array | undefined {
+    const addedIn = this.#addedIn[slotOf(key)] as number;
+    if (((this.#generation - addedIn) & 255) > 1) return undefined;
     const value = this.#young.get(key);
     if (value) return value;
     const old = this.#old.get(key);
@@ -43,27 +53,33 @@ export class ReadCache {
     return old;
   }
 
-  /** Offers a value after a miss. It is cached only if the key was offered recently. */
+  /** Offers a value after a miss. A copy of it is cached if the key was offered recently. */
   offer(key: string, value: Uint8Array): void {
+    const bytes = bytesOf(key, value);
+    if (bytes > this.#maxGenerationBytes / 4) return;
     const bit = hashText(key) & (seenBits - 1);
     const byte = this.#seen[bit >> 3] as number;
-    if (byte & (1 << (bit & 7))) this.#put(key, value);
-    else if (++this.#seenKeys <= maxSeenKeys) this.#seen[bit >> 3] = byte | (1 << (bit & 7));
-    else {
-      this.#seen.fill(0);
-      this.#seenKeys = 0;
+    if (byte & (1 << (bit & 7))) {
+      this.#put(key, Buffer.from(value));
+      return;
     }
+    this.#seen[bit >> 3] = byte | (1 << (bit & 7));
+    this.#seenBytes += bytes;
+    if (++this.#seenKeys <= maxSeenKeys && this.#seenBytes <= this.#maxGenerationBytes) return;
+    this.#seen.fill(0);
+    this.#seenKeys = this.#seenBytes = 0;
   }
 
   #put(key: string, value: Uint8Array): void {
-    const bytes = key.length + value.length + entryOverheadBytes;
-    if (bytes > this.#maxGenerationBytes / 4) return;
+    const bytes = bytesOf(key, value);
     if (this.#youngBytes + bytes > this.#maxGenerationBytes) {
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;
+      this.#generation++;
     }
     this.#young.set(key, value);
+    this.#addedIn[slotOf(key)] = this.#generation;
     this.#youngBytes += bytes;
   }
 
@@ -80,4 +96,12 @@ export class ReadCache {
       this.#old.delete(key);
     }
   }
+}
+
+function bytesOf(key: string, value: Uint8Array): number {
+  return key.length + value.length + entryOverheadBytes;
+}
+
+function slotOf(key: string): number {
+  return hashText(key) & (generationSlots - 1);
 }

@@ -9,7 +9,7 @@ import { emptyBytes } from "../../base/bytes.ts";
 import type { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
-import type { Backend } from "../storage/backend.ts";
+import { type Backend, locate } from "../storage/backend.ts";
 import { isBelow, type KeySpan, minEnd } from "./key-span.ts";
 import type { ValueSource } from "./memtable/change.ts";
 import { Change } from "./memtable/change.ts";
@@ -19,7 +19,7 @@ import { PastVersions } from "./past-versions.ts";
 import { CurrentTable } from "./tables/current-table.ts";
 import { successor } from "./tables/folded-keys.ts";
 import { ChunkReader, maxChunkBytes } from "./tables/history-chunk.ts";
-import { unpackChunk } from "./tables/packed-chunk.ts";
+import { isPacked, unpackChunk } from "./tables/packed-chunk.ts";
 import {
   type KeyMeta,
   type Location,
@@ -188,6 +188,24 @@ export class Reader implements ValueSource {
     return this.#seek(location) ? this.#chunk.copyKeyValue() : undefined;
   }
 
+  /** Returns the encoded KeyValue of an existing, flushed version. It is valid until the next read. */
+  view(location: Location): Uint8Array {
+    assert(this.#seek(location), "a live version is missing from history");
+    const { source, keyValueStart, keyValueEnd } = this.#chunk;
+    return new Uint8Array(
+      source.buffer,
+      source.byteOffset + keyValueStart,
+      keyValueEnd - keyValueStart,
+    );
+  }
+
+  /** Reads the chunk of a version without decoding it, for a prefetch. */
+  touch(location: Location): void {
+    if (location instanceof Change) return;
+    writeRevisionKey(this.#chunkKey, 0, location.chunkMain, location.chunkSub);
+    locate(this.#backend, "history", this.#chunkKey, true);
+  }
+
   /**
    * Passes the encoded KeyValue of an existing version to `visit` without copying it. Returns its
    * length.
@@ -227,8 +245,12 @@ export class Reader implements ValueSource {
       if (chunk.find(main, sub) || chunk.rewind().find(main, sub)) return true;
     }
     writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
-    const stored = this.#backend.view("history", this.#chunkKey);
-    if (!stored) return false;
+    const row = locate(this.#backend, "history", this.#chunkKey, true);
+    if (!row) return false;
+    const { valueStart, valueEnd } = row;
+    if (!isSame && !isPacked(row.bytes, valueStart))
+      return chunk.reset(row.bytes, valueStart, valueEnd, chunkMain, chunkSub).find(main, sub);
+    const stored = row.bytes.subarray(valueStart, valueEnd);
     const shouldCache = isSame && stored.length <= maxChunkBytes;
     const bytes = unpackChunk(
       stored,
@@ -236,7 +258,7 @@ export class Reader implements ValueSource {
       this.#cachedChunk,
       shouldCache ? undefined : location,
     );
-    if (shouldCache && bytes === stored) this.#cachedChunk.set(stored.subarray(0, stored.length));
+    if (shouldCache && bytes === stored) this.#cachedChunk.set(stored);
     return chunk
       .reset(shouldCache ? this.#cachedChunk : bytes, 0, bytes.length, chunkMain, chunkSub)
       .find(main, sub);

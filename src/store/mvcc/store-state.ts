@@ -33,11 +33,15 @@
 //    MVCC compaction removes only versions that were superseded by that revision. `versions` may
 //    briefly point to removed changes, but no permitted read selects those entries.
 
+import type { Steps } from "../../base/async/steps.ts";
 import type { Backend } from "../storage/backend.ts";
+import type { KeySpan } from "./key-span.ts";
 import { Memtable, type StagedRow } from "./memtable/memtable.ts";
+import { Prefetcher } from "./prefetcher.ts";
 import { RemainingCounts } from "./range/remaining-counts.ts";
 import { ZoneMap } from "./range/zone-map.ts";
-import { type LiveVersion, Reader } from "./reader.ts";
+import { ReadCache } from "./read-cache.ts";
+import { type LiveVersion, type Page, Reader } from "./reader.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
 import type { StoreMetadata } from "./tables/meta-table.ts";
 
@@ -52,6 +56,8 @@ export class StoreState {
   reader: Reader;
   counts: KeyCounts;
   zones: ZoneMap;
+  cache: ReadCache;
+  readonly prefetcher: Prefetcher = new Prefetcher(this);
   readonly remainingCounts = new RemainingCounts();
   /** Number of keys that one step of a long operation processes. */
   readonly stepKeys: number;
@@ -80,19 +86,23 @@ export class StoreState {
   /** The memtables that are waiting to be flushed, oldest first. */
   immutable: ImmutableMemtable[] = [];
   readonly #maxFoldedBytes: number;
+  readonly #cacheBytes: number;
 
   constructor(
     backend: Backend,
     { consistentIndex, revision, scheduledCompaction: compactRevision }: StoreMetadata,
     stepKeys: number,
     maxFoldedBytes: number,
+    cacheBytes: number,
   ) {
+    this.#cacheBytes = cacheBytes;
     this.#maxFoldedBytes = maxFoldedBytes;
     this.stepKeys = stepKeys;
     this.backend = backend;
     this.reader = new Reader(backend, this.#maxFoldedBytes, revision);
     this.counts = new KeyCounts(backend);
     this.zones = new ZoneMap(this.stepKeys / 4);
+    this.cache = new ReadCache(this.#cacheBytes);
     this.currentRevision = revision;
     this.visibleRevision = revision;
     this.intactRevision = compactRevision;
@@ -112,6 +122,7 @@ export class StoreState {
     this.reader = new Reader(backend, this.#maxFoldedBytes, revision);
     this.counts = new KeyCounts(backend);
     this.zones = new ZoneMap(this.stepKeys / 4);
+    this.cache = new ReadCache(this.#cacheBytes);
     this.currentRevision = revision;
     this.visibleRevision = revision;
     this.intactRevision = compactRevision;
@@ -135,6 +146,35 @@ export class StoreState {
     this.immutable.push({ memtable, counts, index, revision: this.currentRevision });
     this.active = new Memtable(this.reader);
     this.#updateReader();
+  }
+
+  /** Implements `Store.viewCurrent`. With `isKept`, the result stays valid after other reads. */
+  readCurrent(key: string, isKept: boolean): Uint8Array | undefined {
+    const { reader, cache } = this;
+    const change = reader.newest(key);
+    if (change) return change.isTombstone ? undefined : change.bytes;
+    const cached = cache.get(key);
+    if (cached) return cached;
+    const meta = reader.current.get(key);
+    if (!meta) return undefined;
+    const bytes = reader.view(meta);
+    cache.offer(key, bytes);
+    return isKept ? Buffer.from(bytes) : bytes;
+  }
+
+  /**
+   * Reads a page at `revision` with `Reader.page`, or with `Reader.lastPage` if `isBackwards`. While
+   * the database is cold, it first yields to wait for the page's blocks.
+   */
+  *page(span: KeySpan, keys: number, revision: number, isBackwards = false): Steps<Page> {
+    const read = (): Page => {
+      const past = this.pastRevision(revision);
+      return isBackwards
+        ? this.reader.lastPage(span, keys, past)
+        : this.reader.page(span, keys, past);
+    };
+    if (this.prefetcher.isCold) yield* this.prefetcher.wait(this.prefetcher.load(read));
+    return read();
   }
 
   /**

@@ -22,6 +22,7 @@ import {
 } from "./history-hash.ts";
 import type { Change, EventBatch } from "./memtable/change.ts";
 import { Flusher } from "./memtable/flusher.ts";
+import type { Prefetcher } from "./prefetcher.ts";
 import type {
   RangeFailure,
   RangeOptions,
@@ -30,7 +31,6 @@ import type {
   ReadPoint,
 } from "./range/range.ts";
 import { RangeScan } from "./range/range-scan.ts";
-import { ReadCache } from "./read-cache.ts";
 import { type BytesVisitor, copyInto } from "./reader.ts";
 import { type StoreOptions, withDefaults } from "./store-options.ts";
 import { type LeaseChangeListener, StoreState } from "./store-state.ts";
@@ -54,7 +54,6 @@ export class Store {
   readonly #txn: WriteTxn;
   readonly #options: ReturnType<typeof withDefaults>;
   #compactor: MvccCompactor;
-  #cache: ReadCache;
   readonly #hashWalks: HashWalks;
   readonly #flusher: Flusher;
   #hasPreparedEvents = false;
@@ -89,14 +88,14 @@ export class Store {
     this.#options = withDefaults(options);
     const metadata = readMetadata(backend);
     const { stepKeys, packAfterBytes, heapBytes, cacheBytes } = this.#options;
-    this.#state = new StoreState(backend, metadata, stepKeys, heapBytes * foldedHeapShare);
+    const foldedBytes = heapBytes * foldedHeapShare;
+    this.#state = new StoreState(backend, metadata, stepKeys, foldedBytes, cacheBytes);
     this.#txn = new WriteTxn(this.#state, packAfterBytes, (changes) => this.#finish(changes));
     this.#compactor = this.#openCompactor(metadata);
-    this.#cache = new ReadCache(cacheBytes);
     this.#hashWalks = new HashWalks(this.#state, () => this.#compactor.finishedRevision);
     this.#flusher = new Flusher(this.#state, {
       runSteps: (steps) => this.runSteps(steps),
-      onFlushed: (memtable) => this.#cache.invalidate(memtable),
+      onFlushed: (memtable) => this.#state.cache.invalidate(memtable),
     });
   }
 
@@ -116,7 +115,6 @@ export class Store {
     backend.onDamage = this.#state.backend.onDamage;
     this.#state.adopt(backend, metadata);
     this.#compactor = this.#openCompactor(metadata);
-    this.#cache = new ReadCache(this.#options.cacheBytes);
     this.onAdopted?.(backend);
   }
 
@@ -280,16 +278,16 @@ export class Store {
 
   /** Like `getCurrent`, but takes the key as a latin1 string. */
   getCurrentText(keyText: string): Uint8Array | undefined {
-    const { reader } = this.#state;
-    const change = reader.newest(keyText);
-    if (change) return change.isTombstone ? undefined : change.bytes;
-    const cached = this.#cache.get(keyText);
-    if (cached) return cached;
-    const meta = reader.current.get(keyText);
-    if (!meta) return undefined;
-    const bytes = reader.load(meta) as Uint8Array;
-    this.#cache.offer(keyText, bytes);
-    return bytes;
+    return this.#state.readCurrent(keyText, true);
+  }
+
+  /** Like `getCurrentText`, but without a copy. The result is valid only until the next read. */
+  viewCurrent(keyText: string): Uint8Array | undefined {
+    return this.#state.readCurrent(keyText, false);
+  }
+
+  get prefetcher(): Prefetcher {
+    return this.#state.prefetcher;
   }
 
   /**

@@ -43,6 +43,7 @@ import { assert } from "../../base/assert.ts";
 import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { type KeySpan, spanOf } from "./key-span.ts";
 import type { Change } from "./memtable/change.ts";
+import { prefetchedValues } from "./prefetcher.ts";
 import { stepBytes } from "./range/range-scan.ts";
 import { type BytesVisitor, copyInto, type Page } from "./reader.ts";
 import type { StoreState } from "./store-state.ts";
@@ -170,10 +171,10 @@ export class WriteTxn {
     onPrevious?: BytesVisitor,
   ): Steps<number> {
     if (!rangeEnd?.length) return this.deleteKey(key.latin1Slice(0, key.length), onPrevious);
-    const { reader } = this.#state;
+    const state = this.#state;
     const before = this.#changeCount;
     for (let span: KeySpan | undefined = spanOf(key, rangeEnd); span; ) {
-      const page: Page = reader.page(span, this.#deletesPerStep);
+      const page: Page = yield* state.page(span, this.#deletesPerStep, state.visibleRevision);
       if (onPrevious) yield* this.#loadAll(page, onPrevious);
       this.#deleteAll(page.keys, page.found as KeyMeta[]);
       span = page.rest;
@@ -185,7 +186,9 @@ export class WriteTxn {
   /** Deletes those of `keys` that are live. The keys must be ascending. */
   *deleteKeysInSteps(keys: Iterable<string>): Steps {
     let [live, metas, bytes]: [string[], KeyMeta[], number] = [[], [], 0];
+    const { prefetcher } = this.#state;
     for (const key of keys) {
+      if (prefetcher.isCold) yield* prefetcher.wait(prefetcher.loadForWrite(key, false));
       const meta = this.meta(key);
       if (!meta) continue;
       metas.push(meta);
@@ -302,9 +305,15 @@ export class WriteTxn {
   }
 
   *#loadAll({ found }: Page, visit: BytesVisitor): Steps {
+    const { prefetcher, reader } = this.#state;
     let bytes = 0;
-    for (const one of found) {
-      bytes += this.#state.reader.loadInto(one, visit);
+    let prefetchedTo = 0;
+    for (const [at, one] of found.entries()) {
+      if (at >= prefetchedTo && prefetcher.isCold) {
+        prefetchedTo = at + prefetchedValues;
+        yield* prefetcher.wait(prefetcher.loadValues(found.slice(at, prefetchedTo)));
+      }
+      bytes += reader.loadInto(one, visit);
       if (bytes < stepBytes) continue;
       bytes = 0;
       yield;

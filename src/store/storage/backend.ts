@@ -9,7 +9,7 @@ import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { BatchRows, type RowSlot } from "./batch-rows.ts";
-import type { Row } from "./row.ts";
+import type { Row, ValueView } from "./row.ts";
 
 /** The tables of a member's database. */
 export const tableNames = [
@@ -83,6 +83,24 @@ export interface Backend {
   view(table: TableName, key: Uint8Array): Buffer | undefined;
 
   /**
+   * Like `view`, but allocates nothing. `isExpected` is a hint that the key almost always exists.
+   */
+  locate?(table: TableName, key: Uint8Array, isExpected: boolean): ValueView | undefined;
+
+  /** Whether reads have recently waited for the disk, so that callers should use `prefetch`. */
+  readonly isCold?: boolean;
+
+  /**
+   * Loads what `read` reads from this backend without blocking the event loop. Returns undefined if
+   * there is nothing to wait for, and otherwise a promise that never rejects.
+   *
+   * `read` is called once now, and possibly several times in later turns of the event loop. An
+   * exception from the backend can abort any call, so it must have no side effects. Urgent loads go
+   * ahead of others.
+   */
+  prefetch?(read: () => void, isUrgent: boolean): Promise<void> | undefined;
+
+  /**
    * Visits the entries of the last committed state in key order. The scan is synchronous and holds
    * no snapshot after it returns.
    */
@@ -151,6 +169,18 @@ export interface Backend {
   noteLatency?(ms: number): void;
 
   close(): Promise<void>;
+}
+
+/** Calls `Backend.locate`, or emulates it with `view` if the backend lacks it. */
+export function locate(
+  backend: Backend,
+  table: TableName,
+  key: Uint8Array,
+  isExpected: boolean,
+): ValueView | undefined {
+  if (backend.locate) return backend.locate(table, key, isExpected);
+  const bytes = backend.view(table, key);
+  return bytes && { bytes, valueStart: 0, valueEnd: bytes.length };
 }
 
 /** Calls `Backend.scanRows`, or emulates it with `scan` if the backend lacks it. */

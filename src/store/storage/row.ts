@@ -21,3 +21,10 @@ export function rowKey({ key, keyLength }: Row<Buffer>): Buffer {
 export function rowValue({ source, valueStart, valueEnd }: Row<Buffer>): Buffer {
   return source.subarray(valueStart, valueEnd);
 }
+
+/** A value at bytes[valueStart, valueEnd). */
+export interface ValueView {
+  readonly bytes: Buffer;
+  readonly valueStart: number;
+  readonly valueEnd: number;
+}

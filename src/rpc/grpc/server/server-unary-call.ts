@@ -109,6 +109,11 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     return this.stream.session.keepsOutput !== true;
   }
 
+  get holdsReply(): boolean {
+    // An in-process session passes the bytes on to its consumer without copying them.
+    return this.stream.bufferedBytes > 0 || this.stream.session.keepsOutput !== undefined;
+  }
+
   get isCongested(): boolean {
     return this.stream.session.bufferedBytes > congestedBytes;
   }

@@ -207,15 +207,14 @@ export class KvService {
   /** Serves the request that `#range` has just parsed. */
   #serve(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
     const range = this.#range;
-    if (range.isPlainGet) this.#serveGet(call, message, range.keyStart, range.keyEnd);
+    if (range.isPlainGet) this.#serveGet(call, message.latin1Slice(range.keyStart, range.keyEnd));
     else this.#serveRange(call, decodeRequest(RangeRequest, message, start, end));
   }
 
   /** Returns whether the caller may read the key. If not, fails the call. */
-  #mayGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): boolean {
+  #mayGet(call: RawUnaryCall, key: string): boolean {
     const { auth } = this.#replica;
     const principal = this.#callers.of(call);
-    const key = source.latin1Slice(keyStart, keyEnd);
     const refusal = auth.checkRangeText(principal, key) ?? refuseStale(auth, principal);
     if (refusal) refuse(call, refusal);
     return refusal === undefined;
@@ -225,17 +224,24 @@ export class KvService {
    * Serves the most common read, one key at the current revision, by copying the stored KeyValue
    * into the response.
    */
-  #serveGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): void {
-    const { store, auth } = this.#replica;
-    if (auth.enabled && !this.#mayGet(call, source, keyStart, keyEnd)) return;
-    const kv = store.getCurrent(source.subarray(keyStart, keyEnd));
-    this.#writeRangeReply({
-      kvs: kv ? [kv] : [],
-      more: false,
-      count: kv ? 1 : 0,
-      revision: store.currentRevision,
-    });
-    this.#reply(call);
+  #serveGet(call: RawUnaryCall, key: string, isPrefetched = false): void {
+    const { store, auth, raftTerm } = this.#replica;
+    if (auth.enabled && !this.#mayGet(call, key)) return;
+    if (!isPrefetched && store.prefetcher.isCold && this.#defersGet(call, key)) return;
+    const kv = store.viewCurrent(key);
+    const body = { kvs: kv ? [kv] : [], more: false, count: kv ? 1 : 0 };
+    const writer = this.#writer;
+    writer.begin(this.#header.size(store.currentRevision, raftTerm) + rangeBodySize(body));
+    this.#header.write(writer, store.currentRevision, raftTerm);
+    writeRangeBody(writer, body);
+    writer.sendTo(call);
+  }
+
+  /** Returns true if the key is cold. The call is then served after the key has been loaded. */
+  #defersGet(call: RawUnaryCall, key: string): boolean {
+    const load = this.#replica.store.prefetcher.loadForGet(key);
+    void load?.then(() => serveUnlessCancelled(call, () => this.#serveGet(call, key, true)));
+    return load !== undefined;
   }
 
   #serveRange(call: RawUnaryCall, request: RangeRequest): void {
@@ -255,19 +261,6 @@ export class KvService {
     const receiver = new CallRangeReceiver(call, isRefused);
     const options = rangeOptionsOf(request);
     sendRange(store, this.#header, raftTerm, options, this.#writer, receiver, this.#longRanges);
-  }
-
-  #writeRangeReply(result: {
-    readonly kvs: readonly Uint8Array[];
-    readonly more: boolean;
-    readonly count: number;
-    readonly revision: number;
-  }): void {
-    const writer = this.#writer;
-    const term = this.#replica.raftTerm;
-    writer.begin(this.#header.size(result.revision, term) + rangeBodySize(result));
-    this.#header.write(writer, result.revision, term);
-    writeRangeBody(writer, result);
   }
 
   #onCompact(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -296,23 +289,21 @@ export class KvService {
     return reply;
   }
 
-  #reply(call: RawUnaryCall): void {
-    call.reply(this.#writer.buffer, this.#writer.start, this.#writer.end);
-  }
-
   #whenReadable(call: RawUnaryCall, isSerializable: boolean, read: () => void): void {
     const long = this.#longRanges;
-    const now = (): void => {
-      try {
-        if (!call.cancelled) read();
-      } catch (error) {
-        if (!(error instanceof StatusError)) throw error;
-        failWith(call, error);
-      }
-    };
+    const now = () => serveUnlessCancelled(call, read);
     const onReadable = () => (long.isBusy ? long.turns.add(now) : now());
     if (isSerializable) onReadable();
     else this.#replica.readIndex({ onReadable, fail: (code, text) => call.fail(code, text) });
+  }
+}
+
+function serveUnlessCancelled(call: RawUnaryCall, serve: () => void): void {
+  try {
+    if (!call.cancelled) serve();
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    failWith(call, error);
   }
 }
 

@@ -32,6 +32,10 @@ export class CallRangeReceiver implements RangeReceiver {
     return this.#call.isCongested;
   }
 
+  get holdsReply(): boolean {
+    return this.#call.holdsReply !== false;
+  }
+
   get onDrain(): (() => void) | undefined {
     return this.#call.onDrain;
   }

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { EtcdError } from "../../../wire/errors.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import { RangeResponse } from "../../../wire/generated/rpc.ts";
@@ -34,6 +34,7 @@ class Client implements RangeReceiver {
   isPaced = true;
   onDrain: (() => void) | undefined;
   onCancel: (() => void) | undefined;
+  holdsReply = false;
   promised = -1;
   /** Called after each part of a paced response, before the next is requested. */
   onPart: (() => void) | undefined;
@@ -122,6 +123,22 @@ test("a long range is read in slices at its starting revision", async () => {
   expect([kvs.length, count, more]).toEqual([5000, 5000, false]);
   expect(kvs.every((kv) => kv.value.length === 300 && kv.modRevision <= revision)).toBe(true);
   expect(new Set(kvs.map((kv) => Buffer.from(kv.key).toString())).size).toBe(5000);
+});
+
+test("the buffers of a response are reused only after its receiver has let go of them", async () => {
+  const [store, long, writer] = [storeWith(100, 3000), new LongRanges(), new ReplyWriter()];
+  const buffersOf = (limit: number, holdsReply: boolean) => {
+    const client = Object.assign(new Client(), { holdsReply });
+    const [whole, inParts] = [vi.spyOn(client, "reply"), vi.spyOn(client, "replyParts")];
+    sendRange(store, header, 7, { ...all, limit }, writer, client, long);
+    return { client, buffer: inParts.mock.calls[0]?.[0][1]?.buffer, at: whole.mock.calls[0]?.[1] };
+  };
+  const starts = [false, true, true].map((holdsReply) => buffersOf(1, holdsReply).at);
+  expect(starts.map((at) => at === 0)).toEqual([true, true, false]);
+  const held = buffersOf(50, true);
+  expect(buffersOf(50, true).buffer === held.buffer).toBe(false);
+  held.client.holdsReply = false;
+  expect(buffersOf(50, true).buffer === held.buffer).toBe(true);
 });
 
 test("a limit truncates a long range but the count covers all keys", async () => {

@@ -9,6 +9,7 @@
 // time, as fast as the client receives it.
 
 import type { Steps } from "../../../base/async/steps.ts";
+import { copyRange } from "../../../base/bytes.ts";
 import { StatusError } from "../../../base/status.ts";
 import { type EtcdError, EtcdErrors, limitReached } from "../../../wire/errors.ts";
 import {
@@ -18,12 +19,13 @@ import {
   ReplyWriter,
 } from "../../../wire/reply-writer.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
+import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
+import { chunkBytes } from "../limits/chunk-pool.ts";
 import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
-const chunkBytes = 1024 * 1024;
 /** Maximum number of bytes that one response may buffer. */
 const maxBufferedBytes = 64 * 1024 * 1024;
 /** A response up to this size is sent at once. A larger one is paced by the client. */
@@ -65,6 +67,8 @@ export interface RangeReceiver {
    * later.
    */
   readonly isCongested: boolean;
+  /** Whether the receiver still refers to bytes that were passed to it. */
+  readonly holdsReply: boolean;
   onDrain: (() => void) | undefined;
   onCancel: (() => void) | undefined;
 }
@@ -106,6 +110,12 @@ class RangeReply {
   #isLong = false;
   #releaseHistory: (() => void) | undefined;
   #parts: Uint8Array[] = [];
+  /** The buffers that were taken from the pool. */
+  readonly #chunks: Buffer[] = [];
+  /** The load that the last step is waiting for. */
+  #load: PendingLoad;
+  /** Number of steps that ended early to wait. They do not make a range long. */
+  #waits = 0;
   /**
    * Bytes reserved from the shared budget for the buffered parts. `#sortedBytes` is the same for
    * the rows of a sorted range.
@@ -144,7 +154,7 @@ class RangeReply {
     if (isFirst) this.#long.chargeRead(steps, this.#readKeys, this.#readBytes);
     if (this.#state === "over") return;
     if (!hasMore) this.#finish();
-    else if (this.#holdSorted()) this.#long.turns.add(() => this.read());
+    else if (this.#holdSorted()) this.#long.turns.addAfter(this.#load, () => this.read());
   }
 
   /**
@@ -155,6 +165,8 @@ class RangeReply {
     if (this.#state === "over") return false;
     try {
       const { done, value: failure } = this.#steps.next();
+      this.#load = this.#store.prefetcher.takePending();
+      if (this.#load) this.#waits++;
       if (failure) this.#refuse(rangeErrorOf(failure));
       return !done;
     } catch (error) {
@@ -169,10 +181,10 @@ class RangeReply {
    * range is read to its end and a long one is refused.
    */
   #mayPause(steps: number): boolean {
-    if (steps < stepsPerSlice) return false;
+    if (steps < stepsPerSlice && !this.#load) return false;
     const refusal = this.#enter();
     if (refusal === undefined) return true;
-    const isShort = steps < maxShortSteps && this.#readKeys <= maxShortKeys;
+    const isShort = steps - this.#waits < maxShortSteps && this.#readKeys <= maxShortKeys;
     if (!isShort || this.#readBytes > promptBytes) this.#refuse(refusal);
     return false;
   }
@@ -183,7 +195,7 @@ class RangeReply {
     const refusal = this.#long.enter(this.#receiver.client);
     if (refusal) return refusal;
     this.#isLong = true;
-    this.#writer = this.#writer.split();
+    if (this.#chunks.length === 0) this.#writer = this.#writer.split();
     this.#releaseHistory = this.#store.hold(this.#scan.revision);
     this.#receiver.onCancel = () => this.#leave();
     return undefined;
@@ -246,7 +258,12 @@ class RangeReply {
       if (this.#bufferedBytes + bytes > maxBufferedBytes || !this.#long.hold(bytes)) return false;
       this.#bufferedBytes += bytes;
     }
-    this.#parts.push(this.#writer.continueInNewBuffer(bytes));
+    const { buffer, start, end } = this.#writer;
+    this.#parts.push(buffer.subarray(start, end));
+    // A pooled buffer must not end up in the writer that other responses share.
+    const chunk = this.#long.chunks.take(bytes);
+    this.#chunks.push(chunk);
+    this.#writer = new ReplyWriter(chunk);
     return true;
   }
 
@@ -258,14 +275,15 @@ class RangeReply {
     if (!this.#measured) writeTail(writer, more, count);
     if (!this.#measured && parts.length === 0) {
       this.#leave();
-      return this.#receiver.reply(writer.buffer, writer.start, writer.end);
+      return writer.sendTo(this.#receiver);
     }
     parts.push(writer.buffer.subarray(writer.start, writer.end));
     this.#unsentBytes = parts.reduce((sum, part) => sum + part.length, 0);
     if (this.#measured) this.#unsentBytes += this.#measuredBytes + tailSize(more, count);
     else if (this.#unsentBytes <= promptBytes) {
       this.#leave();
-      return this.#receiver.replyParts(parts);
+      this.#receiver.replyParts(parts);
+      return this.#returnChunks();
     }
     const refusal = this.#enter() ?? (this.#receiver.isPaced ? undefined : this.#holdAll());
     if (refusal) return this.#refuse(refusal);
@@ -312,7 +330,7 @@ class RangeReply {
     if (this.#parts.length === 0 && !this.#measured) return this.#end();
     const resume = () => {
       receiver.onDrain = undefined;
-      turns.add(() => this.#send());
+      turns.addAfter(this.#load, () => this.#send());
     };
     if (canWrite) resume();
     else receiver.onDrain = resume;
@@ -353,6 +371,11 @@ class RangeReply {
     if (this.#unsentBytes !== 0) return this.#refuse(changed);
     this.#leave();
     this.#receiver.endReply();
+    this.#returnChunks();
+  }
+
+  #returnChunks(): void {
+    for (const chunk of this.#chunks) this.#long.chunks.give(chunk, this.#receiver);
   }
 }
 
@@ -368,8 +391,7 @@ const changed: EtcdError = {
 function writeField(writer: ReplyWriter, source: Buffer, start: number, end: number): void {
   writer.byte(0x12);
   writer.varint(end - start);
-  source.copy(writer.buffer, writer.end, start, end);
-  writer.end += end - start;
+  writer.end = copyRange(source, start, end, writer.buffer, writer.end);
 }
 
 function tailSize(more: boolean, count: number): number {

@@ -112,8 +112,9 @@ export class RangeStream implements RawStreamHandler {
     for (let step = steps.next(); !this.#cancelled; step = steps.next()) {
       if (step.value) throw toStatusError(rangeErrorOf(step.value));
       if (step.done) return this.#sendLast(revision, scan);
+      const load = store.prefetcher.takePending();
       if (this.#isFull) await this.#drained();
-      await new Promise<void>((resolve) => this.#turns.add(resolve));
+      await new Promise<void>((resolve) => this.#turns.addAfter(load, resolve));
     }
   }
 

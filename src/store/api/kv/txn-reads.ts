@@ -12,6 +12,7 @@ import { type HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import { type ReplyOverflow, TxnRun } from "../../member/apply/txn.ts";
 import { writeResponse } from "../../member/apply/txn-result.ts";
 import type { Replica } from "../../member/replica-types.ts";
+import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import { failWith } from "../failed-calls.ts";
 import { clientOf } from "../limits/client-of.ts";
 import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
@@ -41,7 +42,11 @@ export class TxnReads {
     const { store, lessor } = this.#replica;
     const run = new TxnRun(store, lessor);
     const steps = this.#answer(call, run, request);
-    if (!runSlice(call, steps)) return;
+    // A short transaction must not be refused only because it would have to wait for cold data.
+    const paused = this.#runSlice(call, steps, () =>
+      this.#long.hasSlot(clientOf(call.peer.address)),
+    );
+    if (!paused) return;
     this.#long.chargeRead(stepsPerSlice, 0, run.replyBytes);
     const client = clientOf(call.peer.address);
     const refusal = this.#long.enter(client);
@@ -49,13 +54,19 @@ export class TxnReads {
     // The transaction's ranges may ask for any revision that is readable now, so block all further
     // compaction.
     const releaseHistory = store.hold(store.compactRevision);
-    this.#runSlices(call, run, steps, () => {
+    this.#runSlices(call, run, steps, paused.load, () => {
       releaseHistory();
       this.#long.leave(client);
     });
   }
 
-  #runSlices(call: RawUnaryCall, run: TxnRun, steps: Steps, onEnd: () => void): void {
+  #runSlices(
+    call: RawUnaryCall,
+    run: TxnRun,
+    steps: Steps,
+    load: PendingLoad,
+    onEnd: () => void,
+  ): void {
     const long = this.#long;
     let heldBytes = 0;
     const slice = (): void => {
@@ -64,13 +75,14 @@ export class TxnReads {
         if (long.hold(run.heldBytes - heldBytes)) heldBytes = run.heldBytes;
         else if ((this.#overBudget ?? run) === run) this.#overBudget = run;
         else return long.turns.addLater(slice);
-        if (runSlice(call, steps)) return long.turns.add(slice);
+        const paused = this.#runSlice(call, steps);
+        if (paused) return long.turns.addAfter(paused.load, slice);
       }
       if (this.#overBudget === run) this.#overBudget = undefined;
       long.release(heldBytes);
       onEnd();
     };
-    long.turns.add(slice);
+    long.turns.addAfter(load, slice);
   }
 
   *#answer(call: RawUnaryCall, run: TxnRun, request: TxnRequest): Steps {
@@ -84,16 +96,22 @@ export class TxnReads {
     if (copying) yield* copying;
     call.reply(writer.buffer, writer.start, writer.end);
   }
-}
 
-/** Runs one time slice. Returns false if the call has been answered. */
-function runSlice(call: RawUnaryCall, steps: Steps): boolean {
-  try {
-    for (let step = 0; step < stepsPerSlice; step++) if (steps.next().done) return false;
-    return true;
-  } catch (error) {
-    if (!(error instanceof StatusError)) throw error;
-    failWith(call, error);
-    return false;
+  /** Runs one time slice. Returns undefined if the call has been answered. */
+  #runSlice(
+    call: RawUnaryCall,
+    steps: Steps,
+    mayWait = () => true,
+  ): { readonly load: PendingLoad } | undefined {
+    try {
+      for (let step = 0; !steps.next().done; ) {
+        const load = this.#replica.store.prefetcher.takePending();
+        if (load ? mayWait() : ++step === stepsPerSlice) return { load };
+      }
+    } catch (error) {
+      if (!(error instanceof StatusError)) throw error;
+      failWith(call, error);
+    }
+    return undefined;
   }
 }

@@ -24,6 +24,12 @@ export class FairTaskQueue {
     this.#schedule();
   }
 
+  /** Queues a task once `awaited` has resolved, or at once if it is undefined. */
+  addAfter(awaited: Promise<unknown> | undefined, task: () => void): void {
+    if (awaited) void awaited.then(() => this.add(task));
+    else this.add(task);
+  }
+
   /** Queues a task and settles with its result or its exception. */
   call<Result>(task: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => {

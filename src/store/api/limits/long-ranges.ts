@@ -3,6 +3,7 @@
 // not refused. It is measured first and then read again while it is sent.
 
 import { type EtcdError, limitReached } from "../../../wire/errors.ts";
+import { ChunkPool } from "./chunk-pool.ts";
 import { FairTaskQueue } from "./fair-task-queue.ts";
 
 export interface LongRangeLimits {
@@ -36,6 +37,7 @@ export const stepsPerSlice = 4;
 
 export class LongRanges {
   readonly turns: FairTaskQueue;
+  readonly chunks = new ChunkPool();
   readonly #limits: LongRangeLimits;
   readonly #byClient = new Map<string, number>();
   #count = 0;
@@ -78,6 +80,18 @@ export class LongRanges {
    * reached.
    */
   enter(client: string): EtcdError | undefined {
+    const refusal = this.#refusalFor(client);
+    if (refusal) return refusal;
+    this.#byClient.set(client, (this.#byClient.get(client) ?? 0) + 1);
+    this.#count++;
+    return undefined;
+  }
+
+  hasSlot(client: string): boolean {
+    return this.#refusalFor(client) === undefined;
+  }
+
+  #refusalFor(client: string): EtcdError | undefined {
     const { maxPerClient, maxTotal } = this.#limits;
     const own = this.#byClient.get(client) ?? 0;
     if (maxPerClient > 0 && own >= maxPerClient) {
@@ -86,8 +100,6 @@ export class LongRanges {
     if (maxTotal > 0 && this.#count >= maxTotal) {
       return limitReached(`${this.#count} long ranges are in flight`, "--limit-ranges");
     }
-    this.#byClient.set(client, own + 1);
-    this.#count++;
     return undefined;
   }
 

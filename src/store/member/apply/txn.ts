@@ -14,7 +14,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
-import { asBuffer } from "../../../base/bytes.ts";
+import { asBuffer, latin1 } from "../../../base/bytes.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type {
   Compare,
@@ -117,6 +117,7 @@ export class TxnRun {
 
   *deleteRange({ key, rangeEnd, prevKv }: DeleteRangeRequest): Steps<OperationResult> {
     const txn = this.#txn as WriteTxn;
+    if (this.#store.prefetcher.isCold && rangeEnd.length === 0) yield* this.#prefetch(key, prevKv);
     const previous = prevKv && this.buildsReply ? this.#pack(KeyValuesTag.deleted) : undefined;
     const deleted = yield* txn.deleteInSteps(asBuffer(key), rangeEndOf(rangeEnd), previous?.add);
     this.#work += deleted + (previous?.bytes ?? 0) / bytesPerKey;
@@ -127,6 +128,8 @@ export class TxnRun {
     let succeeded = true;
     for (let i = 0; succeeded && i < request.compare.length; i++) {
       const compare = request.compare[i] as Compare;
+      if (this.#store.prefetcher.isCold && compare.rangeEnd.length === 0)
+        yield* this.#prefetch(compare.key, true);
       const isNewest = this.#store.currentRevision === this.#start.revision;
       const isPlain = isNewest && compare.rangeEnd.length === 0;
       succeeded = isPlain ? this.#holdsNow(compare) : yield* this.#holdsForAll(compare);
@@ -201,6 +204,7 @@ export class TxnRun {
       this.#packedBytes += responseOverheadBytes;
       switch (request?.$case) {
         case "requestPut":
+          if (this.#store.prefetcher.isCold) yield* this.#prefetchPut(request.value);
           responses.push(this.#put(request.value));
           break;
         case "requestDeleteRange":
@@ -215,6 +219,18 @@ export class TxnRun {
       if (this.#endsStep()) yield;
     }
     return { kind: "txn", succeeded, responses };
+  }
+
+  #prefetchPut({ key, prevKv, ignoreValue, ignoreLease }: PutRequest): Steps {
+    return this.#prefetch(key, prevKv || ignoreValue || ignoreLease);
+  }
+
+  #prefetch(key: Uint8Array, needsValue: boolean): Steps {
+    const { prefetcher } = this.#store;
+    const text = latin1(key);
+    return prefetcher.wait(
+      this.#txn ? prefetcher.loadForWrite(text, needsValue) : prefetcher.loadForGet(text),
+    );
   }
 
   #put(request: PutRequest): OperationResult {

@@ -31,13 +31,18 @@
 // entry can change many keys, so that limit does not bound memory. While the store is backlogged,
 // the applier waits between two entries until a flush has freed memory. This also holds on
 // followers and during the replay at startup.
+//
+// While the database is cold, the applier also waits for the blocks that an entry needs, either
+// before the entry or in a pause (see mvcc/prefetcher.ts).
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { sliceMsAfter } from "../../../io/time/time-slicer.ts";
+import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Entry } from "../../raft/types.ts";
+import { EntryPrefetch } from "../apply/entry-prefetch.ts";
 import { isUnfinished, type Outcome } from "../apply/outcome.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
 import type { WatchDelivery } from "../maintenance/watch-delivery.ts";
@@ -112,6 +117,9 @@ export class Applier {
    */
   #position = 0;
   #steps: Steps<Outcome> | undefined;
+  readonly #prefetch: EntryPrefetch;
+  /** The load that the next slice waits for. */
+  #load: PendingLoad;
   #sliceEndMs = 0;
   /**
    * Time at which the current entry first paused. `#holdEndMs` is the deadline for holding back its
@@ -124,6 +132,7 @@ export class Applier {
   constructor(options: ApplierOptions, dependencies: ApplierDependencies) {
     this.#pauseMs = options.applyPauseMs;
     this.#dependencies = dependencies;
+    this.#prefetch = new EntryPrefetch(dependencies.store.prefetcher);
     this.index = dependencies.store.consistentIndex;
     dependencies.stateMachine.isAwaited = (idPrefix, idCounter) =>
       dependencies.proposals.has(idPrefix, idCounter);
@@ -184,6 +193,8 @@ export class Applier {
     while (this.#position < entries.length) {
       const entry = entries[this.#position] as Entry;
       assert(entry.index === this.index + 1, "a committed entry arrived out of order");
+      if (this.isTimeSliced) this.#load = this.#prefetch.before(entries, this.#position);
+      if (this.#load) return;
       if (this.isTimeSliced && !delivery.admitsEntry(entry.index, entry.data.length)) return;
       const result = stateMachine.apply(entry, term);
       if (isUnfinished(result)) this.#runSteps(result);
@@ -199,7 +210,9 @@ export class Applier {
     while (!this.#isHeld()) {
       const step = steps.next();
       if (step.done) return this.#finishEntry(step.value);
-      if (pausesAlways || this.#isTimeUp()) break;
+      const load = this.#dependencies.store.prefetcher.takePending();
+      if (this.isTimeSliced) this.#load = load;
+      if (this.#load || pausesAlways || this.#isTimeUp()) break;
     }
     const txn = this.#dependencies.store.openTxn;
     assert(txn !== undefined, "an entry paused outside a transaction");
@@ -247,6 +260,11 @@ export class Applier {
    */
   #scheduleSlice(): void {
     const { clock, guard, store } = this.#dependencies;
+    if (this.#load) {
+      void this.#load.then(() => this.#scheduleSlice());
+      this.#load = undefined;
+      return;
+    }
     const pausedMs = clock.now();
     const slice = () => {
       const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, minSliceMs) : maxSliceMs;

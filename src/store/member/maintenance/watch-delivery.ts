@@ -63,6 +63,8 @@ export class WatchDelivery {
   readonly #work = () => unlessDamaged(() => this.#serve());
   #isQueued = false;
   #isStopped = false;
+  /** Whether catching up is waiting for cold history. */
+  #isLoading = false;
   #pauseEndMs = 0;
   /** When the last slice ended with work left over; undefined if it finished its work. */
   #yieldedMs: number | undefined;
@@ -164,16 +166,30 @@ export class WatchDelivery {
   #catchUp(othersMs: number): boolean {
     const hub = this.#hub;
     const bytesBefore = hub.caughtUpBytes;
-    let hasMore = hub.catchUp();
+    let hasMore = this.#step();
     if (hasMore) {
       const sliceMs = Math.min(maxSliceMs, Math.max(minSliceMs, catchUpShare * othersMs));
       const endMs = this.#clock.now() + sliceMs;
       for (let steps = 1; hasMore && steps < maxSliceSteps && this.#clock.now() < endMs; steps++) {
-        hasMore = hub.catchUp();
+        hasMore = this.#step();
       }
     }
     const earnedBytes = hub.caughtUpBytes - bytesBefore;
     this.#pacingBytes = Math.min(maxPacingBytes, Math.max(0, this.#pacingBytes) + earnedBytes);
     return hasMore;
+  }
+
+  /** Runs one step of catching up. Returns true if the next one can follow at once. */
+  #step(): boolean {
+    if (this.#isLoading) return false;
+    const hasMore = this.#hub.catchUp();
+    const load = this.#hub.history.prefetcher?.takePending();
+    if (!load) return hasMore;
+    this.#isLoading = true;
+    void load.then(() => {
+      this.#isLoading = false;
+      this.#queue();
+    });
+    return false;
   }
 }

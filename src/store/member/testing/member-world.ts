@@ -19,6 +19,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from "../../../wire/generated/rpc.ts";
+import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { Proposer } from "../loop/proposals.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../open-member.ts";
 import type { MemberReplica } from "../replica.ts";
@@ -106,14 +107,14 @@ export class MemberWorld {
     return this.#member.replica;
   }
 
-  async open(): Promise<MemberReplica> {
+  async open(databases: DatabaseFiles = this.databases): Promise<MemberReplica> {
     this.clock = new ManualClock();
     this.#lifetime = { isOver: false, stall: () => this.#stall?.promise };
     this.#member = await openMember(this.options, {
       clock: this.clock,
       logger: this.logger,
       disk: diskOfProcess(this.disk, this.#lifetime),
-      databases: this.databases,
+      databases,
       lockFolder: async () => {
         this.isUnlocked = false;
         const release = async () => {

@@ -96,6 +96,7 @@ function* countDelta(
   };
   while (next) {
     const { main, sub } = next;
+    yield* state.prefetcher.waitForHistory(main, sub, state.stepKeys * historyBytesPerKey);
     next = undefined;
     work = 0;
     walkHistory(state, main, lastRevision, visit, sub);
@@ -113,7 +114,7 @@ function* countByReading(
   let count = known;
   for (const first of spans) {
     for (let span: KeySpan | undefined = first; span; ) {
-      const page: Page = state.reader.page(span, 2 * state.stepKeys, state.pastRevision(revision));
+      const page: Page = yield* state.page(span, 2 * state.stepKeys, revision);
       count += page.keys.length;
       span = page.rest;
       if (span) yield;

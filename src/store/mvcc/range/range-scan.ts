@@ -5,6 +5,7 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
 import { type KeySpan, spanOf } from "../key-span.ts";
+import { type PendingLoad, prefetchedValues } from "../prefetcher.ts";
 import type { BytesVisitor, LiveVersion, Page, Reader } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 import { successor } from "../tables/folded-keys.ts";
@@ -41,6 +42,8 @@ export class RangeScan {
    */
   #reader: Reader;
   #at = 0;
+  /** The position in `#page` up to which values have been prefetched. */
+  #prefetchedTo = 0;
   /** Number of keys that the limit still allows. */
   #remaining: number;
   #lastKey = "";
@@ -91,15 +94,19 @@ export class RangeScan {
 
   *#run(visit: BytesVisitor): Steps {
     const { key, rangeEnd, countOnly, limit, sortTarget } = this.#options;
-    if (!rangeEnd?.length) return this.#runOne(key.latin1Slice(0, key.length), visit);
     const state = this.#state;
+    if (!rangeEnd?.length) {
+      const keyText = key.latin1Slice(0, key.length);
+      if (state.prefetcher.isCold) yield* state.prefetcher.wait(this.#loadOne(keyText));
+      return this.#runOne(keyText, visit);
+    }
     const span = spanOf(key, rangeEnd);
     if (countOnly) {
       this.count = yield* countKeys(state, span, this.revision);
       return;
     }
     const wanted = sortTarget ? state.stepKeys : Math.max(minFirstPageKeys, this.#remaining + 1);
-    const first = this.#readPage(span, Math.min(wanted, state.stepKeys));
+    const first = yield* this.#readPage(span, Math.min(wanted, state.stepKeys));
     const needsSeparateCount = first.rest && (limit || sortTarget);
     const counting = needsSeparateCount ? countKeys(state, span, this.revision) : undefined;
     if (sortTarget) {
@@ -126,21 +133,36 @@ export class RangeScan {
   }
 
   #runOne(key: string, visit: BytesVisitor): void {
-    const { reader, visibleRevision } = this.#state;
-    const isNewest = this.revision === visibleRevision;
-    const found = isNewest ? reader.meta(key) : reader.metaAt(key, this.revision);
+    const found = this.#find(key);
     this.count = found ? 1 : 0;
     if (found && !this.#options.countOnly && this.#passes(found)) this.#emit(key, found, visit);
   }
 
-  #readPage(span: KeySpan, keys: number): Page {
+  #loadOne(key: string): PendingLoad {
+    return this.#state.prefetcher.load(() => {
+      const found = this.#find(key);
+      if (found && this.#readsHistory(found)) this.#state.reader.touch(found);
+    });
+  }
+
+  #find(key: string): LiveVersion | undefined {
+    const { reader, visibleRevision } = this.#state;
+    return this.revision === visibleRevision ? reader.meta(key) : reader.metaAt(key, this.revision);
+  }
+
+  #readsHistory(found: LiveVersion): boolean {
+    const { keysOnly, countOnly } = this.#options;
+    if (countOnly) return false;
+    return !("create" in found) || (!keysOnly && mayPass(this.#options, found, found));
+  }
+
+  *#readPage(span: KeySpan, keys: number): Steps<Page> {
     const { sortOrder, sortTarget } = this.#options;
-    const { reader } = this.#state;
-    const past = this.#state.pastRevision(this.revision);
     const isBackwards = !sortTarget && sortOrder === SortOrder.descend;
-    const page = isBackwards ? reader.lastPage(span, keys, past) : reader.page(span, keys, past);
+    const page = yield* this.#state.page(span, keys, this.revision, isBackwards);
     this.#page = page;
-    this.#reader = reader;
+    this.#reader = this.#state.reader;
+    this.#prefetchedTo = 0;
     this.#at = 0;
     this.count += page.keys.length;
     return page;
@@ -148,11 +170,31 @@ export class RangeScan {
 
   *#emitAll(visit: BytesVisitor): Steps {
     for (let page = this.#page as Page; ; ) {
-      while (this.#emitStep(page, visit)) yield;
+      while (this.#emitStep(page, visit)) {
+        if (this.#needsPrefetch) yield* this.#prefetch(page);
+        else yield;
+      }
       if (this.more || !page.rest) return;
       yield;
-      page = this.#readPage(page.rest, this.#state.stepKeys);
+      page = yield* this.#readPage(page.rest, this.#state.stepKeys);
     }
+  }
+
+  get #needsPrefetch(): boolean {
+    return this.#at >= this.#prefetchedTo && this.#state.prefetcher.isCold;
+  }
+
+  /** Loads the values of the next keys. It ends the step, unless that has emitted nothing. */
+  *#prefetch({ found }: Page): Steps {
+    const { prefetcher } = this.#state;
+    const from = this.#at;
+    this.#prefetchedTo =
+      from +
+      (hasFilters(this.#options) ? prefetchedValues : Math.min(prefetchedValues, this.#remaining));
+    const next = found.slice(from, this.#prefetchedTo).filter((one) => this.#readsHistory(one));
+    const load = prefetcher.loadValues(next);
+    if (load) yield* prefetcher.wait(load);
+    else if (from > 0) yield;
   }
 
   /** Emits one step's worth of keys. Returns true if the page has more to emit. */
@@ -160,6 +202,7 @@ export class RangeScan {
     const state = this.#state;
     const end = Math.min(keys.length, this.#at + state.stepKeys);
     for (let bytes = 0; this.#at < end && bytes < stepBytes; this.#at++) {
+      if (this.#remaining > 0 && this.#needsPrefetch) break;
       const key = keys[this.#at] as string;
       const one = state.relocate(this.#reader, key, found[this.#at] as LiveVersion, this.revision);
       if (!this.#passes(one)) continue;

@@ -6,6 +6,7 @@ import { type Steps, sortInSteps } from "../../../base/async/steps.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import type { KeySpan } from "../key-span.ts";
+import { prefetchedValues } from "../prefetcher.ts";
 import type { LiveVersion, Page } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
@@ -102,11 +103,7 @@ export class RangeSort {
     const state = this.#state;
     for (let span: KeySpan | undefined = zone; span && this.#unread > 0; ) {
       yield;
-      const page: Page = state.reader.page(
-        span,
-        state.stepKeys,
-        state.pastRevision(this.#revision),
-      );
+      const page: Page = yield* state.page(span, state.stepKeys, this.#revision);
       if (this.#canAccessZones) this.#learn(span, page);
       yield* this.#take(page);
       span = page.rest;
@@ -126,10 +123,16 @@ export class RangeSort {
   }
 
   *#take({ keys, found }: Page): Steps {
-    const { reader } = this.#state;
+    const { reader, prefetcher } = this.#state;
     const isByValue = this.#options.sortTarget === SortTarget.value;
     let bytes = 0;
+    let prefetchedTo = 0;
     for (let i = 0; i < keys.length && this.#unread > 0; i++, this.#unread--) {
+      if (i >= prefetchedTo && prefetcher.isCold) {
+        prefetchedTo = i + prefetchedValues;
+        const next = found.slice(i, prefetchedTo).filter((one) => isByValue || !("create" in one));
+        yield* prefetcher.wait(prefetcher.loadValues(next));
+      }
       const key = keys[i] as string;
       const meta = this.#state.relocate(reader, key, found[i] as LiveVersion, this.#revision);
       const numbers = this.#state.reader.metaOf(meta);

@@ -9,7 +9,7 @@
 
 import { emptyBytes, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
-import { type Backend, type ScanRange, scanRows } from "../../storage/backend.ts";
+import { type Backend, locate, type ScanRange, scanRows } from "../../storage/backend.ts";
 import { isBelow, type KeySpan } from "../key-span.ts";
 import {
   afterRow,
@@ -72,8 +72,8 @@ export class CurrentTable {
   get(key: string): KeyMeta | undefined {
     if (key.length === 0) return undefined;
     if (key.length >= foldedKeyBytes) return this.#getFolded(key);
-    const row = this.#backend.view("current", this.#keyBytes(key));
-    return row && this.#read(row, 0);
+    const row = locate(this.#backend, "current", this.#keyBytes(key), false);
+    return row && this.#read(row.bytes, row.valueStart);
   }
 
   /** Returns the first keys in [start, end), reading at most `limit` rows. */

@@ -102,6 +102,11 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
   return Buffer.from(packed.subarray(0, at));
 }
 
+/** Returns whether the stored chunk that starts at bytes[start] is packed. */
+export function isPacked(bytes: Buffer, start: number): boolean {
+  return bytes[start] === packedMark;
+}
+
 /**
  * Returns a chunk in the plain format that ChunkReader reads. The result is `stored` itself or the
  * front of `target`, which must have `maxChunkBytes` bytes. If `only` is given, changes with other
@@ -113,7 +118,7 @@ export function unpackChunk(
   target: Buffer,
   only?: Revision,
 ): Buffer {
-  if (stored[0] !== packedMark) return stored;
+  if (!isPacked(stored, 0)) return stored;
   fields.fill(0);
   reader.source = stored;
   reader.at = 1;

@@ -83,6 +83,8 @@ export class CatchUp {
     const { history, index, runs } = this.#host;
     const { chunkBytes, maxCohortWatchers } = this.#limits;
     const from = first.nextRevision;
+    if (history.prefetcher && from >= history.compactRevision)
+      yield* history.prefetcher.waitForHistory(from, 0, chunkBytes);
     const chunk = history.eventsSince(from, chunkBytes, 0);
     if ("error" in chunk) {
       for (const watcher of this.#select(from, history.compactRevision, maxCohortWatchers)) {

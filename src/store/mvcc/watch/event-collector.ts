@@ -6,6 +6,7 @@
 // its run gets none of them, and the group is listed in `large` instead.
 
 import type { Steps } from "../../../base/async/steps.ts";
+import { type Prefetcher, prefetchedValues } from "../prefetcher.ts";
 import type { EventRun, RunPool } from "./event-run.ts";
 import { LargeRevision } from "./large-revision.ts";
 import type { EventChunk, EventHistory, WatchableEvent } from "./watch-event.ts";
@@ -67,9 +68,16 @@ export class EventCollector {
    * Adds events until the runs are full. Returns the first revision that was not added, or
    * undefined if all were.
    */
-  *add(events: readonly WatchableEvent[]): Steps<number | undefined> {
-    for (const event of events) {
+  *add(events: readonly WatchableEvent[], prefetcher?: Prefetcher): Steps<number | undefined> {
+    let prefetchedTo = 0;
+    for (let at = 0; at < events.length; at++) {
+      const event = events[at] as WatchableEvent;
       if (this.#isFull && event.main !== this.#revision) return event.main;
+      if (at >= prefetchedTo && this.#index.groupsWithPrevKv > 0 && prefetcher?.isCold) {
+        prefetchedTo = at + prefetchedValues;
+        const next = events.slice(at, prefetchedTo).filter((one) => this.#needsPrevious(one));
+        yield* prefetcher.wait(prefetcher.loadEach(next, (one) => one.prevKv));
+      }
       this.#revision = event.main;
       this.#addOne(event);
       if (this.#work < stepBytes) continue;
@@ -85,11 +93,19 @@ export class EventCollector {
    */
   *addHistory(history: EventHistory, first: EventChunk, chunkBytes: number): Steps<number> {
     for (let chunk = first; ; ) {
-      const cut = yield* this.add(chunk.events);
+      const cut = yield* this.add(chunk.events, history.prefetcher);
       if (cut !== undefined || !chunk.nextSub) return cut ?? chunk.nextRevision;
       yield;
       chunk = history.eventsSince(chunk.nextRevision, chunkBytes, chunk.nextSub) as EventChunk;
     }
+  }
+
+  #needsPrevious(event: WatchableEvent): boolean {
+    const ranges: WatchRange[] = [];
+    this.#index.find(event.keyText, ranges);
+    return ranges.some(({ groups }) =>
+      groups.some((group) => group.prevKv && group.wants(event) && this.#includesGroup(group)),
+    );
   }
 
   #addOne(event: WatchableEvent): void {

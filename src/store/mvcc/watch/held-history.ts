@@ -18,6 +18,10 @@ export class HeldHistory implements EventHistory {
     this.#history = history;
   }
 
+  get prefetcher(): EventHistory["prefetcher"] {
+    return this.#history.prefetcher;
+  }
+
   get currentRevision(): number {
     return this.#history.currentRevision;
   }

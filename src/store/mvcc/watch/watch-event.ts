@@ -1,6 +1,8 @@
 // The interfaces through which the watch hub receives events from the store and rereads them from
 // history. They are structural types, so that the hub can be tested against a plain array.
 
+import type { Prefetcher } from "../prefetcher.ts";
+
 /** One change to one key. */
 export interface WatchableEvent {
   /** 0 for a put and 1 for a delete, as in mvccpb.Event. */
@@ -38,6 +40,8 @@ export interface EventChunk {
 
 /** Read access to the store's past events. */
 export interface EventHistory {
+  /** Absent if the history is entirely in memory. */
+  readonly prefetcher?: Prefetcher | undefined;
   readonly currentRevision: number;
   /** The lowest revision whose events can still be read. */
   readonly compactRevision: number;

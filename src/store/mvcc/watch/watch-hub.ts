@@ -139,6 +139,10 @@ export class WatchHub {
     return this.#dirty.length > 0;
   }
 
+  get watchesPrevious(): boolean {
+    return this.#index.groupsWithPrevKv > 0;
+  }
+
   /** True when `catchUp` has something to do. */
   get needsCatchUp(): boolean {
     return this.#catchUp.queue.size > 0;
@@ -191,7 +195,7 @@ export class WatchHub {
       (group) => !late.has(group),
     );
     this.#prepared = { collector, late };
-    yield* collector.add(events);
+    yield* collector.add(events, this.history.prefetcher);
   }
 
   /**

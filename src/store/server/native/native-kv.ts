@@ -71,13 +71,25 @@ export class NativeKv {
       call.fail(error.code, error.message);
       return;
     }
-    if (isSerializable || replica.canReadNow()) {
+    const { prefetcher } = replica.store;
+    const load = prefetcher.isCold
+      ? prefetcher.loadForGet(call.source.latin1Slice(call.keyStart, call.keyEnd))
+      : undefined;
+    if (!load && (isSerializable || replica.canReadNow())) {
       this.#serve(call, session);
       return;
     }
     const tooMany = session.enter(call);
     if (tooMany !== undefined) call.fail(tooMany.code, tooMany.message);
+    else if (load) this.#waitForLoad(new WaitingGet(call, session), load, isSerializable);
     else replica.readIndex(new WaitingGet(call, session));
+  }
+
+  #waitForLoad(get: WaitingGet, load: Promise<unknown>, isSerializable: boolean): void {
+    void load.then(() => {
+      if (isSerializable || this.#replica.canReadNow()) get.onReadable();
+      else this.#replica.readIndex(get);
+    });
   }
 
   /** Answers a Get that was passed to `onReadable`. */

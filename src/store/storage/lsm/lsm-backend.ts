@@ -13,7 +13,7 @@
 //   `VersionSet` installs the runs atomically. Commits stall if compactions fall too far behind.
 // - Read. `TableReader` searches the runs from newest to oldest, skips those whose Bloom filter
 //   rules the key out, and returns the first row found. A scan merges one cursor per run. Reads are
-//   synchronous and use the block cache.
+//   synchronous and use the block cache. `ColdReads` lets callers wait for the disk beforehand.
 // - Compaction. `LsmCompactor` merges runs in the background to limit their number and reclaim
 //   space. In this folder, "compaction" always means this. MVCC compaction (etcd's Compact) reaches
 //   the engine only as ordinary commits that delete or rewrite rows.
@@ -44,17 +44,19 @@ import {
   type WriteBatch,
 } from "../backend.ts";
 import { DatabaseDamagedError, writeError } from "../errors.ts";
-import { rowKey, rowValue } from "../row.ts";
+import { rowKey, rowValue, type ValueView } from "../row.ts";
 import { readArchive, writeArchive } from "./archive.ts";
 import { BatchWriter } from "./batch-writer.ts";
 import { LsmCompactor, type LsmCompactorDependencies } from "./compaction/lsm-compactor.ts";
 import { allRuns, garbageOf, type SortedRun, sumOf, type Version } from "./format/version.ts";
+import type { ColdReads } from "./read/cold-reads.ts";
 import type { RunCursor } from "./read/run-cursor.ts";
 import { TableReader } from "./read/table-reader.ts";
 import type { Tuning } from "./tuning.ts";
 import type { VersionSet } from "./version-set.ts";
 
 export interface LsmBackendDependencies extends Omit<LsmCompactorDependencies, "onDamage"> {
+  readonly coldReads: ColdReads;
   readonly onClosed: () => Promise<void>;
 }
 
@@ -93,6 +95,22 @@ export class LsmBackend implements Backend {
 
   view(table: TableName, key: Uint8Array): Buffer | undefined {
     return this.#view(this.versions.current[table], key);
+  }
+
+  locate(table: TableName, key: Uint8Array, isExpected: boolean): ValueView | undefined {
+    try {
+      return this.#reader.locate(this.versions.current[table], key, isExpected);
+    } catch (error) {
+      throw this.#reportIfDamaged(error);
+    }
+  }
+
+  get isCold(): boolean {
+    return this.#dependencies.coldReads.isCold;
+  }
+
+  prefetch(read: () => void, isUrgent: boolean): Promise<void> | undefined {
+    return this.#dependencies.coldReads.prefetch(read, isUrgent);
   }
 
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void {

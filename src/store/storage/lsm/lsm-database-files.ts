@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { StatusError } from "../../../base/status.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
+import { systemDiskReadCounters } from "../../../io/disk/disk-read-counters.ts";
 import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
 import { freeBytesIn } from "../../../io/disk/no-space.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
@@ -20,6 +21,7 @@ import { CompactionWorker } from "./compaction/compaction-worker.ts";
 import { decodeManifest, type Manifest, maxManifestBytes } from "./format/manifest.ts";
 import { allRuns, filesOf, versionOf } from "./format/version.ts";
 import { LsmBackend } from "./lsm-backend.ts";
+import { ColdReads } from "./read/cold-reads.ts";
 import { defaultTuning, type Tuning } from "./tuning.ts";
 import { tablesFolderOf, VersionSet } from "./version-set.ts";
 
@@ -60,9 +62,14 @@ export class LsmDatabaseFiles implements DatabaseFiles {
       ? found
       : await (found === "lmdb" ? this.#convert(path) : this.#newManifest(path));
     const disk = isDurable ? this.#disk : diskWithoutSync(this.#disk);
-    const versions = new VersionSet({ ...manifest, path, tuning: this.#tuning }, disk);
+    const coldReads = new ColdReads(this.#tuning, {
+      clock: this.#clock,
+      counters: this.#disk === systemDisk ? systemDiskReadCounters : undefined,
+    });
+    const versions = new VersionSet({ ...manifest, path, tuning: this.#tuning }, disk, coldReads);
     const backend: LsmBackend = new LsmBackend(this.#tuning, {
       versions,
+      coldReads,
       disk,
       clock: this.#clock,
       logger: this.#logger,

@@ -32,6 +32,8 @@ export interface Tuning {
    * page cache, which takes only microseconds.
    */
   readonly dataCacheBytes: number;
+  /** Treats the database as cold however fast its reads are. Tests and the simulator set it. */
+  readonly isAlwaysCold: boolean;
 }
 
 /** Returns the size from which a compaction may move an SSTable instead of rewriting it. */
@@ -50,4 +52,5 @@ export const defaultTuning: Tuning = {
   minWastedRows: 100_000,
   indexCacheBytes: 64 * mebibyte,
   dataCacheBytes: 32 * mebibyte,
+  isAlwaysCold: false,
 };

@@ -34,6 +34,7 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import { withFile } from "../../../io/disk/with-file.ts";
 import { type Manifest, ManifestEncoder } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
+import type { ColdReads } from "./read/cold-reads.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import type { Tuning } from "./tuning.ts";
 
@@ -78,12 +79,12 @@ export class VersionSet {
   readonly #removals = new SerialQueue();
   #frozenReason: StatusError | undefined;
 
-  constructor({ path, id, version, tuning }: VersionSetOptions, disk: Disk) {
+  constructor({ path, id, version, tuning }: VersionSetOptions, disk: Disk, coldReads: ColdReads) {
     this.path = path;
     this.id = id;
     this.current = version;
     this.folder = tablesFolderOf(path, id);
-    this.files = new OpenFiles({ ...tuning, folder: this.folder }, disk);
+    this.files = new OpenFiles({ ...tuning, folder: this.folder }, disk, coldReads);
     this.#disk = disk;
   }
 

@@ -12,4 +12,5 @@ export const tinyTuning: Tuning = {
   minWastedRows: 500,
   indexCacheBytes: 32 * 1024,
   dataCacheBytes: 16 * 1024,
+  isAlwaysCold: false,
 };

@@ -98,6 +98,9 @@ export class RowBlock {
    * Whether the last `search` found exactly its key. If so, the reader is positioned on that row.
    */
   isExact = false;
+  /** A sink for `#prefetch`, with no meaning. V8 eliminates a load whose result is unused. */
+  prefetched = 0;
+  #start = 0;
   #offsetsStart = 0;
   #firstStart = 0;
   #firstLength = 0;
@@ -105,9 +108,12 @@ export class RowBlock {
   /** The read position. After `goTo`, this is the offset of the unshared part of the key. */
   #at = 0;
 
-  open(bytes: Buffer, length: number): this {
-    const countAt = length - blockChecksumBytes - 2;
+  /** Opens the block at bytes[start, start + length). */
+  open(bytes: Buffer, length: number, start = 0): this {
+    const countAt = start + length - blockChecksumBytes - 2;
     this.bytes = bytes;
+    this.#start = start;
+    this.prefetched = bytes[start] as number;
     this.count = this.#uint16(countAt);
     this.#offsetsStart = countAt - 2 * this.count;
     this.goTo(0);
@@ -117,7 +123,7 @@ export class RowBlock {
   }
 
   goTo(index: number): void {
-    this.#at = this.#uint16(this.#offsetsStart + 2 * index);
+    this.#at = this.#startOf(index);
     this.#shared = this.#readVarint();
     const restLength = this.#readVarint();
     const valueTag = this.#readVarint();
@@ -158,7 +164,8 @@ export class RowBlock {
     this.isExact = false;
     // Compare with the first row first. If `key` is above it, a row that shares more bytes with the
     // first key than `key` does is below `key`, and a row that shares fewer is above it.
-    for (let index = 0; low < high; index = (low + high) >>> 1) {
+    for (let index = 0, probes = 0; low < high; index = (low + high) >>> 1, probes++) {
+      if (probes % 3 === 1 && high - low > 3) this.#prefetch(low, high);
       this.goTo(index);
       const order =
         index === 0 || this.#shared === common
@@ -179,6 +186,21 @@ export class RowBlock {
       else high = index;
     }
     return low;
+  }
+
+  /**
+   * Loads the rows that the next three steps of a binary search can reach into the CPU cache. These
+   * loads overlap, whereas each step would wait for its own.
+   */
+  #prefetch(low: number, high: number): void {
+    let sum = 0;
+    for (let eighth = 1; eighth < 8; eighth++)
+      sum |= this.bytes[this.#startOf(low + (((high - low) * eighth) >> 3))] as number;
+    this.prefetched = sum;
+  }
+
+  #startOf(index: number): number {
+    return this.#start + this.#uint16(this.#offsetsStart + 2 * index);
   }
 
   #readVarint(): number {

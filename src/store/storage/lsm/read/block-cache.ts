@@ -6,6 +6,7 @@
 
 import { emptyBytes } from "../../../../base/bytes.ts";
 import { maxRegularBlockBytes } from "../format/block.ts";
+import { BlockIndex, hashBlock, noSlot } from "./block-index.ts";
 import type { SSTableFile } from "./sstable-file.ts";
 
 /** An owner of cache slots, which maps its own numeric keys to the slots that hold its blocks. */
@@ -26,40 +27,68 @@ export class BlockCache {
   readonly #keys: Uint32Array;
   readonly #referenced: Uint8Array;
   readonly #free: number[] = [];
-  /** The index that `get` uses: for each file, a map from block offset to slot. */
-  readonly #indexes = new Map<SSTableFile, Map<number, number>>();
+  readonly #index: BlockIndex;
+  /** The hashes of blocks that `admits` has recently turned away. */
+  readonly #missed: Int32Array;
   #hand = 0;
-  /** Scratch buffer for a block that is too large for a slot. Such blocks are not cached. */
-  #oversizedBuffer: Buffer = emptyBytes;
+  /** Scratch buffer for a block that is not cached. */
+  #scratch: Buffer = emptyBytes;
   #readAheadBuffer: Buffer = emptyBytes;
 
   constructor(maxBytes: number) {
-    this.#maxSlots = Math.max(1, Math.floor(maxBytes / maxRegularBlockBytes));
+    this.#maxSlots = Math.max(1, maxBytes / maxRegularBlockBytes) | 0;
     this.#keys = new Uint32Array(this.#maxSlots);
     this.#referenced = new Uint8Array(this.#maxSlots);
+    this.#index = new BlockIndex(this.#maxSlots);
+    this.#missed = new Int32Array(this.#maxSlots);
   }
 
   /** Returns a buffer that starts with the block. The buffer is valid until the next call. */
   get(file: SSTableFile, offset: number, length: number): Buffer {
-    if (length > maxRegularBlockBytes) {
-      this.#oversizedBuffer = file.readBlock(offset, length, this.#oversizedBuffer);
-      return this.#oversizedBuffer;
-    }
-    const index = this.#indexes.get(file) ?? new Map<number, number>();
-    if (index.size === 0) this.#indexes.set(file, index);
-    let slot = index.get(offset);
-    if (slot === undefined) {
-      slot = this.load(file, offset, length, index, offset);
-      index.set(offset, slot);
+    if (length > maxRegularBlockBytes) return this.readUncached(file, offset, length);
+    return this.#buffers[this.slotOf(file, offset, length)] as Buffer;
+  }
+
+  /** Like `get`, but neither looks in the cache nor adds the block to it. */
+  readUncached(file: SSTableFile, offset: number, length: number): Buffer {
+    this.#scratch = file.readBlock(offset, length, this.#scratch);
+    return this.#scratch;
+  }
+
+  /** Returns the slot of a block that is not oversized, and reads the block if it is not cached. */
+  slotOf(file: SSTableFile, offset: number, length: number): number {
+    let slot = this.#index.get(file.id, offset);
+    if (slot === noSlot) {
+      slot = this.load(file, offset, length, undefined, 0);
+      this.#index.add(file.id, offset, slot);
     } else this.touch(slot);
-    return this.#buffers[slot] as Buffer;
+    return slot;
+  }
+
+  /**
+   * Returns whether a block is cached or was asked about recently. Other blocks are better read
+   * with `readUncached`, which evicts nothing and whose buffer stays in the CPU cache.
+   */
+  admits(file: SSTableFile, offset: number): boolean {
+    if (this.#index.get(file.id, offset) !== noSlot) return true;
+    const hash = hashBlock(file.id, offset);
+    const at = (hash >>> 1) % this.#maxSlots;
+    if (this.#missed[at] === hash) return true;
+    this.#missed[at] = hash;
+    return false;
   }
 
   /**
    * Reads a block into a slot and returns the slot, for an owner that keeps its own index. The
    * block stays at `startOf(slot)` in `slabOf(slot)` until the cache calls `owner.delete(key)`.
    */
-  load(file: SSTableFile, offset: number, length: number, owner: SlotIndex, key: number): number {
+  load(
+    file: SSTableFile,
+    offset: number,
+    length: number,
+    owner: SlotIndex | undefined,
+    key: number,
+  ): number {
     if (this.#free.length === 0) {
       if (this.#buffers.length < this.#maxSlots) this.#grow();
       else this.#evict();
@@ -97,15 +126,16 @@ export class BlockCache {
 
   /** Evicts the slot's block and frees the slot. */
   release(slot: number): void {
+    if (this.#index.fileIdOf(slot) !== 0) this.#index.delete(slot);
     this.#owners[slot]?.delete(this.#keys[slot] as number);
     this.#owners[slot] = undefined;
     this.#free.push(slot);
   }
 
-  /** Evicts all blocks of `file` that were loaded through `get`. */
+  /** Evicts all blocks of `file`, except those that have an owner. */
   forget(file: SSTableFile): void {
-    for (const slot of this.#indexes.get(file)?.values() ?? []) this.release(slot);
-    this.#indexes.delete(file);
+    for (let slot = 0; slot < this.#buffers.length; slot++)
+      if (this.#index.fileIdOf(slot) === file.id) this.release(slot);
   }
 
   #grow(): void {

@@ -8,6 +8,7 @@ import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import type { SSTable } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import { BlockCache } from "./block-cache.ts";
+import type { ColdReads } from "./cold-reads.ts";
 import { SSTableFile } from "./sstable-file.ts";
 import { SSTableFilter } from "./sstable-filter.ts";
 
@@ -30,11 +31,16 @@ export class OpenFiles {
    * compaction that moves an SSTable creates a new object for it.
    */
   readonly #filters = new Map<SSTableFile, Map<number, SSTableFilter>>();
+  readonly #coldReads: ColdReads | undefined;
+  #lastId = 0;
 
+  /** Without `coldReads`, every read blocks the thread. */
   constructor(
     { folder, indexCacheBytes, dataCacheBytes }: OpenFilesOptions,
     disk: Pick<Disk, "open">,
+    coldReads?: ColdReads,
   ) {
+    this.#coldReads = coldReads;
     this.indexCache = new BlockCache(indexCacheBytes);
     this.#smallRowCache = new BlockCache(dataCacheBytes * (15 / 16));
     this.#largeRowCache = new BlockCache(dataCacheBytes / 16);
@@ -42,8 +48,8 @@ export class OpenFiles {
     this.#disk = disk;
   }
 
-  dataCacheOf({ bytes, rows }: SSTable): BlockCache {
-    return bytes > rows * largeRowBytes ? this.#largeRowCache : this.#smallRowCache;
+  dataCacheOf(sstable: SSTable): BlockCache {
+    return hasLargeRows(sstable) ? this.#largeRowCache : this.#smallRowCache;
   }
 
   filterOf(sstable: SSTable): SSTableFilter {
@@ -69,7 +75,8 @@ export class OpenFiles {
   async open(files: ReadonlyMap<string, number>): Promise<void> {
     for (const [name, bytes] of files) {
       if (this.#files.has(name)) continue;
-      this.#files.set(name, await SSTableFile.open(join(this.#folder, name), bytes, this.#disk));
+      const path = join(this.#folder, name);
+      this.add(name, bytes, await SSTableFile.openHandle(path, bytes, this.#disk));
     }
   }
 
@@ -78,7 +85,8 @@ export class OpenFiles {
    * the file at offset `start`.
    */
   add(name: string, bytes: number, handle: DiskFile, start = 0): void {
-    this.#files.set(name, new SSTableFile(join(this.#folder, name), bytes, handle, start));
+    const options = { id: ++this.#lastId, path: join(this.#folder, name), bytes, start };
+    this.#files.set(name, new SSTableFile(options, handle, this.#coldReads));
   }
 
   async close(names: readonly string[] = this.names): Promise<void> {
@@ -90,8 +98,11 @@ export class OpenFiles {
       this.#filters.delete(file);
       for (const cache of [this.indexCache, this.#smallRowCache, this.#largeRowCache])
         cache.forget(file);
-      // its contents are already durable, so a failed close loses nothing
-      await file.handle.close().catch(() => {});
+      await file.close();
     }
   }
+}
+
+export function hasLargeRows({ bytes, rows }: SSTable): boolean {
+  return bytes > rows * largeRowBytes;
 }

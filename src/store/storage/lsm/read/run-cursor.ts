@@ -10,6 +10,9 @@ import { RowBlock } from "../format/row-block.ts";
 import type { SSTable } from "../format/version.ts";
 import type { OpenFiles } from "./open-files.ts";
 
+/** How much a prefetch loads beyond the next block of a forward scan. */
+const scanAheadBytes = 64 * 1024;
+
 /** The cursor's position in one index block. */
 interface IndexPosition {
   readonly offset: number;
@@ -141,7 +144,12 @@ export class RunCursor implements Row {
         0,
       );
     } else {
-      this.source = file.readBlock(offset, length, this.source);
+      this.source = file.readBlock(
+        offset,
+        length,
+        this.source,
+        !isSeek && this.#direction === 1 ? scanAheadBytes : 0,
+      );
     }
     return this.#dataBlock.open(this.source, length);
   }
@@ -161,7 +169,7 @@ export class RunCursor implements Row {
  * Returns the index of the first SSTable whose last key is at or above `key`, or the number of
  * SSTables if there is none.
  */
-export function sstableIndexOf(segments: readonly SSTable[], key: Uint8Array): number {
+function sstableIndexOf(segments: readonly SSTable[], key: Uint8Array): number {
   let low = 0;
   let high = segments.length;
   while (low < high) {

@@ -6,26 +6,50 @@ import { basename } from "node:path";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { isValidBlock, seedOf } from "../format/block.ts";
+import type { ColdReads } from "./cold-reads.ts";
+
+export interface SSTableFileOptions {
+  /** A positive number that no other file with the same caches has. */
+  readonly id: number;
+  readonly path: string;
+  readonly bytes: number;
+  /** Offset of the file's first byte in the handle, which is not 0 inside an archive. */
+  readonly start: number;
+}
 
 export class SSTableFile {
+  readonly id: number;
+  isClosed = false;
   readonly path: string;
   readonly handle: DiskFile;
   readonly #bytes: number;
   readonly #start: number;
   readonly #seed: number;
+  readonly #coldReads: ColdReads | undefined;
 
-  constructor(path: string, bytes: number, handle: DiskFile, start = 0) {
+  constructor(
+    { id, path, bytes, start }: SSTableFileOptions,
+    handle: DiskFile,
+    coldReads: ColdReads | undefined,
+  ) {
+    this.id = id;
     this.path = path;
     this.handle = handle;
     this.#bytes = bytes;
     this.#start = start;
     this.#seed = seedOf(basename(path));
+    this.#coldReads = coldReads;
   }
 
   /**
-   * Opens a file. Rejects with a DatabaseDamagedError if it is missing or its size is not `bytes`.
+   * Opens the handle for a file. Rejects with a DatabaseDamagedError if the file is missing or its
+   * size is not `bytes`.
    */
-  static async open(path: string, bytes: number, disk: Pick<Disk, "open">): Promise<SSTableFile> {
+  static async openHandle(
+    path: string,
+    bytes: number,
+    disk: Pick<Disk, "open">,
+  ): Promise<DiskFile> {
     const handle = await disk.open(path, "read").catch((error: NodeJS.ErrnoException) => {
       throw error.code === "ENOENT"
         ? new DatabaseDamagedError(path, 0, "the file is missing")
@@ -33,7 +57,7 @@ export class SSTableFile {
     });
     try {
       const found = await handle.size();
-      if (found === bytes) return new SSTableFile(path, bytes, handle);
+      if (found === bytes) return handle;
       throw new DatabaseDamagedError(
         path,
         Math.min(found, bytes),
@@ -47,15 +71,17 @@ export class SSTableFile {
 
   /**
    * Reads and verifies a block. Returns `target` with the block at its start, or a new buffer if
-   * `target` is too small. Throws a DatabaseDamagedError on any failure.
+   * `target` is too small. Throws a DatabaseDamagedError on any failure. `aheadBytes` is how much
+   * of the following data a prefetch should load with it.
    */
-  readBlock(offset: number, length: number, target: Buffer): Buffer {
+  readBlock(offset: number, length: number, target: Buffer, aheadBytes = 0): Buffer {
     if (offset + length > this.#bytes)
       throw this.#damaged(offset, "a block extends beyond the end of the file");
+    this.#coldReads?.admit(this, this.#start + offset, length, aheadBytes);
     const bytes = length <= target.length ? target : Buffer.allocUnsafeSlow(length);
     let count: number;
     try {
-      count = this.handle.readNow(bytes, length, this.#start + offset);
+      count = this.#readNow(bytes, length, offset);
     } catch (error) {
       throw this.#damaged(offset, `the read failed (${(error as Error).message})`);
     }
@@ -70,12 +96,27 @@ export class SSTableFile {
    * unverified and must not be used.
    */
   readAhead(offset: number, length: number, scratch: Buffer): void {
+    this.#coldReads?.admit(this, this.#start + offset, length, 0);
     try {
-      this.handle.readNow(scratch, length, this.#start + offset);
+      this.#readNow(scratch, length, offset);
     } catch {
       // `readBlock` reports the error, with its exact offset, if the unreadable block is ever
       // needed.
     }
+  }
+
+  /** Never rejects. The contents are already durable, so a failed close loses nothing. */
+  async close(): Promise<void> {
+    this.isClosed = true;
+    if (this.#coldReads) await this.#coldReads.whenUnused(this);
+    await this.handle.close().catch(() => {});
+  }
+
+  #readNow(buffer: Buffer, length: number, offset: number): number {
+    const position = this.#start + offset;
+    return this.#coldReads
+      ? this.#coldReads.readNow(this, buffer, length, position)
+      : this.handle.readNow(buffer, length, position);
   }
 
   #damaged(offset: number, problem: string): DatabaseDamagedError {

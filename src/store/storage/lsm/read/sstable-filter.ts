@@ -12,9 +12,9 @@ import {
 } from "../format/bloom-filter.ts";
 import type { SSTable } from "../format/version.ts";
 import type { BlockCache, SlotIndex } from "./block-cache.ts";
+import { noSlot } from "./block-index.ts";
 import type { SSTableFile } from "./sstable-file.ts";
 
-const noSlot = -1;
 const blockBytes = linesPerBlock * lineBytes + blockFrameBytes;
 /**
  * Number of filter blocks in a read-ahead window. Keys hash uniformly over the blocks, so after a
@@ -31,7 +31,7 @@ export class SSTableFilter implements SlotIndex {
    */
   prefetched = 0;
   readonly sstable: SSTable;
-  readonly #file: SSTableFile;
+  readonly file: SSTableFile;
   readonly #cache: BlockCache;
   readonly #offset: number;
   readonly #lines: number;
@@ -42,7 +42,7 @@ export class SSTableFilter implements SlotIndex {
   constructor(sstable: SSTable, file: SSTableFile, cache: BlockCache) {
     const { rows, rootOffset, rootBytes } = sstable;
     this.sstable = sstable;
-    this.#file = file;
+    this.file = file;
     this.#cache = cache;
     this.#offset = rootOffset + rootBytes;
     this.#lines = linesFor(rows) | 0;
@@ -96,7 +96,7 @@ export class SSTableFilter implements SlotIndex {
     const offset = this.#offset + block * blockBytes;
     const lines = Math.min(linesPerBlock, this.#lines - block * linesPerBlock);
     const length = lines * lineBytes + blockFrameBytes;
-    const slot = this.#cache.load(this.#file, offset, length, this, block);
+    const slot = this.#cache.load(this.file, offset, length, this, block);
     this.#slots[block] = slot;
     return slot;
   }
@@ -107,6 +107,6 @@ export class SSTableFilter implements SlotIndex {
     const first = window * readAheadBlocks;
     const blocks = Math.min(readAheadBlocks, this.#slots.length - first);
     if (blocks > 2 * missesBeforeReadAhead)
-      this.#cache.readAhead(this.#file, this.#offset + first * blockBytes, blocks * blockBytes);
+      this.#cache.readAhead(this.file, this.#offset + first * blockBytes, blocks * blockBytes);
   }
 }

@@ -3,12 +3,17 @@
 
 import { compareRanges, readUint32 } from "../../../../base/bytes.ts";
 import type { ScanRange } from "../../backend.ts";
+import type { ValueView } from "../../row.ts";
+import { maxRegularBlockBytes } from "../format/block.ts";
 import { hashKey } from "../format/bloom-filter.ts";
 import { RowBlock } from "../format/row-block.ts";
 import type { SortedRun, SSTable } from "../format/version.ts";
+import type { BlockCache } from "./block-cache.ts";
 import { MergingIterator } from "./merging-iterator.ts";
-import type { OpenFiles } from "./open-files.ts";
-import { compareKeys, RunCursor, sstableIndexOf } from "./run-cursor.ts";
+import { hasLargeRows, type OpenFiles } from "./open-files.ts";
+import { compareKeys, RunCursor } from "./run-cursor.ts";
+import { RunDirectory } from "./run-directory.ts";
+import type { SSTableFile } from "./sstable-file.ts";
 import type { SSTableFilter } from "./sstable-filter.ts";
 
 /** Cost of seeking in one additional run, expressed as a number of rows skipped. */
@@ -18,8 +23,7 @@ export class TableReader {
   readonly #files: OpenFiles;
   readonly #block = new RowBlock();
   readonly #idleCursors: RunCursor[] = [];
-  /** For each list of runs, the Bloom filters indexed by run and SSTable. */
-  readonly #filters = new WeakMap<readonly SortedRun[], SSTableFilter[][]>();
+  readonly #directories = new WeakMap<readonly SortedRun[], RunDirectory>();
   readonly #candidates: SSTableFilter[] = [];
 
   constructor(files: OpenFiles) {
@@ -28,15 +32,22 @@ export class TableReader {
 
   /** Returns the value of `key`, or undefined. The result is valid until the next read. */
   view(runs: readonly SortedRun[], key: Uint8Array): Buffer | undefined {
-    const hash = hashKey(key, key.length);
+    const value = this.locate(runs, key, false);
+    return value?.bytes.subarray(value.valueStart, value.valueEnd);
+  }
+
+  /** Implements `Backend.locate`. */
+  locate(runs: readonly SortedRun[], key: Uint8Array, isExpected: boolean): ValueView | undefined {
     const candidates = this.#candidates;
-    const count = this.#findCandidates(runs, key);
-    for (let at = 0; at < count; at++) (candidates[at] as SSTableFilter).prefetch(hash);
+    const count = this.#directoryOf(runs).find(key, candidates);
+    // If no newer SSTable has an expected key, the oldest one does, and its filter says nothing new.
+    const filtered = isExpected ? count - 1 : count;
+    const hash = filtered > 0 ? hashKey(key, key.length) : 0;
+    for (let at = 0; at < filtered; at++) (candidates[at] as SSTableFilter).prefetch(hash);
     for (let at = 0; at < count; at++) {
       const filter = candidates[at] as SSTableFilter;
-      if (!filter.mayContain(hash) || !this.#find(filter.sstable, key)) continue;
-      const { bytes, valueStart, valueEnd, isTombstone } = this.#block;
-      return isTombstone ? undefined : bytes.subarray(valueStart, valueEnd);
+      if ((at < filtered && !filter.mayContain(hash)) || !this.#find(filter, key)) continue;
+      return this.#block.isTombstone ? undefined : this.#block;
     }
     return undefined;
   }
@@ -77,48 +88,44 @@ export class TableReader {
     return tombstones + rows.shadowed + Math.max(0, cursors.length - 1) * rowsPerSeek;
   }
 
-  /**
-   * Fills `#candidates` with the filter of each SSTable whose key range contains `key`, newest
-   * first. Returns their number.
-   */
-  #findCandidates(runs: readonly SortedRun[], key: Uint8Array): number {
-    const filters = this.#filtersOf(runs);
-    let count = 0;
-    for (let age = 0; age < runs.length; age++) {
-      const { segments } = runs[age] as SortedRun;
-      const index = sstableIndexOf(segments, key);
-      if (index === segments.length || compareKeys(key, (segments[index] as SSTable).firstKey) < 0)
-        continue;
-      this.#candidates[count++] = filters[age]?.[index] as SSTableFilter;
+  #directoryOf(runs: readonly SortedRun[]): RunDirectory {
+    let directory = this.#directories.get(runs);
+    if (directory === undefined) {
+      directory = new RunDirectory(runs, this.#files);
+      this.#directories.set(runs, directory);
     }
-    return count;
-  }
-
-  #filtersOf(runs: readonly SortedRun[]): SSTableFilter[][] {
-    let filters = this.#filters.get(runs);
-    if (filters === undefined) {
-      filters = runs.map(({ segments }) => segments.map((one) => this.#files.filterOf(one)));
-      this.#filters.set(runs, filters);
-    }
-    return filters;
+    return directory;
   }
 
   /**
    * Searches an SSTable and, if it contains `key`, leaves `#block` on that row. `key` must not be
    * above the SSTable's last key.
    */
-  #find(sstable: SSTable, key: Uint8Array): boolean {
-    const file = this.#files.get(sstable.file);
+  #find({ sstable, file }: SSTableFilter, key: Uint8Array): boolean {
     const block = this.#block;
     let { rootOffset: offset, rootBytes: length } = sstable;
     for (let level = sstable.height; level > 0; level--) {
-      block.open(this.#files.indexCache.get(file, offset, length), length);
+      this.#open(this.#files.indexCache, file, offset, length);
       block.goTo(block.search(key));
       offset = readUint32(block.bytes, block.valueStart);
       length = readUint32(block.bytes, block.valueStart + 4);
     }
-    block.open(this.#files.dataCacheOf(sstable).get(file, offset, length), length).search(key);
+    const cache = this.#files.dataCacheOf(sstable);
+    // A block of large rows has few of them, so it is rarely needed again.
+    if (!hasLargeRows(sstable) || cache.admits(file, offset))
+      this.#open(cache, file, offset, length);
+    else block.open(cache.readUncached(file, offset, length), length);
+    block.search(key);
     return block.isExact;
+  }
+
+  #open(cache: BlockCache, file: SSTableFile, offset: number, length: number): void {
+    if (length > maxRegularBlockBytes) {
+      this.#block.open(cache.readUncached(file, offset, length), length);
+      return;
+    }
+    const slot = cache.slotOf(file, offset, length);
+    this.#block.open(cache.slabOf(slot), length, cache.startOf(slot));
   }
 }
 
