@@ -227,6 +227,13 @@ export class Reader implements ValueSource {
     return keyValueEnd - keyValueStart;
   }
 
+  /** Announces several reads from the chunk of `location`, so that the first one caches it. */
+  expectSeveralIn({ chunkMain, chunkSub }: Location): void {
+    const chunk = this.#chunk;
+    if (chunk.chunkMain !== chunkMain || chunk.chunkSub !== chunkSub)
+      chunk.reset(emptyBytes, 0, 0, chunkMain, chunkSub);
+  }
+
   /** Discards the cached chunk, which may still contain changes that compaction has removed. */
   invalidateChunk(): void {
     this.#chunk.reset(emptyBytes, 0, 0, 0, 0);

@@ -39,6 +39,7 @@ import type { KeySpan } from "./key-span.ts";
 import { Memtable, type StagedRow } from "./memtable/memtable.ts";
 import { Prefetcher } from "./prefetcher.ts";
 import { RemainingCounts } from "./range/remaining-counts.ts";
+import type { ValueBatch } from "./range/value-batch.ts";
 import { ZoneMap } from "./range/zone-map.ts";
 import { ReadCache } from "./read-cache.ts";
 import { type LiveVersion, type Page, Reader } from "./reader.ts";
@@ -57,6 +58,7 @@ export class StoreState {
   counts: KeyCounts;
   zones: ZoneMap;
   cache: ReadCache;
+  newestBatch: WeakRef<ValueBatch> | undefined;
   readonly prefetcher: Prefetcher = new Prefetcher(this);
   readonly remainingCounts = new RemainingCounts();
   /** Number of keys that one step of a long operation processes. */

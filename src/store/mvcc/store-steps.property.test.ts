@@ -230,7 +230,10 @@ const length = Number(process.env.STORE_RUNS ?? byLength({ short: 8, full: 30 })
 test.each(Array.from({ length }, (_, seed) => seed))(
   "matches the model under any interleaving of steps, seed %i",
   async (seed) => {
-    const databases = new LsmDatabaseFiles({ ...tinyTuning, isAlwaysCold: seed % 4 === 0 }, { disk: new MemoryDisk(seed) });
+    const databases = new LsmDatabaseFiles(
+      { ...tinyTuning, isAlwaysCold: seed % 4 === 0 },
+      { disk: new MemoryDisk(seed) },
+    );
     await new World(seed, seed % 2 ? new MemoryBackend() : await databases.open("/data/db")).run();
   },
 );

@@ -1,6 +1,6 @@
 // Reads one range in steps at a fixed revision, regardless of writes between the steps. It follows
 // etcd's rules for the count, the order and the limit. When ordered by key, in either direction, it
-// stops at the limit and holds only one page in memory.
+// stops at the limit and holds only one page in memory, and possibly a `ValueBatch`.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
@@ -19,10 +19,14 @@ import {
 } from "./range.ts";
 import { countKeys } from "./range-count.ts";
 import { RangeSort } from "./range-sort.ts";
+import { ValueBatch } from "./value-batch.ts";
 
 /** Size of the KeyValues that one step passes to the visitor. */
 export const stepBytes = 64 * 1024;
 const minFirstPageKeys = 8;
+/** A scan may start a batch after this many pages, if its limit allows many more. */
+const pagesBeforeBatch = 8;
+const minBatchPages = 64;
 
 export class RangeScan {
   /** The revision being read. */
@@ -48,6 +52,9 @@ export class RangeScan {
   #remaining: number;
   #lastKey = "";
   #sort: RangeSort | undefined;
+  #batch: ValueBatch | undefined;
+  /** Size of the KeyValues that have been emitted from `#page`. */
+  #pageBytes = 0;
 
   constructor(state: StoreState, options: RangeOptions, revision: number) {
     this.#state = state;
@@ -157,31 +164,48 @@ export class RangeScan {
   }
 
   *#readPage(span: KeySpan, keys: number): Steps<Page> {
-    const { sortOrder, sortTarget } = this.#options;
-    const isBackwards = !sortTarget && sortOrder === SortOrder.descend;
-    const page = yield* this.#state.page(span, keys, this.revision, isBackwards);
+    const page = yield* this.#pageOf(span, keys);
     this.#page = page;
     this.#reader = this.#state.reader;
-    this.#prefetchedTo = 0;
+    this.#prefetchedTo = this.#pageBytes = 0;
     this.#at = 0;
     this.count += page.keys.length;
     return page;
   }
 
+  #pageOf(span: KeySpan, keys: number): Steps<Page> {
+    const { sortOrder, sortTarget } = this.#options;
+    const isBackwards = !sortTarget && sortOrder === SortOrder.descend;
+    return this.#state.page(span, keys, this.revision, isBackwards);
+  }
+
   *#emitAll(visit: BytesVisitor): Steps {
-    for (let page = this.#page as Page; ; ) {
+    const { stepKeys } = this.#state;
+    for (let page = this.#page as Page, pages = 1; ; pages++) {
       while (this.#emitStep(page, visit)) {
         if (this.#needsPrefetch) yield* this.#prefetch(page);
         else yield;
       }
-      if (this.more || !page.rest) return;
+      if (this.more || !page.rest) return this.#batch?.release();
       yield;
-      page = yield* this.#readPage(page.rest, this.#state.stepKeys);
+      if (pages % pagesBeforeBatch === 0) this.#batch ??= this.#newBatch(page);
+      if (this.#batch?.needsFill)
+        yield* this.#batch.fill(page.rest, this.#remaining, (span) => this.#pageOf(span, stepKeys));
+      page = yield* this.#readPage(page.rest, stepKeys);
     }
   }
 
+  /** Returns a batch for the rest of the range, if the last page suggests that it would help. */
+  #newBatch(page: Page): ValueBatch | undefined {
+    if (this.#options.keysOnly || hasFilters(this.#options)) return undefined;
+    const isLong = this.#remaining >= minBatchPages * this.#state.stepKeys;
+    if (!isLong || !ValueBatch.helpsWith(page, this.#pageBytes)) return undefined;
+    return new ValueBatch(this.#state, this.#pageBytes / page.keys.length);
+  }
+
   get #needsPrefetch(): boolean {
-    return this.#at >= this.#prefetchedTo && this.#state.prefetcher.isCold;
+    const isLoaded = this.#at < this.#prefetchedTo || this.#batch?.hasNext;
+    return !isLoaded && this.#state.prefetcher.isCold;
   }
 
   /** Loads the values of the next keys. It ends the step, unless that has emitted nothing. */
@@ -210,7 +234,9 @@ export class RangeScan {
         this.more = true;
         return false;
       }
-      bytes += this.#emit(key, one, visit);
+      const size = this.#batch?.take(one, visit) || this.#emit(key, one, visit);
+      bytes += size;
+      this.#pageBytes += size;
       this.#lastKey = key;
       this.#remaining--;
     }
