@@ -13,10 +13,13 @@ import {
 import { bytes, MemberWorld } from "../../member/testing/member-world.ts";
 import { SortOrder, SortTarget } from "../../mvcc/range/range.ts";
 import { RecordingSink } from "../../mvcc/testing/watch-fakes.ts";
+import { type KvSession, NativeKv } from "../../server/native/native-kv.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { PageCacheModel } from "../../storage/testing/page-cache-model.ts";
 import { anyCaller } from "../testing/any-caller.ts";
 import { KvService } from "./kv-service.ts";
+
+type NativeCall = Parameters<NativeKv["get"]>[0];
 
 const keys = 600;
 const cache = new PageCacheModel();
@@ -98,6 +101,26 @@ test("a get of a cold key lets a later get of a cached key pass", async () => {
   const get = (i: number) => range({ key: bytes(nameOf(i)) }).then(() => order.push(i));
   await Promise.all([300, 0].map(get));
   expect(order).toEqual([0, 300]);
+});
+
+test("a get whose load outlasts the member fails as stopped", async () => {
+  const refused = expect(range({ key: bytes(nameOf(300)) })).rejects.toThrow("server stopped");
+  await world.close();
+  await refused;
+});
+
+test("a get of the native protocol", async () => {
+  const native = new NativeKv({ replica: world.replica, callers: anyCaller, limits: undefined });
+  const source = bytes(nameOf(300));
+  const found = await new Promise((replyValue, fail) => {
+    const get = { source, keyStart: 0, keyEnd: source.length, isPlain: true, replyValue, fail };
+    const session: KvSession = {
+      enter: () => undefined,
+      onReadable: (waiting: NativeCall) => native.answer(waiting, session),
+    } as unknown as KvSession;
+    native.get(get as unknown as NativeCall, session);
+  });
+  expect(found).toEqual(world.replica.store.getCurrent(source));
 });
 
 test.each<[string, Partial<RangeRequest>, number]>([

@@ -240,7 +240,10 @@ export class KvService {
   /** Returns true if the key is cold. The call is then served after the key has been loaded. */
   #defersGet(call: RawUnaryCall, key: string): boolean {
     const load = this.#replica.store.prefetcher.loadForGet(key);
-    void load?.then(() => serveUnlessCancelled(call, () => this.#serveGet(call, key, true)));
+    void load?.then(() => {
+      if (this.#replica.isStopped) refuse(call, EtcdErrors.stopped);
+      else serveUnlessCancelled(call, () => this.#serveGet(call, key, true));
+    });
     return load !== undefined;
   }
 

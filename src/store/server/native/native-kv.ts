@@ -87,7 +87,8 @@ export class NativeKv {
 
   #waitForLoad(get: WaitingGet, load: Promise<unknown>, isSerializable: boolean): void {
     void load.then(() => {
-      if (isSerializable || this.#replica.canReadNow()) get.onReadable();
+      // `readIndex` also answers at once if it can, and fails the call if the member has stopped.
+      if (isSerializable && !this.#replica.isStopped) get.onReadable();
       else this.#replica.readIndex(get);
     });
   }
