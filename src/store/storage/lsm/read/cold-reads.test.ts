@@ -107,6 +107,13 @@ test("a slow disk gets two loads at a time, and urgent loads go first", async ()
   expect([cache.loads, cache.mostConcurrentLoads]).toEqual([6, 2]);
 });
 
+test("a fast disk gets more loads at a time", async () => {
+  const { cache, prefetch, becomeCold } = await setUp({ missMs: 0.1 });
+  becomeCold();
+  await Promise.all(Array.from({ length: 40 }, (_, page) => prefetch(page * 64)));
+  expect(cache.mostConcurrentLoads).toBe(16);
+});
+
 test("closing a file waits for its running loads and skips the queued ones", async () => {
   const { cache, cold, file, prefetch } = await setUp();
   const loads = [0, 64, 128, 192].map((page) => prefetch(page));

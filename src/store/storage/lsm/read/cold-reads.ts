@@ -119,7 +119,7 @@ export class ColdReads {
       if (this.#coldUntilMs === undefined) this.#readsSinceMiss++;
     } else if (this.#isMiss(tookMs)) {
       if (this.#loader.has(file, position, length)) this.#loader.forget();
-      this.#loader.diskReadMs += (tookMs - this.#loader.diskReadMs) / 4;
+      this.#loader.noteDiskRead(tookMs);
       this.#noteMiss(tookMs);
     }
     return count;

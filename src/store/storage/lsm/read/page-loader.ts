@@ -41,8 +41,6 @@ const maxRunningBytes = 512 * 1024;
 const bufferBytes = 256 * 1024;
 
 export class PageLoader {
-  /** The expected time for which one small read waits for the disk. The owner keeps it up to date. */
-  diskReadMs = 1;
   /** Number of loads that have finished. */
   finished = 0;
   /** For each window, a bitmap of the pages that have been loaded. */
@@ -53,6 +51,8 @@ export class PageLoader {
   readonly #urgentQueue: Load[] = [];
   readonly #running = new Set<Load>();
   #runningBytes = 0;
+  /** The expected time for which one small read waits for the disk. */
+  #diskReadMs = 1;
   /** All loads read into this buffer, even concurrently. */
   #buffer: Buffer | undefined;
 
@@ -62,6 +62,11 @@ export class PageLoader {
     for (let page = pageOf(file, position); page <= last; page++)
       if ((this.#bitmapOf(page) & bitOf(page)) === 0) return false;
     return true;
+  }
+
+  /** The estimate rises more slowly than it falls, because a busy CPU makes some reads look slow. */
+  noteDiskRead(ms: number): void {
+    this.#diskReadMs = Math.min(this.#diskReadMs * 1.25, Math.max(this.#diskReadMs / 2, ms));
   }
 
   forget(): void {
@@ -101,7 +106,7 @@ export class PageLoader {
   }
 
   #startLoads(): void {
-    const maxLoads = Math.min(maxRunningLoads, maxPoolDelayMs / this.diskReadMs);
+    const maxLoads = Math.min(maxRunningLoads, maxPoolDelayMs / this.#diskReadMs);
     while (
       this.#running.size < minRunningLoads ||
       (this.#running.size + 1 <= maxLoads && this.#runningBytes < maxRunningBytes)
