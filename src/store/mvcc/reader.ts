@@ -190,7 +190,7 @@ export class Reader implements ValueSource {
 
   /** Returns the encoded KeyValue of an existing, flushed version. It is valid until the next read. */
   view(location: Location): Uint8Array {
-    assert(this.#seek(location), "a live version is missing from history");
+    if (!this.#seek(location)) throw missingChange(location);
     const { source, keyValueStart, keyValueEnd } = this.#chunk;
     return new Uint8Array(
       source.buffer,
@@ -215,13 +215,7 @@ export class Reader implements ValueSource {
       visit(found.slab, found.start, found.end);
       return found.end - found.start;
     }
-    if (!this.#seek(found)) {
-      const problem = `the change at revision ${found.main} is missing from its history`;
-      throw new StatusError(
-        Status.DATA_LOSS,
-        `Cannot read the database: ${problem}. Restore a backup.`,
-      );
-    }
+    if (!this.#seek(found)) throw missingChange(found);
     const { source, keyValueStart, keyValueEnd } = this.#chunk;
     visit(source as Buffer, keyValueStart, keyValueEnd);
     return keyValueEnd - keyValueStart;
@@ -303,6 +297,14 @@ export class Reader implements ValueSource {
     }
     return undefined;
   }
+}
+
+function missingChange({ main }: Location): StatusError {
+  const problem = `the change at revision ${main} is missing from its history`;
+  return new StatusError(
+    Status.DATA_LOSS,
+    `Cannot read the database: ${problem}. Restore a backup.`,
+  );
 }
 
 /**
