@@ -262,6 +262,7 @@ test("a crash at any step of a rotation loses and duplicates no lines", async ()
         await file.read(rest, bytes);
         await file.write(rest, 0, rest.length, 0);
         await file.truncate(rest.length);
+        await file.close();
         return true;
       };
       const options = { folder: "/i", rules: { maxBytes: 20_000, files: 9 } };
@@ -294,7 +295,8 @@ function dyingAfter<World extends { readonly disk: Disk }>(steps: number, world:
           return typeof member === "object" && member !== null ? wrapped(member) : member;
         }
         return async (...args: unknown[]) => {
-          if (left-- <= 0) throw new Error("killed");
+          // The system closes the files of a dead process.
+          if (name !== "close" && left-- <= 0) throw new Error("killed");
           const result: unknown = await member.apply(target, args);
           return typeof result === "object" && result !== null && !Array.isArray(result)
             ? wrapped(result)

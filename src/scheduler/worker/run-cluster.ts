@@ -3,7 +3,6 @@
 //
 //     node run-cluster.js RULES PROGRAM ARGUMENT...
 
-import { realpathSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -53,12 +52,10 @@ async function reload({ id, program }: ReloadRequest): Promise<void> {
   link?.send(latest);
 }
 
-async function replaceProcesses(program: Program): Promise<string | undefined> {
-  // A symbolic link is followed once, so that a process that restarts later runs the same code.
-  const directory = program.directory && realpathSync(program.directory);
+function replaceProcesses(program: Program): Promise<string | undefined> {
   // These variables were added when the primary was spawned, so the agent's message lacks them.
   const { PORTAL_RUN, HOME, USER, LOGNAME } = variables;
   const added = { PORTAL_RUN, HOME, USER, LOGNAME };
-  const environment = { ...added, ...program.environment, PWD: directory ?? variables.PWD };
-  return processes.reload({ ...program, directory, environment });
+  const environment = { ...added, ...program.environment, PWD: program.directory ?? variables.PWD };
+  return processes.reload({ ...program, environment });
 }

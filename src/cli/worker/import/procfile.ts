@@ -20,8 +20,10 @@ export function importProcfile({ path, text, env }: Source): Imported {
       notes.push(`ignored: line ${index + 1} (expected NAME: COMMAND)`);
   }
   const variables = variablesIn(join(directory, ".env"));
-  const firstPort = Number(variables.PORT || env.PORT || 5000);
-  if (!Number.isInteger(firstPort)) throw new ImportError("the variable PORT is not a number");
+  const base = variables.PORT || env.PORT || 5000;
+  const firstPort = Number(base);
+  if (!Number.isInteger(firstPort))
+    throw new ImportError(`the variable PORT is not a number: ${JSON.stringify(base)}`);
   if (readText(join(directory, ".foreman")) !== undefined) {
     notes.push("ignored: .foreman (set instance counts with `portal worker scale`)");
   }
