@@ -57,6 +57,7 @@ export async function create(
   if (name === undefined) {
     throw badArguments("the worker name is missing", "portal worker create demo -- node server.js");
   }
+  rejectProgramFlags(run.cli.argv, command);
   const isLocal = run.globals.endpoints.every(isThisMachine);
   const request = requestOfFlags(name, command, flags, run.cli.io.env, isLocal);
   if (flags.envFile) {
@@ -253,6 +254,18 @@ async function change(
     const text = changed.record.stopped ? `${done}; the worker stays stopped` : done;
     await reportChanges(run, author, [[changed, changed.isNew ? text : "unchanged"]], flags);
   });
+}
+
+/** Programs often have these flags too. After a command without "--", they are ambiguous. */
+function rejectProgramFlags(argv: readonly string[], [program]: readonly string[]): void {
+  if (program === undefined || argv.includes("--")) return;
+  const after = argv.slice(argv.lastIndexOf(program) + 1);
+  const flag = after.find((word) => /^--(port|check)(=|$)/.test(word));
+  if (flag === undefined) return;
+  throw badArguments(
+    `${flag} may be meant for ${program} or for Portal`,
+    "the command and its flags go after '--', and Portal's flags before it",
+  );
 }
 
 function spelled(run: CommandRun, reason: string): string {
