@@ -107,6 +107,7 @@ export class Machine {
   start(): void {
     if (this.state !== "down") return;
     const { eventLog, queue, random, peers } = this.#dependencies;
+    this.life.closeFiles();
     const life = new ProcessLife();
     this.life = life;
     this.state = "starting";

@@ -58,11 +58,19 @@ export function memberDisk(dependencies: MemberDiskDependencies): Disk {
     },
     truncate: (sizeBytes) => slow(() => file.truncate(sizeBytes)),
     size: () => alive(() => file.size()),
-    close: () => alive(() => file.close()),
+    close: () =>
+      alive(() => {
+        life.openFiles.delete(file);
+        return file.close();
+      }),
   });
   return {
     open: (path, mode) =>
-      alive(async () => wrap(await disk.open(path, cachedMode(mode)), mode.endsWith("durable"))),
+      alive(async () => {
+        const file = await disk.open(path, cachedMode(mode));
+        life.openFiles.add(file);
+        return wrap(file, mode.endsWith("durable"));
+      }),
     list: (folder) => alive(() => disk.list(folder)),
     exists: (path) => alive(() => disk.exists(path)),
     makeFolder: (folder) => alive(() => disk.makeFolder(folder)),

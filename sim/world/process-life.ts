@@ -2,7 +2,10 @@
 // requests) goes through `deliver`, so that the process can be paused or killed. After it has
 // exited, its pending promises never resolve and its timers never fire.
 
+import type { DiskFile } from "../../src/io/disk/disk.ts";
+
 export class ProcessLife {
+  readonly openFiles = new Set<DiskFile>();
   #isOver = false;
   #isPaused = false;
   #held: (() => void)[] = [];
@@ -33,6 +36,12 @@ export class ProcessLife {
   resume(): void {
     this.#isPaused = false;
     for (const callback of this.#held.splice(0)) this.deliver(callback);
+  }
+
+  /** Closes the files that the exited process left open, as the operating system does. */
+  closeFiles(): void {
+    for (const file of this.openFiles) void file.close();
+    this.openFiles.clear();
   }
 
   end(): void {
