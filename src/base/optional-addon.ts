@@ -28,7 +28,10 @@ export function addonFailure(name: AddonName): string | undefined {
     loadAddon(name);
     return undefined;
   } catch (error) {
-    return (error as Error).message.split("\n")[0];
+    // The package tries several files and blames npm. A file that exists has the real reason.
+    let cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
+    while (cause?.code === "MODULE_NOT_FOUND") cause = cause.cause as typeof cause;
+    return (cause ?? (error as Error)).message.split("\n")[0];
   }
 }
 
