@@ -1,11 +1,15 @@
 // Writes this agent's listener records, on its lease. Only the latest record of a worker is kept
 // while a write is in flight.
+//
+// A write that timed out can still be applied after a later one. For some time after a failure,
+// the stored records are therefore read and compared again.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { ListenerRecord } from "../model/endpoint-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
+import { textOf } from "../store/record.ts";
 import { type Change, maxCommitSteps, type Store } from "../store/store.ts";
 
 export interface ListenerReportsDependencies {
@@ -16,6 +20,8 @@ export interface ListenerReportsDependencies {
 }
 
 const retryMs = 1_000;
+const recheckMs = 5_000;
+const maxRechecks = 60;
 
 /** Serves one registration of the agent. */
 export class ListenerReports {
@@ -47,26 +53,38 @@ export class ListenerReports {
 
   async #run(): Promise<void> {
     const { signal } = this.#closed;
-    let isLoaded = false;
+    const { clock } = this.#dependencies;
+    let loadAtMs = 0;
+    // A write of the previous agent or registration may be delayed too.
+    let rechecks = maxRechecks;
     while (!signal.aborted) {
       try {
-        if (!isLoaded) await this.#findLeftovers();
-        isLoaded = true;
+        if (clock.now() >= loadAtMs) {
+          await this.#load();
+          loadAtMs = rechecks-- > 0 ? clock.now() + recheckMs : Number.POSITIVE_INFINITY;
+        }
         if (this.#changed.size > 0) await this.#write();
-        else await this.#wakeup.wait();
+        else await this.#wakeup.wait(Number.isFinite(loadAtMs) ? recheckMs : undefined);
       } catch {
         // The agent logs that the store is unreachable or rejects it.
-        await delay(this.#dependencies.clock, retryMs, signal);
+        rechecks = maxRechecks;
+        loadAtMs = Math.min(loadAtMs, clock.now() + recheckMs);
+        await delay(clock, retryMs, signal);
       }
     }
   }
 
-  /** An earlier agent may have left records on the lease that this one has resumed. */
-  async #findLeftovers(): Promise<void> {
-    for (const { key } of (await this.#dependencies.store.read([prefixes.listeners])).entries) {
-      const [worker = "", agent] = key.slice(prefixes.listeners.length).split("/");
+  /** Reads this agent's records, which include those that an earlier agent left. */
+  async #load(): Promise<void> {
+    const { entries } = await this.#dependencies.store.read([prefixes.listeners]);
+    const before = new Map(this.#stored);
+    this.#stored.clear();
+    for (const worker of before.keys()) this.#changed.add(worker);
+    for (const entry of entries) {
+      const [worker = "", agent] = entry.key.slice(prefixes.listeners.length).split("/");
       if (agent !== this.#agent) continue;
-      this.#stored.set(worker, "");
+      // A record that this registration did not write may be on another lease, even if it is equal.
+      this.#stored.set(worker, before.get(worker) === textOf(entry) ? textOf(entry) : "");
       this.#changed.add(worker);
     }
   }

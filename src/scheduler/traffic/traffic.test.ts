@@ -49,6 +49,15 @@ test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
   },
 );
 
+test("repairs its listener record after a delayed write has deleted it", async () => {
+  const { world } = await serving(web);
+  const key = keys.listener("web", "one");
+  await world.clock.advance(500);
+  world.store.commit([], [{ delete: key }]);
+  await world.clock.advance(11_000);
+  expect(world.json(key)).toMatchObject({ addresses: [{ address: "127.0.0.1:80" }] });
+});
+
 test("a drain ends after stop.drainMs, with a warning", async () => {
   const { world, running, report, isAlive } = await serving({ ...web, stop: { drainMs: 3_000 } });
   report(0, []);
