@@ -22,16 +22,18 @@ export function optionalAddon<Name extends AddonName>(name: Name): Addons[Name] 
   }
 }
 
-/** Returns the first line of the error with which an addon fails to load. */
+/** Returns why an addon fails to load, in one line. */
 export function addonFailure(name: AddonName): string | undefined {
   try {
     loadAddon(name);
     return undefined;
   } catch (error) {
-    // The package tries several files and blames npm. A file that exists has the real reason.
-    let cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
-    while (cause?.code === "MODULE_NOT_FOUND") cause = cause.cause as typeof cause;
-    return (cause ?? (error as Error)).message.split("\n")[0];
+    // The package's own message always blames npm. Its causes cover each file that it tried.
+    const attempts: Error[] = [];
+    for (let one = (error as Error).cause as Error; one; one = one.cause as Error)
+      attempts.unshift(one);
+    const reasons = attempts.length > 0 ? attempts : [error as Error];
+    return reasons.map(({ message }) => message.split("\n")[0]).join("; ");
   }
 }
 
