@@ -65,7 +65,8 @@ export async function libraryOptions() {
     name: "with-thread-sources",
     load: {
       filter: { id: /thread-sources\.ts$/ },
-      handler: () => `export const threadSources = ${JSON.stringify(sources)};`,
+      handler: () =>
+        `export const threadSources = {${Object.entries(sources).map(asProperty).join(",")}};`,
     },
   };
   return {
@@ -129,6 +130,14 @@ export function bundleProgram(options = {}) {
     { input: { main: "src/main.ts" }, ...options },
     { ...commonJs, entryFileNames: names, chunkFileNames: names, codeSplitting: groupedBy(starts) },
   );
+}
+
+/**
+ * Formats an entry whose value is source code. A template literal stays valid if a tool replaces an
+ * expression such as `process.platform` with a quoted string throughout the file.
+ */
+function asProperty([name, code]) {
+  return `${JSON.stringify(name)}: \`${code.replace(/[\\`]|\$(?=\{)/g, "\\$&")}\``;
 }
 
 /** Bundles one source file and its imports into a single chunk. */
