@@ -1,6 +1,7 @@
 // An in-memory DatabaseFiles for crash tests. It holds the current database and those that are
 // built to replace it.
 
+import { basename } from "node:path";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "../../storage/database-files.ts";
 import { CrashableDatabase } from "./crashable-backend.ts";
@@ -67,5 +68,5 @@ export class CrashableDatabases implements DatabaseFiles {
 }
 
 function isCurrent(path: string): boolean {
-  return path.endsWith("/db");
+  return basename(path) === "db";
 }
