@@ -29,6 +29,9 @@ export interface CompactedSpan {
  */
 type Age = "old" | "young" | "all";
 
+/** The fixed cost of a change, in the unit of `weightOf`. */
+const changeCostBytes = 128;
+
 export class HistoryPasses {
   readonly #backend: Backend;
   readonly #span: CompactedSpan;
@@ -88,8 +91,9 @@ export class HistoryPasses {
     for (;;) {
       let bytes = 0;
       const visitChunk = (chunk: ChunkReader) => {
-        while (chunk.next() && chunk.main <= revision) visit(chunk);
-        bytes += weightOf(chunk.source.length);
+        let changes = 0;
+        for (; chunk.next() && chunk.main <= revision; changes++) visit(chunk);
+        bytes += weightOf(chunk.source.length, changes);
         if (bytes < bytesPerStep) return true;
         start = revisionKey(chunk.chunkMain, chunk.chunkSub + 1);
         return false;
@@ -103,14 +107,14 @@ export class HistoryPasses {
   *#sweep(garbage: GarbageList): Work {
     const removal = this.#removal;
     for (const dead of garbage.byChunk()) {
-      if (removal.charge(dead.length, weightOf(this.#rewrite(dead)))) yield;
+      if (removal.charge(dead.length, this.#rewrite(dead))) yield;
       if (removal.isFull) yield removal.take();
     }
   }
 
   /**
    * Rewrites a chunk without the given versions, ignoring any that are already gone. Returns the
-   * number of bytes read.
+   * cost of doing so.
    */
   #rewrite(dead: readonly Location[]): number {
     const { chunkMain, chunkSub } = dead[0] as Location;
@@ -119,8 +123,8 @@ export class HistoryPasses {
     if (!stored) return 0;
     const bytes = unpackChunk(stored, chunkMain, this.#plain);
     const chunk = this.#chunk.reset(bytes, 0, bytes.length, chunkMain, chunkSub);
-    let [next, kept, keptBytes] = [0, 0, 0];
-    while (chunk.next()) {
+    let [next, changes, kept, keptBytes] = [0, 0, 0, 0];
+    for (; chunk.next(); changes++) {
       while (next < dead.length - 1 && byRevision(dead[next] as Location, chunk) < 0) next++;
       if (byRevision(dead[next] as Location, chunk) === 0) {
         this.#removal.dropped++;
@@ -139,14 +143,14 @@ export class HistoryPasses {
       const row = packs ? packChunk(left, chunkMain) : left;
       batch.put("history", key, row === left ? Buffer.from(left) : row, stored.length);
     }
-    return bytes.length;
+    return weightOf(bytes.length, changes);
   }
 }
 
 /**
- * Returns the cost of processing a chunk. One large value costs far less than the same number of
- * bytes in small changes.
+ * Returns the cost of processing a chunk, in bytes of small changes. A value of a few kilobytes
+ * costs far less than the same number of bytes in small changes.
  */
-function weightOf(chunkBytes: number): number {
-  return chunkBytes <= maxChunkBytes ? chunkBytes : chunkBytes / 8;
+function weightOf(chunkBytes: number, changes: number): number {
+  return Math.min(chunkBytes, changes * changeCostBytes + chunkBytes / 8);
 }

@@ -114,3 +114,14 @@ test("hashes the history as it was before the compaction, even if versions are r
   await drain(store);
   expect(store.compactionHashes).toEqual([before]);
 });
+
+test("handles dozens of kilobyte values per step, so that paced steps keep up with their writers", async () => {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  for (let at = 0; at < 4000; at++) write(store, `${at % 2000}`, "v".repeat(3000));
+  await flush(store);
+  store.compact(store.currentRevision);
+  await flush(store);
+  let steps = 0;
+  for (; store.compactionStep(); steps++) await nextTurn();
+  expect(steps).toBeLessThan(400);
+});
