@@ -32,7 +32,8 @@ export async function runObjectWorkload({ record, scaled, defer }, store, { obje
   );
   await phase("Update, full speed", () => workload.update(watchers, { durationMs }));
   await watchers.stop();
-  await settle(store);
+  // A compaction that is still running must not be charged to the reads.
+  await settle(store, 20_000);
   await phase("Get, random", () => workload.get(scaled(3_000)));
   await phase(`List, pages of ${pageSize}`, () => workload.list(scaled(2_000)));
 }

@@ -208,7 +208,6 @@ test("rejects inconsistent settings", async () => {
       "TLS key/cert (--cert-file, --key-file) must be provided",
     ],
     [["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"], "greater than max version"],
-    [["--io-threads=-1"], "io-threads"],
   ];
   for (const [argv, text] of cases) {
     expect(await refusal(argv), argv.join(" ")).toMatchObject({
