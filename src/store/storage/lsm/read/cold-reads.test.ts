@@ -4,7 +4,9 @@
 import { expect, onTestFinished, test } from "vitest";
 import { ManualClock } from "../../../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../../../io/testing/memory-disk.ts";
+import { WriteBatch } from "../../backend.ts";
 import { PageCacheModel } from "../../testing/page-cache-model.ts";
+import { LsmDatabaseFiles } from "../lsm-database-files.ts";
 import { ColdReads } from "./cold-reads.ts";
 
 const pageBytes = 4096;
@@ -121,6 +123,31 @@ test("closing a file waits for its running loads and skips the queued ones", asy
   await cold.whenUnused(file);
   await Promise.all(loads);
   expect(cache.loads).toBe(2);
+});
+
+test("a prefetch that outlasts its database does not report damage", async () => {
+  const disk = new MemoryDisk(1);
+  await disk.makeFolder("/d");
+  const files = new LsmDatabaseFiles(
+    { isAlwaysCold: true },
+    { disk: new PageCacheModel().wrap(disk) },
+  );
+  const backend = await files.open("/d/db", { isDurable: true });
+  const keys = ["a", "b", "c", "d"].map((key) => Buffer.from(key));
+  for (const key of keys) {
+    const batch = new WriteBatch();
+    batch.put("current", key, key);
+    await backend.commit(batch);
+  }
+  const damage: Error[] = [];
+  backend.onDamage = (error) => damage.push(error);
+  // The loads for the files that are closed first wait behind the others.
+  const loads = keys
+    .toReversed()
+    .map((key) => backend.prefetch?.(() => backend.view("current", key), false));
+  await Promise.all([backend.close(), ...loads]);
+  expect(loads).not.toContain(undefined);
+  expect(damage).toEqual([]);
 });
 
 test("an error in a dry run is left for the real read", async () => {

@@ -3,6 +3,7 @@
 // returned.
 
 import { basename } from "node:path";
+import { assert } from "../../../../base/assert.ts";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { isValidBlock, seedOf } from "../format/block.ts";
@@ -77,7 +78,7 @@ export class SSTableFile {
   readBlock(offset: number, length: number, target: Buffer, aheadBytes = 0): Buffer {
     if (offset + length > this.#bytes)
       throw this.#damaged(offset, "a block extends beyond the end of the file");
-    this.#coldReads?.admit(this, this.#start + offset, length, aheadBytes);
+    this.#admit(offset, length, aheadBytes);
     const bytes = length <= target.length ? target : Buffer.allocUnsafeSlow(length);
     let count: number;
     try {
@@ -96,7 +97,7 @@ export class SSTableFile {
    * unverified and must not be used.
    */
   readAhead(offset: number, length: number, scratch: Buffer): void {
-    this.#coldReads?.admit(this, this.#start + offset, length, 0);
+    this.#admit(offset, length, 0);
     try {
       this.#readNow(scratch, length, offset);
     } catch {
@@ -110,6 +111,12 @@ export class SSTableFile {
     this.isClosed = true;
     if (this.#coldReads) await this.#coldReads.whenUnused(this);
     await this.handle.close().catch(() => {});
+  }
+
+  #admit(offset: number, length: number, aheadBytes: number): void {
+    // A dry run can outlast its database. Reading the closed descriptor would look like corruption.
+    assert(!this.isClosed, "cannot read a database file that is not open");
+    this.#coldReads?.admit(this, this.#start + offset, length, aheadBytes);
   }
 
   #readNow(buffer: Buffer, length: number, offset: number): number {
