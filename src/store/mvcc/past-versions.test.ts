@@ -60,7 +60,7 @@ class Subject {
   }
 
   /** Reads one page, and counts the backend's work from zero. */
-  page(options: Partial<Listing>) {
+  page(options: Partial<Listing> & { readonly countOnly?: boolean }) {
     const { key = "k/", rangeEnd = "k0" } = options;
     this.backend.rows = this.backend.bytes = 0;
     const bounds = { key: latin1Bytes(key), rangeEnd: latin1Bytes(rangeEnd) };
@@ -151,6 +151,16 @@ test("the count of a page that a transaction reads between its own writes is not
   add("k/more");
   txn.end();
   expect(subject.page({ key: "k/00001", limit: 1 }).count).toBe(50);
+});
+
+test.each([
+  { key: "k/00040", rangeEnd: "k/00030" },
+  { key: "k/00009", rangeEnd: "k/00002" },
+])("the range from $key back to $rangeEnd counts no keys after a page of a list", (bounds) => {
+  const subject = new Subject();
+  subject.write(names(50).map(put));
+  subject.page({ rangeEnd: "k/00030", limit: 10 });
+  expect(subject.page({ ...bounds, countOnly: true }).count).toBe(0);
 });
 
 test.each([1, 2])("paged lists of a long history match the model (seed %i)", async (seed) => {

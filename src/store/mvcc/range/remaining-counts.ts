@@ -4,7 +4,7 @@
 // The keys at a finished revision never change, so an entry never becomes wrong. When the list of
 // entries is full, a new one replaces the oldest.
 
-import type { KeySpan } from "../key-span.ts";
+import { isBelow, type KeySpan } from "../key-span.ts";
 
 interface CountedSpan extends KeySpan {
   readonly revision: number;
@@ -24,6 +24,8 @@ export class RemainingCounts {
 
   /** Returns the smallest known span at `revision` that extends `span` at no more than one end. */
   around({ start, end }: KeySpan, revision: number): CountedSpan | undefined {
+    // The tests below do not hold for a span that ends before its start.
+    if (!isBelow(start, end)) return undefined;
     let best: CountedSpan | undefined;
     for (const entry of this.#entries) {
       if (entry.revision !== revision || (best && best.count <= entry.count)) continue;
