@@ -35,6 +35,18 @@ test("reads the uptime rarely, but notices a suspend that the wall clock hides",
   expect(clock.now()).toBe(65_000);
 });
 
+test("does not retry an unreadable uptime at every reading", () => {
+  let [awakeMs, reads] = [0, 0];
+  const now = () => awakeMs;
+  const machineMs = (): number => {
+    reads++;
+    throw new Error("/proc is not mounted");
+  };
+  const clock = suspendAwareClock({ ...systemClock, now, wallNow: now }, machineMs, now);
+  for (; awakeMs < 1_000; awakeMs++) clock.now();
+  expect(reads).toBe(20);
+});
+
 test("does not mistake a stall during a poll for a suspend", () => {
   let awakeMs = 0;
   const now = () => awakeMs;

@@ -13,6 +13,8 @@ import { type Clock, systemClock } from "./clock.ts";
  */
 const maxDriftMs = 50;
 const pollIntervalMs = 5000;
+/** The delay after a failed read. Without /proc every read fails, and an exception is expensive. */
+const retryMs = 50;
 /** The uptime has a resolution of 10 ms, so a difference below this is treated as noise. */
 const minSuspendMs = 500;
 /**
@@ -42,8 +44,10 @@ export function suspendAwareClock(
   let suspendedMs = 0;
   let polledAtMs = Number.NEGATIVE_INFINITY;
   let polledAtWallMs = 0;
+  let failedAtMs = Number.NEGATIVE_INFINITY;
   let comparedAtMs = Number.NEGATIVE_INFINITY;
   const poll = (now: number, wallNow: number): void => {
+    if (now - failedAtMs < retryMs) return;
     try {
       // The uptime is read between two readings of the process's clock, so that a stall between the
       // reads is not mistaken for a suspend.
@@ -54,7 +58,7 @@ export function suspendAwareClock(
       polledAtMs = now;
       polledAtWallMs = wallNow;
     } catch {
-      // The next reading will try again.
+      failedAtMs = now;
     }
   };
   return {
