@@ -16,6 +16,7 @@ import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { copyInto } from "./reader.ts";
 import { Store } from "./store.ts";
+import { checkTables } from "./tables/check-tables.ts";
 import { type ModelOperation, type ModelRange, StoreModel } from "./testing/store-model.ts";
 import type { EventRun } from "./watch/event-run.ts";
 import type { EventChunk } from "./watch/watch-event.ts";
@@ -70,6 +71,7 @@ class World {
         expect(store.compact(revision)).toEqual(this.#model.compact(revision));
       }
       for (let i = 0; i < 3; i++) await this.#others();
+      checkTables(store.backend);
     }
     for (const read of this.#reads) runSteps(read);
     while (this.#hub.catchUp());

@@ -22,6 +22,7 @@ import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { HistoryHasher } from "./history-hash.ts";
 import { Store } from "./store.ts";
 import type { StoreOptions } from "./store-options.ts";
+import { checkTables } from "./tables/check-tables.ts";
 import {
   type ModelKeyValue,
   type ModelOperation,
@@ -149,6 +150,9 @@ class Subject {
 
   async crash(): Promise<void> {
     // Closing waits for the flushes in progress. Changes that no flush covered are lost.
+    await this.store.whenFlushed();
+    // A backup can be taken in any state, so the check of archives must accept them all.
+    checkTables(this.store.backend);
     await this.store.close();
     this.store = Store.open(this.#options, { backend: await this.#open() });
     for (const command of this.log.slice(this.store.consistentIndex)) run(this.store, command);

@@ -31,7 +31,7 @@ const prefix = { key: bytes("k/"), rangeEnd: bytes("k0") };
 const firstRevision = keys + 1;
 
 async function open(): Promise<void> {
-  const tuning = { isAlwaysCold: true, l0CompactionFiles: 100 };
+  const tuning = { isAlwaysCold: true, l0CompactionCommits: 100 };
   const replica = await world.open(new LsmDatabaseFiles(tuning, { disk: cache.wrap(world.disk) }));
   const server = {
     addRawUnary: (path: string, handler: RawUnaryHandler) => handlers.set(path, handler),
