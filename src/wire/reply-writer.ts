@@ -1,7 +1,7 @@
 // Encodes responses back to back into large shared buffers, so that a batch of responses costs one
-// allocation. A response in use is never overwritten: when a buffer is full, a new one is allocated, and
-// pending sends keep the old one alive. Sizes are computed before writing, so no bytes are moved
-// afterwards.
+// allocation. A response in use is never overwritten: when a buffer is full, a new one is
+// allocated, and pending sends keep the old one alive. Sizes are computed before writing, so no
+// bytes are moved afterwards.
 
 import { varintSize, varintSizeBig, writeVarint, writeVarintBig } from "../base/encoding/varint.ts";
 
@@ -14,7 +14,7 @@ interface ReplyTarget {
 
 /**
  * Writes one message at a time into buffer[start, end). Those bytes stay valid for as long as they
- * are referenced.
+ * are referenced, unless they are sent with `sendTo`.
  */
 export class ReplyWriter {
   buffer: Buffer;

@@ -94,9 +94,9 @@ export interface Backend {
    * Loads what `read` reads from this backend without blocking the event loop. Returns undefined if
    * there is nothing to wait for, and otherwise a promise that never rejects.
    *
-   * `read` is called once now, and possibly several times in later turns of the event loop. An
-   * exception from the backend can abort any call, so it must have no side effects. Urgent loads go
-   * ahead of others.
+   * `read` is called once now, and possibly several times in later turns of the event loop, even
+   * after the backend was closed. An exception from the backend can abort any call, so `read` must
+   * have no side effects. Urgent loads go ahead of others.
    */
   prefetch?(read: () => void, isUrgent: boolean): Promise<void> | undefined;
 

@@ -105,7 +105,7 @@ export class Housekeeping {
     }
   }
 
-  /** Called once per flush interval. */
+  /** Called once per flush interval. A follower may skip up to four calls (see loop/ticker.ts). */
   tick(): void {
     const hasWork = this.#store.isDirty || this.#logRelease.isDue(this.#replica.appliedIndex);
     const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();

@@ -20,7 +20,7 @@ import type { StoreState } from "../store-state.ts";
 /** One step of `countDelta` reads this many bytes of history for each key of a usual step. */
 const historyBytesPerKey = 512;
 /**
- * Steps that the usual method runs alone before the other joins the race. They are enough for two
+ * Steps that the first method runs alone before the second joins the race. They are enough for two
  * typical edges.
  */
 const headStartSteps = 4;

@@ -24,7 +24,7 @@ export class RemainingCounts {
 
   /** Returns the smallest known span at `revision` that extends `span` at no more than one end. */
   around({ start, end }: KeySpan, revision: number): CountedSpan | undefined {
-    // The tests below do not hold for a span that ends before its start.
+    // The conditions below do not hold for a span that ends before its start.
     if (!isBelow(start, end)) return undefined;
     let best: CountedSpan | undefined;
     for (const entry of this.#entries) {

@@ -103,8 +103,8 @@ export function readArchive(
 }
 
 /**
- * Verifies every block and the structure of every SSTable, then lets `inspect` read the tables directly from the archive. Rejects with
- * a DatabaseDamagedError if the archive is corrupt.
+ * Verifies every block and the structure of every SSTable, then lets `inspect` read the tables
+ * directly from the archive. Rejects with a DatabaseDamagedError if the archive is corrupt.
  */
 export function inspectArchive<Result>(
   { disk, path, signal }: ArchiveLocation,
