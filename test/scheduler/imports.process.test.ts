@@ -35,8 +35,8 @@ test("the processes of a pm2 cluster share a port, restart individually and stop
   const [port] = await freePorts(1);
   write(
     "shop.cjs",
-    `const { PORT, NODE_APP_INSTANCE: number } = process.env;
-    process.on("SIGINT", () => { console.log("goodbye from " + number); process.exit(); });
+    `const { PORT, NODE_APP_INSTANCE: number, pm_id } = process.env;
+    process.on("SIGINT", () => { console.log("goodbye from " + number + pm_id); process.exit(); });
     require("node:http").createServer((_, reply) => reply.end(String(process.pid)))
       .listen(PORT, "127.0.0.1", () => process.send("ready"));`,
   );
@@ -63,8 +63,8 @@ test("the processes of a pm2 cluster share a port, restart individually and stop
   expect((await scheduler.running("shop")).instances[0]?.restarts).toBe(0);
   await scheduler.call("POST", "/manage/workers/shop/stop");
   await expect
-    .poll(async () => (await logOf("shop")).match(/goodbye from \d/g)?.sort())
-    .toEqual(["goodbye from 0", "goodbye from 1"]);
+    .poll(async () => (await logOf("shop")).match(/goodbye from \d+/g)?.sort())
+    .toEqual(["goodbye from 00", "goodbye from 11"]);
 });
 
 test("a cluster is reloaded without a failed request, survives broken code and receives signals", async () => {

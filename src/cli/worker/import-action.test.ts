@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the imported formats use this syntax for variables.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { homedir, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { nextRunAt } from "../../scheduler/view/next-run.ts";
@@ -204,6 +204,39 @@ ExecStart=env \${USER} \${A}\nRestart=always\nRestartSec=5 # seconds`,
     expect(workerNotes).toMatch(/no inline comments.*ignored: RestartSec/);
   });
 
+  test("reads escapes as systemd does, and ignores settings in the wrong section", async () => {
+    const { spec, workerNotes } = await imported({
+      "a.service": String.raw`[Service]
+ExecStart=/a 'it\'s' "find -exec b \;" c\ d \;
+[Install]
+Environment=A=1
+Restart=always`,
+      "a.socket": "",
+    });
+    expect(spec.run.command).toEqual(["/a", "it's", "find -exec b \\;", "c\\ d", ";"]);
+    expect([spec.environment, spec.restart.policy]).toEqual([{}, "never"]);
+    expect(workerNotes).toMatch(/a\.socket.*Restart in \[Install\] \(systemd ignores/);
+  });
+
+  test("applies the drop-ins of `systemctl edit`, and the defaults of a user's unit", async () => {
+    const { spec } = await imported({
+      "usr/lib/systemd/user/a.service": "[Service]\nExecStart=/a %E",
+      "etc/systemd/user/a.service.d/override.conf": "[Service]\nEnvironment=A=1",
+    });
+    expect(spec).toMatchObject({
+      run: { command: ["/a", `${homedir()}/.config`] },
+      directory: homedir(),
+      environment: { A: "1" },
+    });
+  });
+
+  test("limits a oneshot service by its start timeout, and lets it fail if it may", async () => {
+    const { spec } = await imported({
+      "a.service": "[Service]\nType=oneshot\nExecStart=-/a\nTimeoutSec=2min",
+    });
+    expect(spec).toMatchObject({ run: { shell: "/a || true" }, timeLimitMs: 120_000 });
+  });
+
   test("imports a template instance with a drop-in and an environment file", async () => {
     const { spec, workerNotes } = await imported({
       "a@80.service": null,
@@ -287,6 +320,38 @@ services:
     });
     expect(spec.run.shell).toContain("--env=discovery.type=one --interactive");
     expect(spec).toMatchObject({ stdin: "open", environment: { GIVEN: "given", A: "1" } });
+  });
+
+  test.each([
+    [String.raw`command: sh -c "a \$$X\t\"b\"" 'c\d' e\;`, `-- a sh -c 'a $X\t"b"' 'c\\d' 'e;'`],
+    ["command: b 2>log && c", /-- a b$/],
+    ["devices: [{ source: /dev/b, target: /c }]", "--device=/dev/b:/c:rwm"],
+    ["extra_hosts: { h: [1.1.1.1, '::1'] }", "--add-host=h=1.1.1.1 --add-host=h=::1"],
+    ["volumes: [{ source: /b, target: /c, read_only: '${NO:-false}' }]", "--volume=/b:/c --"],
+    ["networks: { n: { aliases: [b] } }", "--network-alias=a --network-alias=b"],
+    ["build: { args: [GIVEN, NO] }", "--build-arg=GIVEN=given HERE"],
+    ["healthcheck: { test: b, retries: 0 }", "-- a"],
+  ])("converts %s", async (setting, words) => {
+    const { spec } = await imported({ "a.yml": `services:\n a:\n  image: a\n  ${setting}` });
+    expect(spec.run.shell).toMatch(words);
+  });
+
+  test("reads numbers, links, profiles and optional dependencies as Compose does", async () => {
+    const { spec, workers } = await imported({
+      "a.yml": `services:
+  a:
+    image: a
+    environment: { ID: 1234567890123456789, MASK: 022, V: 1.10 }
+    links: ["b:database"]
+    depends_on: { c: { required: false } }
+  b: { image: b, profiles: [two] }
+  c: { image: c, profiles: [three] }`,
+      ".env": "COMPOSE_PROFILES=one,two",
+    });
+    expect(spec.environment).toEqual({ ID: "1234567890123456789", MASK: "18", V: "1.1" });
+    expect(spec.dependsOn).toEqual(["b"]);
+    expect(workers[1].spec.run.shell).toContain("--network-alias=database");
+    expect(workers).toMatchObject([{}, { isStopped: false }, { isStopped: true }]);
   });
 
   test("imports only services that specify a command with --on-host", async () => {

@@ -30,6 +30,8 @@ export function forkChild(
     ...removed,
     ...environment,
     ...variables,
+    // Apps that were imported from pm2 also tell their processes apart by this variable.
+    ...("pm_id" in environment && { pm_id: String(index) }),
     [rules.numberAs]: String(index),
   });
   // The worker repeats the errors of its process, which the process set handles.

@@ -3,6 +3,7 @@
 
 import { homedir } from "node:os";
 import { resolve } from "node:path";
+import type { ComposeVariables } from "./compose-variables.ts";
 import {
   type AllVariables,
   type Draft,
@@ -10,6 +11,7 @@ import {
   ImportError,
   isFields,
   listOf,
+  parseBoolean,
   type Variables,
 } from "./draft.ts";
 import { joinCommand, splitCommand } from "./shell-words.ts";
@@ -19,6 +21,7 @@ export interface Project {
   readonly folder: string;
   /** The top-level object of the Compose file. */
   readonly top: Fields;
+  readonly variables: ComposeVariables;
 }
 
 /** The container's name, as a shell word that is expanded in the instance's environment. */
@@ -39,7 +42,6 @@ const flags: Variables = {
   privileged: "privileged",
   read_only: "read-only",
   init: "init",
-  devices: "device",
   tmpfs: "tmpfs",
   shm_size: "shm-size",
   extra_hosts: "add-host",
@@ -68,9 +70,9 @@ export function containerOf(
       "sharing another service's network (network_mode: service:...) is not supported",
     );
   const network = mode ?? `portal-${project.name}`;
-  const aliases = mode ? [] : [service, ...listOf(draft.text("container_name"))];
+  const aliases = mode ? [] : aliasesOf(draft, service, project);
   const hasEntrypoint = draft.take("entrypoint") !== undefined;
-  const [entrypoint = "", ...leading] = wordsOf(draft.take("entrypoint"));
+  const [entrypoint = "", ...leading] = wordsOf(draft, "entrypoint");
   const pairs = Object.entries(variables.environment);
   const words = [
     `--network=${network}`,
@@ -78,6 +80,7 @@ export function containerOf(
     ...Object.entries(flags).flatMap(([key, flag]) =>
       itemsOf(draft.take(key)).map((item) => `--${flag}=${item}`),
     ),
+    ...listOf(draft.take("devices")).map((device) => `--device=${deviceOf(device)}`),
     ...listOf(draft.take("ports")).map((port) => `--publish=${portOf(port)}`),
     ...mountsOf(draft, project),
     // Pass variables by name where possible, so that their values do not appear in the process
@@ -89,7 +92,7 @@ export function containerOf(
     "--",
     image,
     ...leading,
-    ...wordsOf(draft.take("command")),
+    ...wordsOf(draft, "command"),
   ];
   const steps = [
     ...buildOf(draft, image, project),
@@ -102,17 +105,65 @@ export function containerOf(
   return { run: { shell: steps.join("; ") }, environment };
 }
 
-export function wordsOf(command: unknown): string[] {
-  return typeof command === "string" ? splitCommand(command) : listOf(command).map(String);
+/** Lists the host names under which the other containers reach a service. */
+function aliasesOf(draft: Draft, service: string, project: Project): string[] {
+  const { networks } = declared(project, "services", service);
+  const own = valuesOf(networks).flatMap((it) => (isFields(it) ? itemsOf(it.aliases) : []));
+  const linked = valuesOf(project.top.services)
+    .flatMap((other) => (isFields(other) ? linksOf(other.links) : []))
+    .flatMap((link) => (link.service === service ? link.alias : []));
+  return [...new Set([service, ...itemsOf(draft.text("container_name")), ...own, ...linked])];
+}
+
+export function linksOf(links: unknown): { readonly service: string; readonly alias: string }[] {
+  return itemsOf(links).map((link) => {
+    const [service = "", alias = service] = link.split(":");
+    return { service, alias };
+  });
+}
+
+/**
+ * Splits a command as Compose does. No shell is involved: the command ends at the first unquoted
+ * shell operator, and a backslash escapes any character except within single quotes.
+ */
+export function wordsOf(draft: Draft, setting: string): string[] {
+  const command = draft.take(setting);
+  if (typeof command !== "string") return listOf(command).map(String);
+  let line = "";
+  const tokenPattern = /'[^']*'|"(?:[^"\\]|\\.)*"|\\.|([;&|<>]|(?<=\s)\d>)|./gs;
+  for (const { 0: token, 1: operator, index } of command.matchAll(tokenPattern)) {
+    if (operator) {
+      draft.noteIgnored(
+        `${JSON.stringify(command.slice(index).trim())} in ${setting}`,
+        "Compose drops it too; use sh -c to run a shell command line",
+      );
+      break;
+    }
+    line += token.startsWith("'") ? token : token.replace(/\\(.)/gs, resolveEscape);
+  }
+  return splitCommand(line);
+}
+
+/** Returns the escaped character in a form that `splitCommand` takes literally. */
+function resolveEscape(all: string, letter: string, _: number, token: string): string {
+  const character = { n: "\n", t: "\t" }[letter] ?? letter;
+  if (!token.startsWith('"')) return `\\${character}`;
+  return /["\\]/.test(letter) ? all : character;
 }
 
 /** Normalizes a Compose setting that may be either a list or a map to a list of NAME=value. */
 export function itemsOf(value: unknown): string[] {
   if (!isFields(value)) return listOf(value).map(String);
-  return Object.entries(value).map(([name, it]) => (it === null ? name : `${name}=${it}`));
+  return Object.entries(value).flatMap(([name, it]) =>
+    it === null ? name : listOf(it).map((item) => `${name}=${item}`),
+  );
 }
 
-function buildOf(draft: Draft, image: string, { folder }: Project): string[] {
+function valuesOf(value: unknown): unknown[] {
+  return isFields(value) ? Object.values(value) : [];
+}
+
+function buildOf(draft: Draft, image: string, { folder, variables }: Project): string[] {
   const build = draft.take("build");
   if (build === undefined) return [];
   const settings: Fields = isFields(build) ? build : { context: build };
@@ -124,9 +175,19 @@ function buildOf(draft: Draft, image: string, { folder }: Project): string[] {
   const words = [
     ...listOf(dockerfile).map((file) => `--file=${isRemote ? file : resolve(from, String(file))}`),
     ...listOf(target).map((stage) => `--target=${stage}`),
-    ...itemsOf(args).map((pair) => `--build-arg=${pair}`),
+    ...itemsOf(args).flatMap((item) =>
+      item.includes("=")
+        ? `--build-arg=${item}`
+        : listOf(variables.get(item)).map((value) => `--build-arg=${item}=${value}`),
+    ),
   ];
   return [`${joinCommand(["docker", "build", `--tag=${image}`, ...words, from])} || exit`];
+}
+
+function deviceOf(device: unknown): string {
+  if (!isFields(device)) return String(device);
+  const { source, target = source, permissions = "rwm" } = device;
+  return `${source}:${target}:${permissions}`;
 }
 
 function portOf(port: unknown): string {
@@ -140,7 +201,7 @@ function mountsOf(draft: Draft, project: Project): string[] {
   const volumes = listOf(draft.take("volumes")).map((volume) => {
     if (isFields(volume) && volume.type === "tmpfs") return `--tmpfs=${volume.target}`;
     const [source = "", ...rest] = isFields(volume)
-      ? [volume.source, volume.target, volume.read_only && "ro"].filter(Boolean).map(String)
+      ? volumeParts(volume)
       : String(volume).split(":");
     if (rest.length === 0)
       draft.notes.push(`the anonymous volume ${source} is EMPTY after each start`);
@@ -157,6 +218,14 @@ function mountsOf(draft: Draft, project: Project): string[] {
     }),
   );
   return [...volumes, ...files];
+}
+
+/** Converts the long syntax of a volume to the parts of the short one. */
+function volumeParts({ source, target, read_only: readOnly, bind }: Fields): string[] {
+  if (!source) return [String(target)];
+  // After interpolation, `read_only` may be the string "false".
+  const options = [parseBoolean(String(readOnly)) && "ro", isFields(bind) && bind.selinux];
+  return [source, target, options.filter(Boolean).join(",")].filter(Boolean).map(String);
 }
 
 function volumeName(key: string, project: Project, draft: Draft): string {

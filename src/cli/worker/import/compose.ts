@@ -4,7 +4,14 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseDuration } from "../../../base/text/durations.ts";
-import { containerName, containerOf, itemsOf, type Project, wordsOf } from "./compose-container.ts";
+import {
+  containerName,
+  containerOf,
+  itemsOf,
+  linksOf,
+  type Project,
+  wordsOf,
+} from "./compose-container.ts";
 import { ComposeVariables } from "./compose-variables.ts";
 import {
   type AllVariables,
@@ -28,14 +35,14 @@ const mergeHint = "import the output of `docker compose config` instead";
 const unsupportedSettings: UnsupportedSettings = [
   [/^(x-|expose$)/, null],
   [/^logging$/, agentLogNote],
-  [/^(networks|links)$/, "all services in the file share one network"],
+  [/^networks$/, "all services in the file share one new network, where their aliases apply"],
   [/^(ports|volumes)$/, "the worker uses the host's ports and files directly"],
 ];
 
 export function importCompose(source: Source): Imported {
   const folder = dirname(source.path);
   const variables = new ComposeVariables(source.env, join(folder, ".env"));
-  const top = variables.interpolate(parseData(source.text));
+  const top = variables.interpolate(parseData(source.text, readInteger));
   if (!isFields(top) || !isFields(top.services))
     throw new ImportError("the file defines no services");
   const name = String(variables.get("COMPOSE_PROJECT_NAME") ?? top.name ?? basename(folder));
@@ -46,15 +53,24 @@ export function importCompose(source: Source): Imported {
       .replace(/^[_-]+/, ""),
     folder,
     top,
+    variables,
   };
+  const active = (source.profile ?? variables.get("COMPOSE_PROFILES") ?? "").split(/\s*,\s*/);
+  const isEnabled = (settings: unknown) => {
+    const profiles = itemsOf(isFields(settings) ? settings.profiles : undefined);
+    return profiles.length === 0 || [...profiles, "*"].some((it) => active.includes(it));
+  };
+  const enabled = new Set(
+    Object.entries(top.services).flatMap(([service, it]) => (isEnabled(it) ? service : [])),
+  );
   const jobs = new Set(Object.values(top.services).flatMap(completedDependencies));
   let hasContainers = false;
   const drafts = Object.entries(top.services).map(([service, settings]) =>
     new Draft(service, flattened(settings)).fill(unsupportedSettings, (draft) => {
       if (draft.take("extends")) throw new ImportError(`"extends" is not supported: ${mergeHint}`);
       const { environment, assignments } = environmentOf(draft, folder, variables);
-      const profiles = listOf(draft.take("profiles"));
-      draft.isStopped = profiles.length > 0 && !profiles.includes(source.profile);
+      draft.take("profiles");
+      draft.isStopped = !enabled.has(service);
       const isContained = draft.take("image", "build") !== undefined && !source.isOnHost;
       hasContainers ||= isContained;
       return {
@@ -63,6 +79,7 @@ export function importCompose(source: Source): Imported {
           ? containerOf(draft, service, project, { environment, assignments })
           : onHost(draft, project, { environment, assignments })),
         stdin: draft.boolean("stdin_open") ? "open" : undefined,
+        dependsOn: dependenciesOf(draft, enabled),
         ...lifecycleOf(draft),
         checks: checksOf(draft, isContained),
       };
@@ -82,8 +99,14 @@ export function importCompose(source: Source): Imported {
   return { drafts, notes };
 }
 
+/** Compose keeps all digits of a long integer, such as an ID, and reads a leading 0 as octal. */
+function readInteger(source: string): string | undefined {
+  if (/^0[0-7]+$/.test(source)) return String(BigInt(`0o${source}`));
+  return /^-?[1-9]\d{15,}$/.test(source) ? source : undefined;
+}
+
 function onHost(draft: Draft, { folder }: Project, { environment, assignments }: AllVariables) {
-  const command = [...wordsOf(draft.take("entrypoint")), ...wordsOf(draft.take("command"))];
+  const command = [...wordsOf(draft, "entrypoint"), ...wordsOf(draft, "command")];
   if (command.length === 0 || command[0]?.startsWith("-")) {
     throw new ImportError("the service specifies no command to run on the host");
   }
@@ -106,8 +129,19 @@ function onHost(draft: Draft, { folder }: Project, { environment, assignments }:
   };
 }
 
-function lifecycleOf(draft: Draft) {
+/** A link implies a dependency. An optional dependency applies only if its service is enabled. */
+function dependenciesOf(draft: Draft, enabled: ReadonlySet<string>): string[] {
   const needed = draft.take("depends_on");
+  const named = isFields(needed)
+    ? Object.entries(needed).flatMap(([name, how]) =>
+        isFields(how) && how.required === false && !enabled.has(name) ? [] : name,
+      )
+    : itemsOf(needed);
+  const linked = linksOf(draft.take("links")).map(({ service }) => service);
+  return [...new Set([...named, ...linked].map(workerName))];
+}
+
+function lifecycleOf(draft: Draft) {
   const [when, tries] = (draft.text("deploy.restart_policy.condition", "restart") ?? "no").split(
     ":",
   );
@@ -119,7 +153,6 @@ function lifecycleOf(draft: Draft) {
   const attempts = draft.number("deploy.restart_policy.max_attempts") ?? Number(tries ?? 1_000_000);
   return {
     count: draft.number("deploy.replicas") ?? draft.number("scale"),
-    dependsOn: (isFields(needed) ? Object.keys(needed) : itemsOf(needed)).map(workerName),
     restart: { policy, attempts: policy === "never" ? undefined : attempts } as const,
     stop: draft.stop("stop_signal", draft.duration("stop_grace_period", parseDuration)),
   };
@@ -140,9 +173,10 @@ function checksOf(draft: Draft, isContained: boolean) {
   draft.take("healthcheck.start_period", "healthcheck.start_interval");
   const ready = {
     probe: { command: isContained ? inside : words },
-    intervalMs: draft.duration("healthcheck.interval", parseDuration) ?? 30_000,
-    timeoutMs: draft.duration("healthcheck.timeout", parseDuration) ?? 30_000,
-    failures: draft.number("healthcheck.retries"),
+    // Docker reads 0 as the default.
+    intervalMs: draft.duration("healthcheck.interval", parseDuration) || 30_000,
+    timeoutMs: draft.duration("healthcheck.timeout", parseDuration) || 30_000,
+    failures: draft.number("healthcheck.retries") || undefined,
   };
   return { ready };
 }

@@ -1,14 +1,17 @@
 // Parses JSON and YAML as leniently as other supervisors do. Portal's own files are parsed more
 // strictly.
 
-import { parseDocument } from "yaml";
+import { parseDocument, visit } from "yaml";
 import { ImportError } from "./draft.ts";
 
 /**
  * Parses YAML with merge keys, or JSON with JavaScript's comments, unquoted keys and trailing
- * commas.
+ * commas. `readNumber` may interpret the text of a number differently.
  */
-export function parseData(text: string): unknown {
+export function parseData(
+  text: string,
+  readNumber?: (source: string) => string | undefined,
+): unknown {
   const isJson = /^\s*([{[]|\/[/*])/.test(text);
   const document = parseDocument(isJson ? asYaml(text) : text, {
     merge: true,
@@ -16,6 +19,12 @@ export function parseData(text: string): unknown {
   });
   try {
     if (document.errors[0]) throw document.errors[0];
+    visit(document, {
+      Scalar(_, node) {
+        if (typeof node.value !== "number") return;
+        node.value = readNumber?.(node.source ?? "") ?? node.value;
+      },
+    });
     // The round trip through JSON rejects circular aliases.
     return JSON.parse(JSON.stringify(document.toJS({ maxAliasCount: 1_000 })));
   } catch (error) {

@@ -57,6 +57,7 @@ const unsupportedSettings: UnsupportedSettings = [
   ],
   [/^(out|err|log|disable_logs)/, agentLogNote],
   [/^watch$/, "Portal does not watch files; run `portal worker restart` after a change"],
+  [/^listen_timeout$/, "a process that is not ready is never treated as ready after a timeout"],
   [/^shutdown_with_message$/, "the worker receives SIGINT instead"],
 ];
 
@@ -199,6 +200,8 @@ function processesOf(
   if (sharesPorts)
     draft.notes.push(`runs as one instance with ${instances} processes that share their ports`);
   if (sendsReady) draft.notes.push('becomes ready only after it calls process.send("ready")');
+  // The primary process of a cluster replaces this with each process's index.
+  environment.pm_id = "0";
   const common = {
     environment,
     // If the file does not set `instances`, the worker keeps its current count. In cluster mode,
@@ -213,7 +216,7 @@ function processesOf(
   if (instances === 1 && !counted) {
     return { run: { command }, ...common, environment: { ...environment, [numberAs]: "0" } };
   }
-  const steps = [`export ${numberAs}=$PORTAL_SLOT`];
+  const steps = [`export ${numberAs}=$PORTAL_SLOT pm_id=$PORTAL_SLOT`];
   if (counted) steps.push(`export ${counted}=$((${counted} + PORTAL_SLOT))`);
   return { run: runAfter(steps, command), ...common };
 }

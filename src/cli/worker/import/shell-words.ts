@@ -3,6 +3,8 @@
 import { ImportError } from "./draft.ts";
 
 const tokenPattern = /(\s+)|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.?)|([^\s'"\\]+)|(.)/gs;
+/** The same, but a backslash also escapes a character within single quotes. */
+const escapingPattern = /(\s+)|'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)"|\\(.?)|([^\s'"\\]+)|(.)/gs;
 
 /**
  * Splits a command line into words. Pass `unescaped` for formats in which backslash escapes are the
@@ -12,7 +14,7 @@ export function splitCommand(line: string, unescaped?: (text: string) => string)
   const words: string[] = [];
   let word: string | undefined;
   for (const [all, blank, single, double, escaped, plain, open] of `${line} `.matchAll(
-    tokenPattern,
+    unescaped ? escapingPattern : tokenPattern,
   )) {
     if (open) throw new ImportError(`a quote (${open}) is not closed`);
     if (blank) {

@@ -10,6 +10,17 @@ import { splitCommand } from "./shell-words.ts";
 /** Matches the settings whose values accumulate. For every other setting, the last value wins. */
 const listSettings = /^(Exec|Environment|OnCalendar$|(After|Requires|Wants|BindsTo)$)/;
 
+/** Matches the imported settings that are valid only in [Unit]. */
+const unitSettings = /^(After|Requires|Wants|BindsTo|StartLimitIntervalSec)$/;
+/** Matches the imported settings that are valid only in [Service]. */
+const serviceSettings =
+  /^(Exec|Environment|Restart|Kill|Timeout|Limit|Memory|CPU|Root|(Type|User|DynamicUser|WorkingDirectory|UMask|Nice)$)/;
+
+/** Whether the unit belongs to a user's service manager, which has other defaults. */
+export function isUserUnit(path: string): boolean {
+  return /[\\/]systemd[\\/]user$/.test(dirname(path));
+}
+
 /**
  * Returns the template of an instance unit. For example, "web@8080.service" is defined by
  * "web@.service".
@@ -19,18 +30,29 @@ export function templateOf(path: string): string {
 }
 
 /**
- * Returns the settings of a unit and its drop-ins. Sections are merged, because their setting names
- * do not overlap.
+ * Returns the settings of a unit and its drop-ins. Sections are merged. systemd ignores a setting
+ * in the wrong section, so such a setting gets a name like "User in [Install]".
  */
 export function readUnit(path: string, text: string): Record<string, string | string[]> {
-  const folders = [templateOf(path), path].map((unit) => `${unit}.d/*.conf`);
+  // `systemctl edit` keeps the drop-ins for a packaged unit in /etc.
+  const edited = path.replace(/(\/usr(\/local)?)?\/lib(?=\/systemd\/\w+\/[^/]+$)/, "/etc");
+  const folders = [path, edited]
+    .flatMap((unit) => [templateOf(unit), unit])
+    .map((unit) => `${unit}.d/*.conf`);
   const dropIns = new Map(folders.flatMap(matchFiles).map((file) => [basename(file), file]));
   const all = [text, ...[...dropIns].sort().map(([, file]) => readText(file))].join("\n\n");
   const lines = all.replace(/^[ \t]*[#;].*\n?/gm, "").replace(/(?<!\\)\\[ \t]*\n/g, " ");
   const settings: Record<string, string | string[]> = {};
-  for (const [, key = "", rawValue = ""] of lines.matchAll(
-    /^[ \t]*([A-Za-z][\w-]*)[ \t]*=(.*)/gm,
+  let section = "Service";
+  for (const [, header, name = "", rawValue = ""] of lines.matchAll(
+    /^[ \t]*(?:\[([\w -]+)\]|([A-Za-z][\w-]*)[ \t]*=(.*))/gm,
   )) {
+    section = header ?? section;
+    if (header) continue;
+    const isMisplaced = unitSettings.test(name)
+      ? !/^Unit$/i.test(section)
+      : serviceSettings.test(name) && !/^Service$/i.test(section);
+    const key = isMisplaced ? `${name} in [${section}]` : name;
     const value = rawValue.trim();
     const before = settings[key];
     if (value === "") delete settings[key];
@@ -41,7 +63,7 @@ export function readUnit(path: string, text: string): Record<string, string | st
 }
 
 /**
- * Expands specifiers such as `%i` as the system manager does. User specifiers refer to the user who
+ * Expands specifiers such as `%i` as the service manager does. User specifiers refer to the user who
  * runs the import.
  */
 export function withSpecifiers(text: string, path: string): string {
@@ -68,12 +90,25 @@ export function withSpecifiers(text: string, path: string): string {
     L: "/var/log",
     E: "/etc",
     V: "/var/tmp",
+    f: `/${unescaped((instance || prefix).replaceAll("-", "/"))}`,
+    ...(isUserUnit(path) && userDirectories()),
   };
   return text.replace(/%([%A-Za-z])/g, (all, letter: string) => {
     const value = letter === "u" || letter === "h" ? accountDetail(letter) : known[letter];
     if (value === undefined) throw new ImportError(`the specifier ${all} is not supported`);
     return value;
   });
+}
+
+function userDirectories(): Variables {
+  const home = accountDetail("h");
+  return {
+    t: `/run/user/${process.getuid?.()}`,
+    S: `${home}/.local/state`,
+    C: `${home}/.cache`,
+    L: `${home}/.local/state/log`,
+    E: `${home}/.config`,
+  };
 }
 
 function accountDetail(letter: "u" | "h"): string {
@@ -88,11 +123,15 @@ export function unitWords(line: string): string[] {
   return splitCommand(line, unescaped);
 }
 
-/** Splits an Exec line into commands, which are separated by a standalone semicolon. */
+/**
+ * Splits an Exec line into commands, which are separated by a standalone semicolon. Only a
+ * standalone `\;` is an escape, so `sh -c "find -exec rm {} \;"` keeps its backslash.
+ */
 export function unitCommands(line: string): string[][] {
-  const tokenPattern = /"(?:[^"\\]|\\.)*"|'[^']*'|\\.|\s;(?=\s|$)/g;
+  const tokenPattern = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\\.|\s\\?;(?=\s|$)/g;
+  const replacements: Variables = { ";": "\n", "\\;": " ';'" };
   const lines = line
-    .replace(tokenPattern, (token) => (token.trim() === ";" ? "\n" : token))
+    .replace(tokenPattern, (token) => (/^\s/.test(token) && replacements[token.trim()]) || token)
     .split("\n");
   return lines.map(unitWords).filter((words) => words.length > 0);
 }
@@ -109,7 +148,7 @@ const letters: Variables = {
 };
 
 function unescaped(text: string): string {
-  const escapes = /((?:\\x[\da-fA-F]{2})+)|\\(?:u([\da-fA-F]{4})|([0-7]{3})|([abfnrstv\\"'; ]))/g;
+  const escapes = /((?:\\x[\da-fA-F]{2})+)|\\(?:u([\da-fA-F]{4})|([0-7]{3})|([abfnrstv\\"']))/g;
   return text.replace(escapes, (_, bytes?: string, unit?: string, octal?: string, letter = "") => {
     if (bytes) return Buffer.from(bytes.replaceAll("\\x", ""), "hex").toString();
     if (unit) return String.fromCharCode(Number.parseInt(unit, 16));

@@ -2,6 +2,7 @@
 // systemd.exec(5) and systemd.kill(5). A timer with the same name in the same directory becomes the
 // worker's schedule.
 
+import { existsSync } from "node:fs";
 import { totalmem } from "node:os";
 import { basename, dirname, resolve } from "node:path";
 import { isProgram } from "../../../io/process/spawn-checks.ts";
@@ -21,6 +22,7 @@ import { parseSystemdEnvFile } from "./env-file.ts";
 import { matchFiles, readBytes, readText } from "./files.ts";
 import { joinCommand, quote, runAfter, splitCommand } from "./shell-words.ts";
 import {
+  isUserUnit,
   parseCalendar,
   parseSpanMs,
   readUnit,
@@ -31,6 +33,7 @@ import {
 } from "./systemd-unit.ts";
 
 const unsupportedSettings: UnsupportedSettings = [
+  [/ in \[/, "systemd ignores a setting in the wrong section too"],
   [/^(Description|Documentation|WantedBy|RequiredBy|Alias|Also|PIDFile|RemainAfterExit)$/, null],
   [/^(Standard(Output|Error)|Syslog)/, agentLogNote],
   [/^(Supplementary)?Groups?$/, "the worker runs with its user's primary group"],
@@ -46,6 +49,7 @@ const unsupportedSettings: UnsupportedSettings = [
 
 /** systemd looks programs up here, whatever PATH the unit sets. It is also the default PATH. */
 const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const maxTimeLimitMs = 21 * 86_400_000;
 const restartValues = /^(no|always|on-(success|failure|abnormal|abort|watchdog))$/;
 
 export function importSystemd({ path, text }: Source): Imported {
@@ -72,10 +76,16 @@ function specOf(draft: Draft, path: string) {
   }
   if (/^(notify|dbus)/.test(type))
     draft.noteIgnored(`Type=${type}`, "the worker counts as ready after one second");
+  const socket = path.replace(/(@[^@/]*)?(\.service)?$/i, ".socket");
+  if (existsSync(socket))
+    draft.noteIgnored(basename(socket), "the program must open its sockets itself");
   const environment = environmentOf(draft, path);
   const user = userOf(draft, path);
   const schedule = scheduleOf(draft, path);
-  const directory = withSpecifiers(draft.text("WorkingDirectory") ?? "/", path);
+  const directory = withSpecifiers(
+    draft.text("WorkingDirectory") ?? (isUserUnit(path) ? "%h" : "/"),
+    path,
+  );
   // The home directory ("~") and an optional directory ("-") can be resolved only on the machine
   // that runs the worker.
   const isResolvedAtStart = /^[-~]/.test(directory);
@@ -90,6 +100,7 @@ function specOf(draft: Draft, path: string) {
       isResolvedAtStart ? [enter] : [],
     ),
     schedule,
+    timeLimitMs: type === "oneshot" ? timeLimitOf(draft) : undefined,
     directory: isResolvedAtStart ? "/" : directory,
     user,
     environment,
@@ -104,6 +115,15 @@ function specOf(draft: Draft, path: string) {
       wholeGroup: signalsAll(draft),
     },
   };
+}
+
+/** A oneshot service counts as starting until it exits, so its start timeout limits the run. */
+function timeLimitOf(draft: Draft): number | undefined {
+  const ms =
+    draft.parsed("TimeoutStartSec", parseLimitMs) ?? draft.parsed("TimeoutSec", parseLimitMs);
+  return ms !== undefined && Number.isFinite(ms)
+    ? Math.min(Math.ceil(ms), maxTimeLimitMs)
+    : undefined;
 }
 
 function runOf(draft: Draft, path: string, environment: Variables, steps: string[]) {
@@ -146,7 +166,12 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
     steps.push(`${joinCommand(words)}${mayFail ? "" : " || exit"}`);
   }
   const nice = draft.number("Nice");
-  return runAfter(steps, nice ? [locate("nice"), "-n", String(nice), ...main.words] : main.words);
+  const words = nice ? [locate("nice"), "-n", String(nice), ...main.words] : main.words;
+  if (main.mayFail && draft.text("Type") === "oneshot")
+    return { shell: [...steps, `${joinCommand(words)} || true`].join("; ") };
+  if (main.mayFail && draft.text("Restart") !== "always")
+    draft.noteIgnored('"-" of ExecStart', "an exit code other than 0 counts as a failure");
+  return runAfter(steps, words);
 }
 
 /**
