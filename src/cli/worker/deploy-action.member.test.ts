@@ -43,6 +43,8 @@ test("a deploy keeps the other settings, ignores unchanged code, and can be roll
   expect(await specOf("web")).not.toEqual(first);
   await worker("rollback web");
   expect(await specOf("web")).toEqual(first);
+  await worker("deploy web ~/app --no-wait --unset A");
+  expect((await specOf("web")).environment).toEqual({ B: "2" });
   expect((await worker("exec web -- true")).err).toContain("pass --remote");
 });
 
@@ -72,6 +74,7 @@ test("refuses bad input without creating the worker", async () => {
     ["~/huge.tar -- x", "larger than 64 MiB when packed"],
     ["~/linked -- x", 'the link "lib" points to "../good"'],
     ["~/good", 'needs a command after "--"'],
+    ["~/good node a.js", 'after "--": portal worker deploy'],
     ["~/good --cwd ../a -- x", "must be a relative path inside the artifact"],
     ["~/good --sha256 00 -- x", "differs from --sha256"],
     ["http://127.0.0.1/a.tar -- x", "a URL needs --sha256"],

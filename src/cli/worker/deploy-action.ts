@@ -41,6 +41,10 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
   if (name === undefined || source === undefined) {
     throw badArguments("deploy needs a worker and a directory, archive or URL", example);
   }
+  const stray = pairs.find((pair) => !pair.includes("="));
+  if (stray !== undefined) {
+    throw badArguments(`"${stray}" is not KEY=VALUE`, `put the command after "--": ${example}`);
+  }
   // Unlike for `set`, the working directory is relative to the release.
   const { cwd, ...others } = flags;
   const settings = cwd === undefined ? pairs : [`directory=${cwd}`, ...pairs];
@@ -135,7 +139,8 @@ async function awaitRollback(
   const found = await findWorker(author.store, name);
   if (!found) return;
   const { artifact } = found.record.spec;
-  const target = artifact ? `release ${releaseId(artifact)}` : "its earlier settings";
+  const hasOtherCode = artifact && artifact.sha256 !== record.spec.artifact?.sha256;
+  const target = hasOtherCode ? `release ${releaseId(artifact)}` : "its earlier settings";
   if (!isJson(run)) await run.cli.print(`${name}: rolling back to ${target}\n`);
   await waitIfRequested(run, author, [{ ...found, isNew: true }], flags).catch((error) => {
     if (!(error instanceof CommandError)) throw error;

@@ -91,7 +91,8 @@ export class SlotRelease {
     if (status === undefined || status.state === "ready") return {};
     const { state, message } = status;
     if (state === "installing") return { message };
-    if (instance) return { message, refusal: { generation, message } };
+    // The instance's last lines come from the old release, and do not explain this failure.
+    if (instance) return { message, refusal: { generation, message }, lastLines: undefined };
     return spec.kind === "job" ? { message } : { message, phase: "failed" };
   }
 

@@ -11,7 +11,7 @@ import type { Listener } from "../../rpc/http2/listener.ts";
 import { createProbes } from "./probes.ts";
 
 const runProbe = createProbes(
-  { environment: { PATH: process.env.PATH ?? "/usr/bin:/bin", WORD: "well" } },
+  { environment: { PATH: process.env.PATH ?? "/usr/bin:/bin", WORD: "well", PORT: "1" } },
   { clock: systemClock, network: systemNetwork, processes: systemProcesses() },
 );
 const health = new HealthService();
@@ -63,7 +63,7 @@ test("an HTTP probe passes for statuses 200 to 399 and closes its connection", a
 
 test("a TCP probe passes if the port accepts a connection", async () => {
   expect(await runProbe({ tcp: `127.0.0.1:${silentPort}` }, 10_000)).toBeUndefined();
-  expect(await runProbe({ tcp: "127.0.0.1:1" }, 10_000)).toContain("ECONNREFUSED");
+  expect(await runProbe({ tcp: "127.0.0.1:1" }, 10_000)).toMatch(/ECONNREFUSED.*on \$PORT/);
   expect(await runProbe({ tcp: "nowhere" }, 10_000)).toBe('"nowhere" is not host:port');
 });
 

@@ -50,7 +50,11 @@ export function createProbes(
         return probeGrpc({ ...probe, grpc: expand(probe.grpc) }, timeoutMs, dependencies);
       });
     } catch (error) {
-      return errorText(error);
+      const text = errorText(error);
+      // This is the only symptom of a program that ignores its assigned port.
+      const isOwnPort =
+        text.includes("ECONNREFUSED") && text.endsWith(`:${context.environment.PORT}`);
+      return isOwnPort ? `${text} (nothing listens on $PORT)` : text;
     }
   };
 }

@@ -1,6 +1,7 @@
 // Derives the state of a worker's stable address from the agents' listener records.
 
-import { loopback } from "../model/ports.ts";
+import { loopback, stableAddress } from "../model/ports.ts";
+import { isCurrent } from "../model/records.ts";
 import type { ClusterState, WorkerState } from "./cluster-state.ts";
 
 export interface AddressState {
@@ -16,7 +17,8 @@ export function addressStates(cluster: ClusterState, worker: string): AddressSta
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([agent, { value }]) =>
       value.addresses.map((one) => ({ ...one, agent, machine: value.machine })),
-    );
+    )
+    .filter(({ address, error }) => !error || !isObsolete(cluster.workers.get(worker), address));
   const open = reports.filter(({ error }) => !error);
   const anywhere = new Set(open.map(({ address }) => address));
   const byMachine = new Set(open.map(({ address, machine }) => `${address} ${machine}`));
@@ -31,6 +33,15 @@ export function addressStates(cluster: ClusterState, worker: string): AddressSta
     const message = `agent ${agent} cannot listen on ${address}: ${causes[error.code] ?? error.message}`;
     return { address, agent, state: "failed", message };
   });
+}
+
+/** Whether no instance uses the address any more. Agents withdraw their reports a moment later. */
+function isObsolete(worker: WorkerState | undefined, address: string): boolean {
+  const record = worker?.written?.value;
+  if (!worker || !record || address === stableAddress(record.spec)) return false;
+  return [...worker.slots.values()].every(
+    ({ order }) => !order || isCurrent(record, order.value.generation),
+  );
 }
 
 /** Lists sentences about agents that cannot serve the worker's stable address in full. */

@@ -371,6 +371,8 @@ function applyState(
       before.readySince === readySince;
     affectsPlan = !isSame || before.phase !== phase || before.ready !== ready;
     affectsPlan ||= before?.refusal?.generation !== record.refusal?.generation;
+    // A program that cannot be started stays in backoff, so only this count shows its crash loop.
+    affectsPlan ||= before?.restarts !== record.restarts;
     if (!ready) allocation.readySeenMs = undefined;
     else if (!isSame || allocation.readySeenMs === undefined) allocation.readySeenMs = nowMs;
     allocation.state = state;

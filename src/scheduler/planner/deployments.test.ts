@@ -3,6 +3,7 @@ import { rollBackWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import type { WorkerRecord } from "../model/records.ts";
 import { workerView } from "../view/worker-view.ts";
+import { ClusterState } from "./cluster-state.ts";
 import { PlanWorld, type ScriptedOutcome, type TestSpec } from "./testing/plan-world.ts";
 
 const hourMs = 3_600_000;
@@ -213,4 +214,44 @@ test("blames a crash loop on the last exit, not on the first check of the next p
   world.put(key, { ...world.json<object>(key), pid: 7, restarts: 3, exitCode: 1 });
   world.step();
   expect(world.view("web")?.deployment?.message).toContain("exited with code 1, after 3 restarts");
+});
+
+test("rolls back a program that cannot be started as soon as it has been tried three more times", () => {
+  const world = serving();
+  world.outcomes.set("web/2", "starting");
+  world.worker({ ...startFirst, priority: 1 });
+  world.settle();
+  const key = keys.state("a", "web", "3");
+  const backoff = { phase: "backoff", message: "no file; restarting", backoffCause: "no file" };
+  const state = { ...world.json<object>(key), ...backoff };
+  const changeTo = (restarts: number) => {
+    world.put(key, { ...state, restarts });
+    return world.store.read([key]).entries.map((entry) => ({ type: "put" as const, entry }));
+  };
+  const cluster = new ClusterState();
+  cluster.apply(changeTo(2), 0);
+  expect(cluster.apply(changeTo(3), 0)).toBe(true);
+  world.step();
+  expect(world.view("web")?.deployment?.message).toContain("no file, after 3 restarts");
+});
+
+test("ignores a failure to listen on an address that the worker no longer has", () => {
+  const world = serving();
+  reportListener(world, "a", "here", "EADDRINUSE");
+  expect(world.view("web")).toMatchObject({ status: "running", problems: [] });
+});
+
+test("does not advise stop-first for instances that cannot leave a drained agent", () => {
+  const world = serving();
+  world.put(keys.drain("a"), { since: 0, by: "test" });
+  world.run();
+  expect(world.explain("web")).toContain("drained");
+  expect(world.explain("web")).not.toContain("stop-first");
+});
+
+test("explains why a job has failed", () => {
+  const { world } = open("crashed", { kind: "job" });
+  const key = keys.result("web", "0", 1);
+  world.put(key, { ...world.json<object>(key), message: "exited with code 3" });
+  expect(world.explain("web")).toContain("has failed: exited with code 3;");
 });

@@ -184,7 +184,11 @@ function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
   if (!crashed || !state) return undefined;
   // The message of a process that has only just started again says nothing about the crashes.
   const hasExit = state.exitCode !== undefined || state.signal !== undefined;
-  const message = state.phase === "starting" && hasExit ? describeProcessEnd(state) : state.message;
+  // The cause of a backoff omits the next restart, which the rollback cancels.
+  const message =
+    state.phase === "starting" && hasExit
+      ? describeProcessEnd(state)
+      : (state.backoffCause ?? state.message);
   const what = describeAllocation({ ...crashed, state: { ...state, message } });
   return `${what}, after ${state.restarts} restarts`;
 }

@@ -35,7 +35,11 @@ export function planJob(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPl
     const result = done.get(slot);
     if (result && !result.succeeded) {
       const again = `\`portal worker restart ${worker.name}\` runs it again`;
-      builder.addSlotReason(worker.name, slot, `has failed; ${again}`);
+      builder.addSlotReason(
+        worker.name,
+        slot,
+        `has failed${result.message && `: ${result.message}`}; ${again}`,
+      );
     }
     const allocation = worker.slots.get(slot);
     if (result || allocation?.claim || allocation?.order) continue;

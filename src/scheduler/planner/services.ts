@@ -213,7 +213,11 @@ export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void
   if (spec.update.order === "start-first") {
     const why =
       "With update.order start-first, an update needs capacity for one extra instance; stop-first can reuse the old instance's capacity.";
-    if (replicaSet.unplaced > 0) builder.addReason(worker.name, why);
+    // The advice does not help an instance that only has to leave its agent.
+    const isUpdate = stale.some(
+      ({ order }) => !isCurrent(replicaSet.record, order?.value.generation),
+    );
+    if (replicaSet.unplaced > 0 && isUpdate) builder.addReason(worker.name, why);
     return;
   }
   const { maxParallel } = spec.update;

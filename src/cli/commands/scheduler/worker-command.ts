@@ -22,6 +22,8 @@ import { type AddAction, addingActions, type Cli, commandGroup } from "../comman
 
 type Add = AddAction<typeof import("../../worker/worker-actions.ts")>;
 
+const unsetHelp = "remove environment variables, or reset fields to their defaults";
+
 export function workerCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "worker",
@@ -69,7 +71,8 @@ function deployCommand(cli: Cli, group: Command): void {
       "--exclude <pattern>",
       "omit matching files from the directory, e.g. '*.log' or /test",
       (pattern, before?: string[]) => [...(before ?? []), pattern],
-    );
+    )
+    .option("--unset <keys>", unsetHelp, names);
   const descriptions: Record<string, string> = {
     "--cwd": "working directory, relative to the top of the code",
     "--wait": "wait for the result and exit with status 1 on failure (the default)",
@@ -164,11 +167,7 @@ function setCommand(cli: Cli, group: Command): void {
       ],
     },
     ({ set }) => set,
-  ).option(
-    "--unset <keys>",
-    "remove environment variables, or reset fields to their defaults",
-    names,
-  );
+  ).option("--unset <keys>", unsetHelp, names);
   // An omitted flag keeps the current value, so the help must not show the defaults of `create`.
   for (const option of addSpecFlags(command).options) {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
