@@ -1,0 +1,20 @@
+import { expect, test } from "vitest";
+import type { ReleaseHandle } from "../artifacts/releases.ts";
+import type { Instance } from "../instance/types.ts";
+import type { OrderRecord } from "../model/records.ts";
+import { SlotRelease } from "./slot-release.ts";
+
+test("a failed installation is not reported with the output of the old release", async () => {
+  const order = { generation: 2, spec: { artifact: { sha256: "0".repeat(64) } } } as OrderRecord;
+  const handle: Partial<ReleaseHandle> = {
+    install: () => Promise.reject(new Error("it is damaged")),
+  };
+  let release: SlotRelease | undefined;
+  await new Promise<void>((onSettled) => {
+    release = new SlotRelease(order, { open: () => handle as ReleaseHandle }, onSettled);
+    release.require(order);
+  });
+  const state = { lastLines: ["old"], ...release?.report(order, {} as Instance, true) };
+  expect(state.refusal).toEqual({ generation: 2, message: "it is damaged" });
+  expect(state.lastLines).toBeUndefined();
+});
