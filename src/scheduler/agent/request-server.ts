@@ -134,6 +134,8 @@ async function write(
   try {
     await unread.ready;
     for await (const part of chunks) {
+      // After `close`, the next agent resumes from the saved position and sends this chunk itself.
+      if (signal.aborted) return;
       // Wait until the view contains the new chunk, so that it is counted as unread.
       await unread.reaches(await put(part));
       while (unread.under(prefix).size >= maxUnread && !signal.aborted) await wakeup.wait();

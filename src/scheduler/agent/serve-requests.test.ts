@@ -290,3 +290,27 @@ test("reads the plain lines of an earlier agent, and fails if they cannot satisf
   );
   await expect(read({ since: 1, agent: "old" })).rejects.toMatchObject({ code: "conflict" });
 });
+
+test("a closed server does not send a chunk that it was still reading, because its successor will", async () => {
+  const { store, put } = open();
+  const client = store.client();
+  const closed = vi.fn();
+  async function* respond() {
+    try {
+      await server.close();
+      yield { bytes: Buffer.from("late\n") };
+    } finally {
+      closed();
+    }
+  }
+  const server = new RequestServer(
+    { prefix: keys.logRequest("old", ""), schema: logRequestSchema, respond },
+    { clock: systemClock, log: silentLogger, store: client },
+  );
+  const lease = await client.grantLease(60_000);
+  onTestFinished(() => lease.revoke());
+  const request = { worker: "demo", slot: "0", lines: 1, follow: true };
+  put(keys.logRequest("old", "1"), { ...request, lease: lease.id.toString(16) });
+  await vi.waitFor(() => expect(closed).toHaveBeenCalled(), patience);
+  expect(store.eventsAfter(1, prefixes.logChunks)).toEqual([]);
+});
