@@ -26,7 +26,7 @@ function openClient() {
     metrics: { ranges: { value: 0 } },
     canReadNow: () => false,
     readIndex: (reader: Reader) => asked.push(() => reader.onReadable()),
-    store: { getCurrentText: () => longValue, currentRevision: 1 },
+    store: { getCurrentText: () => longValue, currentRevision: 1, prefetcher: { isCold: false } },
     auth: { enabled: false },
   } as unknown as Replica;
   const kv = new NativeKv({ replica, callers: anyCaller, limits: undefined });
