@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { PlanWorld, specOf, type TestSpec } from "../planner/testing/plan-world.ts";
+import { readHistory } from "../view/history-view.ts";
 import { applyWorkers } from "./apply-workers.ts";
 import { appliedView, previewWorkers } from "./preview-workers.ts";
 
@@ -61,5 +62,21 @@ test("hides the password of a URL in a command", async () => {
   ]);
   expect(await changesOf(run("pg://u:s1@a"), run("pg://u:s2@a"))).toEqual([
     "the password in a URL has changed",
+  ]);
+});
+
+test("hides the query of an artifact's URL, which may hold a signature", async () => {
+  const at = (url: string) => ({ artifact: { sha256: "a".repeat(64), url } });
+  expect(await changesOf(at("https://h/a?sig=s1"), at("https://h/b?sig=s2"))).toEqual([
+    'artifact.url: "https://h/a?(hidden)" -> "https://h/b?(hidden, changed)"',
+  ]);
+});
+
+test("the history hides the same values as a preview", async () => {
+  const { author } = new PlanWorld();
+  for (const API_TOKEN of ["s1", "s2"])
+    await applyWorkers(author, file({ name: "web", environment: { API_TOKEN } }));
+  expect((await readHistory(author.store, "web"))?.generations[0]?.changes).toEqual([
+    'environment.API_TOKEN: "(hidden)" -> "(hidden, changed)"',
   ]);
 });

@@ -2,17 +2,11 @@
 // writes to itself, so a preview cannot disagree with the change, and fails for the same reasons.
 
 import { keys, prefixes } from "../model/keys.ts";
-import { specsDiffer } from "../model/spec-changes.ts";
-import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Entry, Store } from "../store/store.ts";
 import type { AppliedView } from "../transfer/operations-api.ts";
-import { differences } from "../view/history-view.ts";
+import { visibleChanges } from "../view/visible-changes.ts";
 import { type Applied, applyWorkers, type WorkerToApply } from "./apply-workers.ts";
 import type { Author } from "./worker-changes.ts";
-
-/** Names of variables whose values are hidden, although they are not declared as secrets. */
-const secretName = /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|AUTH|PRIVATE|SALT|DSN|WEBHOOK/i;
-const urlPassword = /(:\/\/[^/:@\s]*:)[^@\s]{1,1000}@/g;
 
 /**
  * Returns what `applyWorkers` would, and writes nothing. `uploads` are the checksums of the
@@ -39,24 +33,7 @@ export async function applyAfterPreview(
 /** Describes the change of one worker, field by field and without secrets. */
 export function appliedView({ record, previous, isNew, existed }: Applied): AppliedView {
   const { spec, stopped, generation } = record;
-  const before = previous?.spec;
-  const isSecret = (name: string) =>
-    secretName.test(name) || [spec, before].some((it) => it && Object.hasOwn(it.secrets, name));
-  const after = withoutSecrets(spec, isSecret, (name, value) =>
-    before && Object.hasOwn(before.environment, name) && before.environment[name] !== value
-      ? "(hidden, changed)"
-      : "(hidden)",
-  );
-  const { run, count, environment } = after;
-  const changes = before
-    ? differences(
-        withoutSecrets(before, isSecret, () => "(hidden)"),
-        after,
-        "",
-      )
-    : differences({ environment: {} }, { run, count, environment }, "");
-  const hasOnlyHidden = before && changes.length === 0 && specsDiffer(before, spec);
-  if (hasOnlyHidden) changes.push("the password in a URL has changed");
+  const changes = visibleChanges(previous?.spec, spec);
   const isStarted = !stopped && spec.count > 0 && !spec.schedule;
   return {
     name: spec.name,
@@ -64,22 +41,6 @@ export function appliedView({ record, previous, isNew, existed }: Applied): Appl
     restarts: isStarted && previous !== undefined && previous.generation !== generation,
     changes: isNew ? changes : [],
   };
-}
-
-function withoutSecrets(
-  spec: WorkerSpec,
-  isSecret: (name: string) => boolean,
-  placeholder: (name: string, value: string) => string,
-): WorkerSpec {
-  const variables = Object.entries(spec.environment).map(([name, value]) => {
-    const hasPassword = value.search(urlPassword) >= 0;
-    return [name, isSecret(name) || hasPassword ? placeholder(name, value) : value];
-  });
-  const text = JSON.stringify({ ...spec, environment: Object.fromEntries(variables) });
-  // Commands, checks and artifacts can contain URLs as well.
-  return JSON.parse(text, (_, value) =>
-    typeof value === "string" ? value.replace(urlPassword, "$1(hidden)@") : value,
-  );
 }
 
 /** Returns a store whose commits succeed. Only its own reads of a worker's key see them. */

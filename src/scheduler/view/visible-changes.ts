@@ -1,0 +1,87 @@
+// Describes how two specifications differ, for previews and histories. Their output often ends up in
+// CI logs, so values that look like secrets are hidden.
+
+import { isDeepStrictEqual } from "node:util";
+import { releaseId } from "../model/artifact.ts";
+import { specsDiffer } from "../model/spec-changes.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+
+/** Names of variables whose values are hidden, although they are not declared as secrets. */
+const secretName = /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|AUTH|PRIVATE|SALT|DSN|WEBHOOK/i;
+const urlPassword = /(:\/\/[^/:@\s]*:)[^@\s]{1,1000}@/g;
+/** The query of an artifact's URL may hold a signature. */
+const urlQuery = /\?.+/s;
+const maxText = 200;
+
+/** Returns one line for each changed field. Without `before`, it lists a new worker's main fields. */
+export function visibleChanges(before: WorkerSpec | undefined, spec: WorkerSpec): string[] {
+  const isSecret = (name: string) =>
+    secretName.test(name) || [spec, before].some((it) => it && Object.hasOwn(it.secrets, name));
+  const after = withoutSecrets(spec, isSecret, before);
+  if (!before) {
+    const { run, count, environment } = after;
+    return differences({ environment: {} }, { run, count, environment }, "");
+  }
+  const changes = differences(withoutSecrets(before, isSecret), after, "");
+  const hasOnlyHidden = changes.length === 0 && specsDiffer(before, spec);
+  return hasOnlyHidden ? ["the password in a URL has changed"] : changes;
+}
+
+/** Replaces secrets with a placeholder, which says whether the value differs from `before`. */
+function withoutSecrets(
+  spec: WorkerSpec,
+  isSecret: (name: string) => boolean,
+  before?: WorkerSpec,
+): WorkerSpec {
+  const hide = (value: string, old: string | undefined) =>
+    old === undefined || old === value ? "(hidden)" : "(hidden, changed)";
+  const oldVariables = new Map(Object.entries(before?.environment ?? {}));
+  const variables = Object.entries(spec.environment).map(([name, value]) => {
+    const hasPassword = value.search(urlPassword) >= 0;
+    return [name, isSecret(name) || hasPassword ? hide(value, oldVariables.get(name)) : value];
+  });
+  const oldQuery = before?.artifact?.url?.match(urlQuery)?.[0];
+  const artifact = spec.artifact && {
+    ...spec.artifact,
+    url: spec.artifact.url?.replace(urlQuery, (query) => `?${hide(query, oldQuery)}`),
+  };
+  const text = JSON.stringify({ ...spec, artifact, environment: Object.fromEntries(variables) });
+  // Commands and checks can contain URLs as well.
+  return JSON.parse(text, (_, value) =>
+    typeof value === "string" ? value.replace(urlPassword, "$1(hidden)@") : value,
+  );
+}
+
+/**
+ * Returns one line for each field that differs, such as `run.command: ["node","a.js"] ->
+ * ["node","b.js"]`.
+ */
+function differences(before: unknown, after: unknown, path: string): string[] {
+  if (isDeepStrictEqual(before, after)) return [];
+  if (path === "artifact.sha256") {
+    const [from, to] = [before, after].map((sha256) => releaseId({ sha256: String(sha256) }));
+    return [`release: ${from} -> ${to}`];
+  }
+  if (!isPlain(before) || !isPlain(after))
+    return [`${path}: ${excerpts(before, after).join(" -> ")}`];
+  const names = new Set([...Object.keys(before), ...Object.keys(after)]);
+  return [...names].flatMap((name) =>
+    differences(before[name], after[name], path === "" ? name : `${path}.${name}`),
+  );
+}
+
+function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** Shortens two long values to the part where they begin to differ. */
+function excerpts(before: unknown, after: unknown): string[] {
+  const [a = "none", b = "none"] = [before, after].map((value) => JSON.stringify(value));
+  let common = 0;
+  while (common < a.length && a[common] === b[common]) common++;
+  const from = common < maxText ? 0 : common - maxText / 4;
+  return [a, b].map((json) => {
+    const [head, tail] = [from > 0, json.length > from + maxText].map((is) => (is ? "..." : ""));
+    return `${head}${json.slice(from, from + maxText)}${tail}`;
+  });
+}
