@@ -12,13 +12,16 @@ export const agentFeatures = [
   "publish",
   "timeLimitMs",
   "ipc",
+  "stdin",
 ] as const satisfies readonly (keyof WorkerSpec)[];
 
 export function featuresOf(spec: WorkerSpec): string[] {
   // Earlier agents would take a probe's placeholders literally, or fail to read the order.
   const probes = [spec.checks.start, spec.checks.ready, spec.checks.live];
   const hasPlaceholder = probes.some((check) => check && probeVariables(check.probe).length > 0);
-  return agentFeatures.filter(
-    (field) => spec[field] !== undefined || (field === "ports" && hasPlaceholder),
+  return agentFeatures.filter((field) =>
+    field === "stdin"
+      ? spec.stdin === "open"
+      : spec[field] !== undefined || (field === "ports" && hasPlaceholder),
   );
 }

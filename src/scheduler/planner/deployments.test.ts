@@ -144,6 +144,15 @@ test("a worker with an artifact is placed only on agents that support artifacts"
   expect(world.placed).toEqual(["web/0@new:1", "web/1@new:1"]);
 });
 
+test("a worker that needs its standard input open avoids agents that would close it", () => {
+  const world = new PlanWorld();
+  world.agent("old", { features: undefined });
+  world.worker({ name: "open", stdin: "open" });
+  world.worker({ name: "empty", stdin: "empty" });
+  world.settle();
+  expect(world.placed).toEqual(["empty/0@old:1"]);
+});
+
 function reportListener(world: PlanWorld, agent: string, machine: string, code?: string): void {
   const error = code && { code, message: code };
   const addresses = [{ address: "127.0.0.1:80", error }];
