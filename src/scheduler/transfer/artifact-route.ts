@@ -1,14 +1,20 @@
 // The route POST /manage/artifacts, which stores an archive for workers to name.
 
+import { finished } from "node:stream";
 import { z } from "zod";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import { storeArtifact } from "../artifacts/stored-artifacts.ts";
 import { ControlError } from "../control/control-error.ts";
 import { artifactLimits } from "../model/artifact.ts";
+import { keys } from "../model/keys.ts";
 import { type RouteContext, replies, type TransferServer } from "./route-context.ts";
 import { archiveTypes } from "./session.ts";
 
 const replySchema = z.object({ sha256: z.string(), bytes: z.number().int() });
+/** Each upload is held in memory. */
+const maxUploads = 4;
+/** A connection that is silent for this long is closed, so that a dead client frees its place. */
+const maxSilenceMs = 300_000;
 
 export function artifactRoute(parent: TransferServer, { callers }: RouteContext): void {
   const { maxStoredBytes } = artifactLimits;
@@ -17,6 +23,20 @@ export function artifactRoute(parent: TransferServer, { callers }: RouteContext)
     server.addContentTypeParser([...archiveTypes], { parseAs: "buffer" }, (_, body, done) =>
       done(null, body),
     );
+    let uploads = 0;
+    // This hook runs before the body is read.
+    server.addHook("onRequest", async (request, reply) => {
+      // The read fails for a caller without permission, who must not take a place.
+      await (await callers.of(request)).store.readKeys([keys.artifact("")]);
+      if (uploads >= maxUploads) {
+        const message = `Cannot store the artifact: ${maxUploads} other uploads are in progress`;
+        throw new ControlError("too-many", message, { hint: "try again when they have finished" });
+      }
+      uploads++;
+      finished(reply.raw, () => uploads--);
+      // An injected request has no real socket.
+      request.raw.socket.setTimeout?.(maxSilenceMs);
+    });
     server.setErrorHandler((error: Error & { code?: unknown }) => {
       const isTooLarge = error.code === "FST_ERR_CTP_BODY_TOO_LARGE";
       const cause = isTooLarge ? tooLarge("packed", maxStoredBytes) : error;

@@ -1,3 +1,4 @@
+import { PassThrough } from "node:stream";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import fastify, { type FastifyInstance } from "fastify";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -268,6 +269,18 @@ test("stores an uploaded archive for a worker to name, and refuses an unusable o
   const huge = await upload(archive, "application/x-tar", { "content-length": `${2 ** 27}` });
   expect(huge.body.message).toContain("larger than 64 MiB");
   expect((await upload(archive, "text/plain")).status).toBe(415);
+});
+
+test("refuses an upload while four others are in progress", async () => {
+  const upload = (payload: object) =>
+    call(first, "POST", "/manage/artifacts", payload, { "content-type": "application/x-tar" });
+  const archive = tarOf([{ path: "a.js" }]);
+  const bodies = Array.from({ length: 5 }, () => new PassThrough());
+  const replies = bodies.map(upload);
+  expect((await Promise.race(replies)).status).toBe(429);
+  for (const body of bodies) body.end("no archive");
+  await Promise.all(replies);
+  expect((await upload(archive)).status).toBe(201);
 });
 
 test("previews and applies several workers", async () => {
