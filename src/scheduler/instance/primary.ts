@@ -50,11 +50,11 @@ export function childPolicy(spec: WorkerSpec): ProcessRules["policy"] {
 export function reloadKeyOf(spec: WorkerSpec): string | undefined {
   const policy = restartPolicy(spec);
   if (!clusterOf(spec) || spec.kind !== "service" || policy === "never") return undefined;
-  // A release may be removed once the next one starts, while the old processes would still use it.
-  if (spec.artifact) return undefined;
-  const { user, stdin, whenCutOff, resources, logs, directory } = spec;
+  const { user, stdin, whenCutOff, resources, logs, directory, artifact } = spec;
   const limits = [resources.cpuMax, resources.memoryBytesMax];
-  const files = [stdin, logs.stderrApart, directory === undefined];
+  // A release may be removed once the next one starts, while the old processes would still use it.
+  const code = artifact?.sha256 ?? directory === undefined;
+  const files = [stdin, logs.stderrApart, code];
   return JSON.stringify([user, whenCutOff, policy, limits, files, portNames(spec)]);
 }
 
