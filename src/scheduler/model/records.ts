@@ -291,7 +291,10 @@ export const stateRecordSchema = z.object({
    * did not run.
    */
   lacksResources: z.boolean().optional(),
-  /** With phase `starting`: the agent cannot start it, for example because a secret is missing. */
+  /**
+   * With phase `starting`: the agent cannot start it, for example because a secret is missing.
+   * With phase `running`: the agent is not permitted to publish it.
+   */
   isBlocked: z.boolean().optional(),
   /** The first digits of the checksum of the artifact that the instance runs. */
   release: z.string().optional(),

@@ -106,7 +106,8 @@ export class InstanceTraffic {
     if (facts.ports === undefined) return facts;
     const host = this.#dependencies.host();
     if (this.#drains.size === 0 || facts.phase === "stopping") {
-      return { ...facts, host, message: facts.message || this.#problem };
+      const isDenied = facts.ready && this.#problem !== "";
+      return { ...facts, host, ...(isDenied && { message: this.#problem, isBlocked: true }) };
     }
     const message = "is draining its connections";
     return { ...facts, host, phase: "stopping", ready: false, readySince: undefined, message };

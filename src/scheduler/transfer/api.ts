@@ -145,7 +145,10 @@ export const instanceViewSchema = z
     isDone: z.boolean().optional(),
     /** With phase `failed`: the machine lacked the memory or disk space to start it. */
     lacksResources: z.boolean().optional(),
-    /** With phase `starting`: the agent cannot start it, for example because a secret is missing. */
+    /**
+     * With phase `starting`: the agent cannot start it, for example because a secret is missing.
+     * With phase `running`: the agent is not permitted to publish it.
+     */
     isBlocked: z.boolean().optional(),
     /** Progress that the worker has reported, from 0 to 1. */
     progress: z.number().optional(),

@@ -51,6 +51,13 @@ test("is updating while an older generation runs, unless a rollback restored tha
   expect(view(worker({}, { sameAs: 1 }), ...all)?.status).toBe("running");
 });
 
+test("is degraded while a ready instance cannot be published", () => {
+  const denied = { isBlocked: true, message: "is not published" };
+  expect(view(worker(), agent("a1"), ...instance("0", denied), ...instance("1", {}))).toMatchObject(
+    { status: "degraded", problems: ["demo/0: is not published"] },
+  );
+});
+
 test("combines instances with the same problem into one entry", () => {
   const failing = { phase: "backoff", ready: false, message: "exited with code 3" };
   const all = [agent("a1"), ...instance("0", failing), ...instance("1", failing)];

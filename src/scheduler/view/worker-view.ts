@@ -197,6 +197,7 @@ function statusOf(
     current.filter(({ ready, isDone }) => ready || (isDone && spec.kind === "service")).length >=
     wanted;
   if (view.addresses?.some(({ state }) => state === "failed")) return "degraded";
+  if (instances.some(({ ready, isBlocked }) => ready && isBlocked)) return "degraded";
   if (isComplete && instances.length === wanted && current.length === wanted) {
     return view.ready > 0 ? "running" : "done";
   }
@@ -291,7 +292,7 @@ function withReason(what: string, why: string): string {
 
 /** Whether the instance's message is included in its worker's `problems`. */
 export function hasProblem({ phase, ready, isBlocked }: InstanceView): boolean {
-  if (phase === "running") return !ready;
+  if (phase === "running") return !ready || isBlocked === true;
   if (phase === "starting") return isBlocked === true;
   return phase === "failed" || phase === "backoff" || phase === "lost";
 }
