@@ -136,6 +136,7 @@ export class Agent {
         tails: this.#tails,
         isSafe: () => this.safeForMs > 0,
         onChange: (assignment, before) => this.#onChange(assignment, before),
+        onWarning: (...warning) => this.#onWarning(...warning),
         onFinished: (assignment) => this.#onFinished(assignment),
       },
     );
@@ -472,6 +473,12 @@ export class Agent {
     this.#log[level](message, { kind, worker, slot, generation });
     if (kind === "stopping") return;
     this.#events.add({ kind, message, worker, slot, agent: this.#options.name });
+  }
+
+  #onWarning({ id, order: { worker, slot } }: Assignment, text: string, kind?: string): void {
+    const message = `${id}: ${text}`;
+    this.#log.warn(message);
+    if (kind) this.#events.add({ kind, message, worker, slot, agent: this.#options.name });
   }
 
   #onFinished(assignment: Assignment): void {

@@ -53,6 +53,8 @@ export interface AssignmentDependencies {
   readonly isSafe: () => boolean;
   /** Called after the assignment's `state` has changed. */
   readonly onChange: (assignment: Assignment, before: InstanceFacts | undefined) => void;
+  /** See `InstanceHost.warn`. */
+  readonly onWarning: (assignment: Assignment, text: string, eventKind?: string) => void;
 }
 
 /**
@@ -113,7 +115,7 @@ export class Assignment {
     this.#order = options.order;
     this.#release = new SlotRelease(options.order, dependencies.releases, () => this.#wakeup.set());
     this.#instanceOrder = options.order;
-    const onChange = () => dependencies.onChange(this, this.#facts);
+    const onChange = () => this.#report();
     this.#traffic = dependencies.traffic.track(options.order, options.createRevision, onChange);
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
@@ -364,7 +366,7 @@ export class Assignment {
         changed: () => {
           if (this.#instance === instance) this.#changed();
         },
-        warn: (message) => this.#dependencies.log.warn(`${this.id}: ${message}`),
+        warn: (message, eventKind) => this.#dependencies.onWarning(this, message, eventKind),
         mayBegin: () => !this.stopsWhenCutOff || this.#dependencies.isSafe(),
         send: (message) => this.#channel?.send(message),
       },
@@ -477,10 +479,14 @@ export class Assignment {
       this.#facts = facts;
       this.#dependencies.log.info(`found ${this.id} running (pid ${facts.pid})`);
     }
-    const before = this.#facts;
-    this.#facts = facts;
     if (facts) this.#traffic.update(this.#instanceOrder, facts);
     else if (!this.#mayHaveProcesses) this.#traffic.update(this.#order, undefined);
+    this.#report();
+  }
+
+  #report(): void {
+    const before = this.#facts;
+    this.#facts = this.#instance && this.#traffic.describe(this.#instance.facts);
     this.#dependencies.onChange(this, before);
   }
 

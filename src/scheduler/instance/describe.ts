@@ -12,6 +12,11 @@ export function describeProcessEnd({
   return "exited with an unknown status after its agent restarted";
 }
 
+export function describeKill(graceMs: number): string {
+  const what = `killed its processes, which were still running ${describeMs(graceMs)} after the request to stop`;
+  return `${what}; handle stop.signal, or raise stop.timeoutMs`;
+}
+
 export function describeBytes(bytes: number): string {
   return `${(bytes / 1_048_576).toFixed(bytes < 10_485_760 ? 1 : 0)} MiB`;
 }

@@ -2,6 +2,7 @@
 import { describe, expect, test, vi } from "vitest";
 import type { ControlGroup } from "../../io/process/control-groups.ts";
 import { resourceExhausted } from "../../io/testing/memory-processes.ts";
+import { workerSpecSchema } from "../model/worker-spec.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 
 const job = { kind: "job" as const };
@@ -148,6 +149,32 @@ describe("an instance", () => {
     await world.advance(10_000);
     expect(world.processes.started.length).toBeGreaterThan(2);
     expect(alone).toBe(true);
+  });
+
+  test.each([
+    [false, []],
+    [true, [expect.stringMatching(/^killed its processes, which were still running 2 s after/)]],
+  ])("reports a kill only after the stop timeout (ignores signals: %s)", async (ignores, said) => {
+    const world = new InstanceWorld();
+    const { instance } = await world.create({ stop: { timeoutMs: 2_000 } });
+    world.processes.program = (process) => {
+      process.ignoresSignals = ignores;
+    };
+    instance.start();
+    await world.advance(100);
+    await world.during(instance.stop());
+    expect(world.warnings).toEqual(said);
+  });
+
+  test("can reload a cluster with an artifact only if the release stays the same", async () => {
+    const world = new InstanceWorld();
+    const run = { command: ["node", "a.js"], cluster: { processes: 2 } };
+    const specOf = (digit: string) =>
+      workerSpecSchema.parse({ name: "demo", run, artifact: { sha256: digit.repeat(64) } });
+    const { instance } = await world.create({ ...specOf("a"), directory: "/i" });
+    instance.start();
+    await world.advance(100);
+    expect(["a", "b"].map((digit) => instance.canReload(specOf(digit)))).toEqual([true, false]);
   });
 
   test("can be stopped at any moment", async () => {

@@ -9,7 +9,7 @@ import { type CommandOptions, type HeldProcess, toStartError } from "../../io/pr
 import { type Ports, portNames, portVariables } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { ClusterReload, programOf, reloadedRecord } from "./cluster-reload.ts";
-import { describeBytes, describeMs } from "./describe.ts";
+import { describeBytes, describeKill, describeMs } from "./describe.ts";
 import { ExitPolicy, type RunResult } from "./exit-policy.ts";
 import type { HealthListener } from "./health-monitor.ts";
 import { InstanceLogs } from "./instance-logs.ts";
@@ -341,6 +341,7 @@ export class ProcessInstance implements Instance {
     current.monitor.health.stop();
     this.#current = undefined;
     if (end === undefined) return undefined;
+    if (end.killedAfterMs !== undefined) this.#host.warn(describeKill(end.killedAfterMs), "killed");
     const verdict = current.monitor.classifyExit(end);
     const isDone = verdict.succeeded && this.#options.spec.kind === "job";
     const lastLines = this.#wants("run") && !isDone ? await this.#logs.readLastLines() : undefined;

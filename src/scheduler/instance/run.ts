@@ -39,6 +39,8 @@ export interface RunEnd extends ExitStatus {
   readonly isOutOfMemory: boolean;
   /** Whether the leader exited unprompted and left other processes running. */
   readonly leftOrphans: boolean;
+  /** The grace period, if processes were still alive at its end and had to be killed. */
+  readonly killedAfterMs: number | undefined;
 }
 
 const leaderPollMs = 500;
@@ -103,13 +105,18 @@ export class Run {
     await this.#untilStopping();
     const exitedOnItsOwn = this.#killAtMs === Number.POSITIVE_INFINITY;
     if (exitedOnItsOwn) this.stopWithin(stop.timeoutMs);
-    const leftOrphans = (await this.#stopAll()) && exitedOnItsOwn;
+    const stoppingMs = this.#dependencies.clock.now();
+    const { hadProcesses, wasOverdue, hadSurvivors } = await this.#stopAll();
+    const leftOrphans = hadProcesses && exitedOnItsOwn;
     if (detached.aborted) return undefined;
     const end = await (leaderExited ?? this.#dependencies.files.readStatus());
     const { controlGroup } = this.#tree;
     const isOutOfMemory = ((await controlGroup?.outOfMemoryKills()) ?? 0) > 0;
     await controlGroup?.remove();
-    return { ...end, isOutOfMemory, leftOrphans };
+    // A busy agent may notice a timely exit only after the deadline.
+    const wasKilled = wasOverdue && (hadSurvivors || end?.exitCode === undefined);
+    const killedAfterMs = wasKilled ? this.#killAtMs - stoppingMs : undefined;
+    return { ...end, isOutOfMemory, leftOrphans, killedAfterMs };
   }
 
   /** Waits until the leader exits, a stop is requested or the agent detaches. */
@@ -133,15 +140,25 @@ export class Run {
     }
   }
 
-  /** Stops all remaining processes. Returns false if there were none. */
-  async #stopAll(): Promise<boolean> {
+  /**
+   * Stops all remaining processes. `wasOverdue` is true if that lasted until the end of the grace
+   * period, and `hadSurvivors` if processes were found after it.
+   */
+  async #stopAll(): Promise<Record<"hadProcesses" | "wasOverdue" | "hadSurvivors", boolean>> {
     const { clock } = this.#dependencies;
     const { detached, leaderExited } = this.#options;
     const polls = new Backoff(stopPollBackoff);
     let before = 0;
+    let wasInTime = false;
+    let wasOverdue = false;
+    let hadSurvivors = false;
     while (!detached.aborted) {
       const nowMs = clock.now();
+      // Without a grace period, the processes had no chance to exit.
+      wasInTime ||= nowMs < this.#killAtMs;
+      wasOverdue ||= wasInTime && nowMs >= this.#killAtMs;
       const living = await this.#tree.end(nowMs, this.#killAtMs).catch(() => undefined);
+      hadSurvivors ||= wasOverdue && Boolean(living);
       // Keep polling until a child's exit event arrives. The child does not keep the event loop
       // alive, but the timer below does.
       if (living === 0 && (!leaderExited || this.#hasLeaderExited)) break;
@@ -155,6 +172,6 @@ export class Run {
       if (untilDueMs <= pauseMs) polls.reset();
       await this.#wakeup.wait(Math.max(1, Math.min(pauseMs, untilDueMs)));
     }
-    return before > 0;
+    return { hadProcesses: before > 0, wasOverdue, hadSurvivors };
   }
 }

@@ -106,8 +106,8 @@ export interface InstanceHost {
   readonly detached: AbortSignal;
   /** Called after `facts` has changed. */
   changed(): void;
-  /** Logs a problem that does not stop the instance. */
-  warn(message: string): void;
+  /** Logs a problem that the facts do not show. With `eventKind`, it also becomes an event. */
+  warn(message: string, eventKind?: "killed"): void;
   /**
    * Called just before a program starts. Returns false if the slot may have been reassigned. An
    * agent that was paused notices that only when its timers fire, and an overdue restart could fire

@@ -33,7 +33,7 @@ async function serving(spec: WorkerSpecInput) {
 test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
   "after the order changes to %j, the process runs until every agent has left it",
   async (change) => {
-    const { world, report, isAlive } = await serving(web);
+    const { world, running, report, isAlive } = await serving(web);
     report(0, []);
     world.change("web", "0", change);
     await world.clock.advance(2_000);
@@ -46,6 +46,7 @@ test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
     await world.clock.advance(1_000);
     expect(isAlive()).toBe(false);
     expect(world.json(endpoint)?.state).toBe(change.stop ? undefined : "ready");
+    expect(running.lines.filter((line) => line.includes("stopping web/0"))).toHaveLength(1);
   },
 );
 
@@ -120,10 +121,12 @@ test("without permission for the discovery keys, the endpoint is ready and the s
   const state = keys.state("one", "web", "0");
   expect(world.json(endpoint)).toMatchObject({ state: "ready", keys: [] });
   expect(world.json(state)?.message).toContain("is not published as web/");
+  expect(world.json(state)?.isBlocked).toBe(true);
   spy.mockRestore();
   await world.clock.advance(21_000);
   expect(world.json(endpoint)?.keys).toHaveLength(3);
   expect(world.json(state)?.message).toBe("");
+  expect(world.json(state)?.isBlocked).toBeUndefined();
 });
 
 test.each([

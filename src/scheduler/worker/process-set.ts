@@ -168,7 +168,11 @@ export class ProcessSet {
     }
     if (!hasExited() && !member.isAskedToStop) askToStop(member, signal);
     await this.#waitUntil(hasExited, timeoutMs);
-    if (!hasExited()) member.child.process.kill("SIGKILL");
+    if (!hasExited()) {
+      const { process } = member.child;
+      this.#dependencies.report(`killing pid ${process.pid}, which has outlived stop.timeoutMs`);
+      process.kill("SIGKILL");
+    }
     while (!hasExited()) await this.#changed.wait();
   }
 
