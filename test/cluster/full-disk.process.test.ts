@@ -47,11 +47,7 @@ test.skipIf(!canMount)(
     expect(await missing(client, acknowledged)).toEqual([]);
 
     await expect.poll(() => server.output).toContain("the disk is full");
-    const cliResult = spawnSync(portalScript, ["put", "more", "--endpoints", server.endpoint], {
-      input: Buffer.alloc(2 * valueBytes, 1),
-      env: { ...process.env, PORTAL_COMMAND_TIMEOUT: "50s" },
-    });
-    expect(String(cliResult.stderr)).toContain("Hint: the disk is full");
+    expect(putByCommandUntilRefused(server.endpoint)).toContain("Hint: the disk is full");
 
     unlinkSync(filler);
     await recover(client);
@@ -92,6 +88,21 @@ async function putUntilRefused(client: EtcdClient) {
     }
   }
   return { acknowledged, refusal: undefined };
+}
+
+/**
+ * Returns the command's error output. A flush that fails removes its partial file, so a few more
+ * writes can fit after the first refusal.
+ */
+function putByCommandUntilRefused(endpoint: string): string {
+  const input = Buffer.alloc(2 * valueBytes, 1);
+  const env = { ...process.env, PORTAL_COMMAND_TIMEOUT: "50s" };
+  for (let bytes = 0; bytes <= leftBytes; bytes += input.length) {
+    const args = ["put", "more", "--endpoints", endpoint];
+    const { status, stderr } = spawnSync(portalScript, args, { input, env });
+    if (status !== 0) return String(stderr);
+  }
+  return "";
 }
 
 function put(client: EtcdClient, index: number) {
