@@ -27,6 +27,8 @@ export const threads = [
   "src/scheduler/worker/thread-entry",
   "src/store/storage/lsm/compaction/compaction-thread",
 ];
+/** This thread exists only as source text inside the library. */
+export const secretThread = "src/micro/auth/secret-thread";
 export const agentPrograms = [
   "src/scheduler/agent/guard-process",
   "src/scheduler/agent/wrapper-process",
@@ -61,6 +63,14 @@ export async function libraryOptions() {
   const memberThreads = threads.filter((name) => !name.startsWith("src/scheduler/"));
   const sources = {};
   for (const name of memberThreads) sources[name.slice("src/".length)] = await bundleThread(name);
+  const secretSource = asTemplate(await bundleThread(secretThread));
+  const withSecretThread = {
+    name: "with-secret-thread",
+    load: {
+      filter: { id: /secret-thread-source\.ts$/ },
+      handler: () => `export const secretThreadSource = ${secretSource};`,
+    },
+  };
   const withThreadSources = {
     name: "with-thread-sources",
     load: {
@@ -72,7 +82,7 @@ export async function libraryOptions() {
   return {
     external: isInstalledWithUs,
     transform: { target, inject: realTimers },
-    plugins: [withThreadSources],
+    plugins: [withThreadSources, withSecretThread],
   };
 }
 
@@ -132,12 +142,16 @@ export function bundleProgram(options = {}) {
   );
 }
 
-/**
- * Formats an entry whose value is source code. A template literal stays valid if a tool replaces an
- * expression such as `process.platform` with a quoted string throughout the file.
- */
 function asProperty([name, code]) {
-  return `${JSON.stringify(name)}: \`${code.replace(/[\\`]|\$(?=\{)/g, "\\$&")}\``;
+  return `${JSON.stringify(name)}: ${asTemplate(code)}`;
+}
+
+/**
+ * Quotes source code. A template literal stays valid if a tool replaces an expression such as
+ * `process.platform` with a quoted string throughout the file.
+ */
+function asTemplate(code) {
+  return `\`${code.replace(/[\\`]|\$(?=\{)/g, "\\$&")}\``;
 }
 
 /** Bundles one source file and its imports into a single chunk. */

@@ -1,11 +1,13 @@
 // Hashes and verifies account secrets with bcrypt. A hash deliberately takes tens of milliseconds,
 // and it occupies the small thread pool that also serves file I/O and DNS lookups. Hashes therefore
-// run one at a time, from a bounded queue. Without the native addon, they run on the main thread.
+// run one at a time, from a bounded queue. Without the native addon, each gets its own thread.
 
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { optionalAddon, warnOfMissingAddon } from "../../base/optional-addon.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import type { SecretJob } from "./secret-job.ts";
 
 const cost = 10;
 const maxWaiting = 100;
@@ -62,7 +64,26 @@ async function loadBcrypt(): Promise<Bcrypt> {
   const native = optionalAddon("@node-rs/bcrypt");
   if (native !== undefined) return native;
   warnOfMissingAddon("@node-rs/bcrypt");
-  const { hash, compare } = await import("bcryptjs");
-  // `compare` rejects a malformed hash, which matches nothing.
-  return { hash, verify: (secret, hashed) => compare(secret, hashed).catch(() => false) };
+  return {
+    hash: async (secret, cost) => String(await runWithoutAddon({ secret, cost })),
+    verify: async (secret, hashed) => (await runWithoutAddon({ secret, hashed })) === true,
+  };
+}
+
+/** Uses the main thread only if no other can start, as under `node --permission`. */
+function runWithoutAddon(job: SecretJob): Promise<string | boolean> {
+  return runInThread(job).catch(async () => (await import("./secret-job.ts")).runInJavaScript(job));
+}
+
+async function runInThread(job: SecretJob): Promise<string | boolean> {
+  const { secretThreadSource: source } = await import("./secret-thread-source.ts");
+  if (source === undefined) throw new Error("this build does not contain the thread");
+  const { Worker } = await import("node:worker_threads");
+  const entry = new URL(`data:text/javascript;base64,${Buffer.from(source).toString("base64")}`);
+  const worker = new Worker(entry, { execArgv: [], env: {}, workerData: job });
+  try {
+    return (await once(worker, "message"))[0];
+  } finally {
+    await worker.terminate();
+  }
 }
