@@ -2,11 +2,12 @@
 // names, contents, link targets and executable bits, and not on times, owners or listing order.
 
 import { createReadStream } from "node:fs";
-import { lstat, readdir, readFile, readlink, realpath } from "node:fs/promises";
+import { lstat, open, readdir, readFile, readlink, realpath } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { Header, type HeaderData, Pax } from "tar";
+import { platform } from "../platform/platform.ts";
 import {
   ArchiveError,
   type ArchiveLimits,
@@ -82,7 +83,10 @@ class DirectoryWalk {
         this.#rules.admit({ type: "symlink", path, target });
         yield* header({ type: "SymbolicLink", path, linkpath: target, mode: 0o777 });
       } else if (stats.isFile()) {
-        yield* this.#file(path, stats.size, (stats.mode & 0o111) !== 0);
+        const isExecutable = platform.hasExecutableBit
+          ? (stats.mode & 0o111) !== 0
+          : await isUnixProgram(join(this.#root, path));
+        yield* this.#file(path, stats.size, isExecutable);
       } else {
         throw new ArchiveError(`${quote(path)} is not a file, directory or link`);
       }
@@ -118,6 +122,13 @@ class DirectoryWalk {
   }
 }
 
+/** Recognizes scripts and ELF files, which a Linux agent could not start without the executable bit. */
+async function isUnixProgram(path: string): Promise<boolean> {
+  const file = await open(path);
+  const { buffer } = await file.read(Buffer.alloc(4), 0, 4, 0).finally(() => file.close());
+  return ["#!", "\x7fELF"].some((magic) => buffer.toString("latin1").startsWith(magic));
+}
+
 function* header(data: Pick<HeaderData, "type" | "path" | "linkpath" | "size" | "mode">) {
   const block = Buffer.alloc(blockBytes);
   const needsPax = new Header({ size: 0, uid: 0, gid: 0, mtime: new Date(0), ...data }).encode(
@@ -142,7 +153,7 @@ async function* inBatches(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer>
 }
 
 function compilePattern(pattern: string): RegExp {
-  const trimmed = pattern.replace(/\/+$/, "");
+  const trimmed = pattern.replaceAll(sep, "/").replace(/\/+$/, "");
   const wildcards: Record<string, string> = { "**/": "(?:.*/)?", "**": ".*", "*": "[^/]*" };
   const source = trimmed
     .replace(/^\.?\//, "")

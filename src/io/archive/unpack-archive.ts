@@ -67,7 +67,13 @@ async function create(entry: ArchiveEntry, directory: string): Promise<FileHandl
     else await link(join(directory, entry.target), path);
     return undefined;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "EPERM" && entry.type === "symlink") {
+      throw new ArchiveError(
+        `this system refuses to create the link ${quote(entry.path)}. Windows requires Developer Mode or an administrator for that`,
+      );
+    }
+    if (code !== "EEXIST") throw error;
     throw new ArchiveError(
       `this file system cannot distinguish ${quote(entry.path)} from another of its paths`,
     );

@@ -14,6 +14,8 @@ export interface Platform {
   readonly directorySync: { readonly flags: "r" | "r+"; readonly unsupported: readonly string[] };
   /** Whether `sync -f` makes a whole file system durable. On macOS it succeeds without doing so. */
   readonly hasFileSystemSync: boolean;
+  /** Whether a file's mode says that it is a program. */
+  readonly hasExecutableBit: boolean;
   /** Matches the characters, other than the slash, that change the meaning of a path. */
   readonly forbiddenInNames: RegExp;
   /** How a data directory is locked. See lock/directory-lock.ts. */

@@ -5,6 +5,7 @@ import type { Platform } from "./types.ts";
 export const unix = {
   hasSharingRules: false,
   directorySync: { flags: "r", unsupported: [] },
+  hasExecutableBit: true,
   forbiddenInNames: /\0/,
   pipePrefix: undefined,
   hostsPath: () => "/etc/hosts",

@@ -12,6 +12,7 @@ export const windows: Platform = {
   // FlushFileBuffers needs write access. Some file systems and network shares refuse it anyway.
   directorySync: { flags: "r+", unsupported: ["EPERM", "EACCES", "EISDIR", "EINVAL", "ENOTSUP"] },
   hasFileSystemSync: false,
+  hasExecutableBit: false,
   forbiddenInNames: /[\0\\:]/,
   directoryLock: "open",
   // UV_FS_O_EXLOCK, from <uv/win.h>.

@@ -187,7 +187,12 @@ export class Releases {
         .sort((a, b) => recent.indexOf(b) - recent.indexOf(a));
       const kept =
         unused.length > 0 && (await this.#hasWorker(withoutCaseTag(worker))) ? maxUnused : 0;
-      for (const path of unused.slice(kept)) await this.#remove(path);
+      for (const path of unused.slice(kept)) {
+        // Windows cannot move a release while any program, such as a shell, is in its directory.
+        await this.#remove(path).catch((error) => {
+          this.#dependencies.log.warn(`cannot remove ${path}, retrying later`, { error });
+        });
+      }
     }
   }
 
