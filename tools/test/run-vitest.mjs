@@ -29,6 +29,8 @@ export async function runVitest({ files, length, vitestOptions }, scope, tally) 
     // Loading extra CA certificates adds 50 ms to every Node start, and no test connects to other
     // machines.
     NODE_EXTRA_CA_CERTS: undefined,
+    // The gRPC tests must not depend on a file that this machine's environment names.
+    GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: undefined,
   };
   const { status } = await scope.run(command, { env });
   // The text after the last newline is empty or an incomplete record.
