@@ -23,6 +23,9 @@ export function forkChild(
   const [node = "", exec = "", ...args] = words;
   // The cluster module has no option for the Node binary, and always uses `process.execPath`.
   process.execPath = node;
+  // On Windows, each process accepts its own connections by default, so none could be withdrawn.
+  if (process.env.NODE_CLUSTER_SCHED_POLICY === undefined)
+    cluster.schedulingPolicy = cluster.SCHED_RR;
   cluster.setupPrimary({ exec, args, execArgv: [], cwd: directory });
   // The cluster module adds this process's variables. An undefined value removes one.
   const removed = Object.fromEntries(Object.keys(process.env).map((name) => [name, undefined]));
