@@ -3,10 +3,12 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { get } from "node:http";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client, prefix } from "portal-kv";
@@ -54,6 +56,24 @@ await step("the README's worker is restarted, and stops gracefully", async () =>
   await until(async () => ![undefined, first].includes(await readyPid("demo")));
   await portal("worker", "stop", "demo");
   assert.match(await portal("worker", "logs", "demo"), /hello from demo\/0[\s\S]*goodbye from/);
+});
+
+await step("a deployed directory serves at its stable address, and is updated", async () => {
+  const [app, address] = [join(folder, "app"), await freeAddress()];
+  mkdirSync(join(app, "lib"), { recursive: true });
+  writeFileSync(join(app, "lib", "secret"), "");
+  const flags = ["--exclude", "lib\\secret", "--port", address, "--check", "/"];
+  for (const version of ["one", "two"]) {
+    const server = `require("http").createServer((_, response) =>
+      response.end("${version}" + require("fs").readdirSync("lib"))).listen(process.env.PORT, "127.0.0.1")`;
+    writeFileSync(join(app, "server.js"), server);
+    const rest = ["update.healthyMs=0", ...flags, "--", "node", "server.js"];
+    await portal("worker", "deploy", "web", app, ...rest);
+    // Node's fetch fails under Wine 8.
+    const [response] = await once(get(`http://${address}/`, { agent: false }), "response");
+    assert.equal(await text(response), version);
+  }
+  await portal("worker", "stop", "web");
 });
 
 const pidFile = join(folder, "pids");
