@@ -22,7 +22,7 @@ export const endpointRecordSchema = z.object({
   keys: z.array(z.string()).max(16),
 });
 
-/** What one agent does for the stable address of one worker. */
+/** The state of one agent's listener for the stable address of one worker. */
 export const listenerRecordSchema = z.object({
   machine: z.string(),
   /** There are two while an update changes the port. The agent listens on those without an error. */

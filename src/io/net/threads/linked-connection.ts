@@ -11,7 +11,7 @@ import type { DetailedPeerCertificate } from "node:tls";
 import type { Connection, ConnectionHandler } from "../network.ts";
 import type { FrameReceiver, ThreadLink } from "./thread-link.ts";
 
-/** What both ends know about a connection. It is created on the I/O thread. */
+/** The properties of a connection that both ends share. The I/O thread creates them. */
 export interface ConnectionFacts
   extends Pick<Connection, "remoteAddress" | "localAddress" | "protocol" | "secure"> {
   readonly id: number;
