@@ -1,0 +1,13 @@
+// Builds and runs what is in deploy/, and backs up to an S3 server. Each part installs what it needs.
+// The parts need Linux and root. See docs/internals/testing.md.
+//
+//     npm run test:deploy [-- [--download] PART ...]
+import { runParts } from "../support/run-parts.mjs";
+
+await runParts("deploy", {
+  image: () => import("./image.mjs"),
+  compose: () => import("./compose.mjs"),
+  chart: () => import("./chart.mjs"),
+  debian: () => import("./debian.mjs"),
+  s3: () => import("./s3.mjs"),
+});

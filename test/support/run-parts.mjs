@@ -1,0 +1,51 @@
+// The command line of a suite whose parts install what they need:
+//
+//     npm run test:SUITE [-- [--download] PART ...]
+//
+// `--download` only installs what the parts need, so that CI can do that beside other work.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ensureBuilt } from "../../tools/build.mjs";
+import { fail, formatDuration, say } from "../../tools/support.mjs";
+import { createChecks } from "./checks.mjs";
+
+/**
+ * Runs the parts that the command line names, or all of them, and exits. `parts` maps each name to a
+ * function that loads the part's module.
+ *
+ * The module exports `download()` and `run({ checks, folder })`, where `folder` is an empty
+ * directory. If `run` rejects, for example because a download fails, that counts as one failure.
+ */
+export async function runParts(suite, parts) {
+  const words = process.argv.slice(2).filter((word) => word !== "--download");
+  const names = words.length > 0 ? words : Object.keys(parts);
+  for (const name of names) {
+    if (!Object.hasOwn(parts, name))
+      fail(`there is no part "${name}". The parts are: ${Object.keys(parts).join(", ")}`);
+  }
+
+  if (process.argv.includes("--download")) {
+    for (const name of names) await (await parts[name]()).download();
+    say(`downloaded the packages for: ${names.join(", ")}`);
+    process.exit();
+  }
+
+  ensureBuilt();
+  const work = mkdtempSync(join(tmpdir(), `portal-${suite}-`));
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+  process.on("exit", () => rmSync(work, { recursive: true, force: true, maxRetries: 3 }));
+  const checks = createChecks(suite, { verbose: true });
+  for (const name of names) {
+    const startedMs = performance.now();
+    try {
+      const { run } = await parts[name]();
+      await run({ checks, folder: mkdtempSync(join(work, `${name}-`)) });
+    } catch (error) {
+      await checks.check(`${name}: the part runs to its end`, () => Promise.reject(error));
+    }
+    say(`${name} took ${formatDuration(performance.now() - startedMs)}`);
+  }
+  checks.finish();
+  process.exit();
+}
