@@ -51,11 +51,16 @@ await step("lock and watch pass arguments to a .cmd file as text", async () => {
 
 await step("the README's worker is restarted, and stops gracefully", async () => {
   await portal("worker", "create", "demo", "--", "node", "examples/worker/hello.mjs");
-  const first = await readyPid("demo");
+  const logs = () => portal("worker", "logs", "demo");
+  // Without a ready check, an instance is ready before its script has started.
+  const greeted = (times) => until(async () => (await logs()).split("demo/0, 1\n").length > times);
+  const first = await until(() => readyPid("demo"));
+  await greeted(1);
   process.kill(first);
   await until(async () => ![undefined, first].includes(await readyPid("demo")));
-  await portal("worker", "stop", "demo");
-  assert.match(await portal("worker", "logs", "demo"), /hello from demo\/0[\s\S]*goodbye from/);
+  await greeted(2);
+  await portal("worker", "stop", "demo", "--wait");
+  assert.match(await logs(), /hello from demo\/0[\s\S]*goodbye from/);
 });
 
 await step("a deployed directory serves at its stable address, and is updated", async () => {
@@ -73,7 +78,7 @@ await step("a deployed directory serves at its stable address, and is updated", 
     const [response] = await once(get(`http://${address}/`, { agent: false }), "response");
     assert.equal(await text(response), version);
   }
-  await portal("worker", "stop", "web");
+  await portal("worker", "stop", "web", "--wait");
 });
 
 const pidFile = join(folder, "pids");
@@ -89,13 +94,14 @@ await step(
     const file = join(folder, "worker.json");
     writeFileSync(file, JSON.stringify({ name: "Demo", directory: process.cwd(), run, checks }));
     await portal("worker", "apply", file);
-    await until(() => pidOf("orphan"));
+    await until(() => pidOf("worker") && pidOf("orphan"));
+    await until(() => readyPid("Demo"));
     assert.doesNotMatch(await portal("worker", "logs", "Demo"), /hello/);
   },
 );
 
 await step("a crash loses no acknowledged write, and the new agent adopts the worker", async () => {
-  const before = await readyPid("Demo");
+  const before = await until(() => readyPid("Demo"));
   let acknowledged = 0;
   const exited = once(launcher, "exit");
   for (; acknowledged < 100; acknowledged++) await client.put(`k/${acknowledged}`, "v");
@@ -105,7 +111,7 @@ await step("a crash loses no acknowledged write, and the new agent adopts the wo
   await until(() => isFree(endpoint));
   await start();
   assert.equal((await client.kv.count(prefix("k/"))).count, acknowledged);
-  assert.equal(await readyPid("Demo"), before);
+  assert.equal(await until(() => readyPid("Demo")), before);
   assert.ok(isAlive(pidOf("worker")));
 });
 
@@ -155,8 +161,13 @@ async function readyPid(worker) {
   return instances.find(({ ready }) => ready)?.pid;
 }
 
+/** Polls until `condition` returns a truthy value, and returns that value. */
 async function until(condition) {
-  while (!(await condition())) await sleep(200);
+  for (;;) {
+    const value = await condition();
+    if (value) return value;
+    await sleep(200);
+  }
 }
 
 function isAlive(pid) {
