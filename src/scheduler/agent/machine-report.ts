@@ -3,6 +3,7 @@
 
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import { repeat } from "../../io/time/repeat.ts";
 import { agentFeatures } from "../model/features.ts";
 import { keys } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
@@ -58,27 +59,19 @@ export interface MachineReportDependencies {
 export class MachineReport {
   readonly #registration: Registration;
   readonly #dependencies: MachineReportDependencies;
-  #timer: Timer | undefined;
-  #isClosed = false;
+  readonly #timer: Timer;
 
   constructor(registration: Registration, dependencies: MachineReportDependencies) {
     this.#registration = registration;
     this.#dependencies = dependencies;
-    this.#schedule();
+    this.#timer = repeat(dependencies.clock, intervalMs, (signal) => this.#report(signal));
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#timer.cancel();
   }
 
-  #schedule(): void {
-    if (this.#isClosed) return;
-    const report = () => void this.#report().finally(() => this.#schedule());
-    this.#timer = this.#dependencies.clock.setTimer(intervalMs, report);
-  }
-
-  async #report(): Promise<void> {
+  async #report(signal: AbortSignal): Promise<void> {
     const { store, record, beforeReport, onDeregistered } = this.#dependencies;
     const { lease, createRevision } = this.#registration;
     try {
@@ -87,7 +80,7 @@ export class MachineReport {
       const key = keys.agent(value.name);
       const change = { put: key, value: JSON.stringify(value), lease: lease.id };
       const { committed } = await store.commit([{ key, createRevision }], [change]);
-      if (!committed && !this.#isClosed) onDeregistered();
+      if (!committed && !signal.aborted) onDeregistered();
     } catch {
       // The next report supersedes this one. The lease watchdog handles a lasting loss of contact.
     }

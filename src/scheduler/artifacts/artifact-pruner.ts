@@ -7,6 +7,7 @@
 import { z } from "zod";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import { repeat } from "../../io/time/repeat.ts";
 import { artifactLimits, artifactRecordSchema } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { deploymentRecordSchema } from "../model/records.ts";
@@ -36,34 +37,25 @@ const referenceSchema = z.object({
 export class ArtifactPruner {
   readonly #store: ArtifactPrunerDependencies["store"];
   readonly #clock: Clock;
-  readonly #log: Logger;
   /** When each unused artifact was first seen unused, by the mod revision of its record. */
   #unusedSinceMs = new Map<number, number>();
-  #timer: Timer | undefined;
-  #isClosed = false;
+  readonly #timer: Timer;
 
   constructor({ store, clock, log = silentLogger }: ArtifactPrunerDependencies) {
     this.#store = store;
     this.#clock = clock;
-    this.#log = log;
-    this.#schedule();
+    this.#timer = repeat(clock, intervalMs, (signal) =>
+      this.#prune(signal).catch((error) =>
+        log.warn("cannot delete unused artifacts, retrying", { error }),
+      ),
+    );
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#timer.cancel();
   }
 
-  #schedule(): void {
-    if (this.#isClosed) return;
-    this.#timer = this.#clock.setTimer(intervalMs, () => {
-      this.#prune()
-        .catch((error) => this.#log.warn("cannot delete unused artifacts, retrying", { error }))
-        .finally(() => this.#schedule());
-    });
-  }
-
-  async #prune(): Promise<void> {
+  async #prune(signal: AbortSignal): Promise<void> {
     const { artifacts, workers, revisions, orders, deployments } = prefixes;
     if ((await this.#store.read([artifacts])).entries.length === 0) return;
     const { entries } = await this.#store.read([
@@ -81,7 +73,7 @@ export class ArtifactPruner {
     const unusedSinceMs = new Map<number, number>();
     for (const { key, modRevision } of under(artifacts)) {
       const sha256 = key.slice(artifacts.length);
-      if (used.has(sha256) || this.#isClosed) continue;
+      if (used.has(sha256) || signal.aborted) continue;
       const sinceMs = this.#unusedSinceMs.get(modRevision) ?? nowMs;
       unusedSinceMs.set(modRevision, sinceMs);
       if (nowMs - sinceMs < graceMs) continue;

@@ -3,6 +3,7 @@
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import { repeat } from "../../io/time/repeat.ts";
 import { prefixes } from "../model/keys.ts";
 import { maxCommitSteps, type Store } from "../store/store.ts";
 
@@ -16,12 +17,8 @@ export interface EventPrunerOptions {
 /** Deletes the oldest events periodically, from construction until `close`. */
 export class EventPruner {
   readonly #kept: number;
-  readonly #intervalMs: number;
   readonly #store: Pick<Store, "read" | "commit">;
-  readonly #clock: Clock;
-  readonly #log: Logger;
-  #timer: Timer | undefined;
-  #isClosed = false;
+  readonly #timer: Timer;
 
   constructor(
     { kept = 5_000, intervalMs = 30_000 }: EventPrunerOptions,
@@ -32,31 +29,23 @@ export class EventPruner {
     },
   ) {
     this.#kept = kept;
-    this.#intervalMs = intervalMs;
-    this.#store = dependencies.store;
-    this.#clock = dependencies.clock;
-    this.#log = dependencies.log ?? silentLogger;
-    this.#schedule();
+    const { store, clock, log = silentLogger } = dependencies;
+    this.#store = store;
+    this.#timer = repeat(clock, intervalMs, (signal) =>
+      this.#deleteOldest(signal).catch((error) =>
+        log.warn("cannot delete old events, retrying", { error }),
+      ),
+    );
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#timer.cancel();
   }
 
-  #schedule(): void {
-    if (this.#isClosed) return;
-    this.#timer = this.#clock.setTimer(this.#intervalMs, () => {
-      this.#deleteOldest()
-        .catch((error) => this.#log.warn("cannot delete old events, retrying", { error }))
-        .finally(() => this.#schedule());
-    });
-  }
-
-  async #deleteOldest(): Promise<void> {
+  async #deleteOldest(signal: AbortSignal): Promise<void> {
     const { entries } = await this.#store.read([prefixes.events]);
     const old = entries.slice(0, Math.max(0, entries.length - this.#kept));
-    for (let from = 0; from < old.length && !this.#isClosed; from += maxCommitSteps) {
+    for (let from = 0; from < old.length && !signal.aborted; from += maxCommitSteps) {
       const some = old.slice(from, from + maxCommitSteps);
       await this.#store.commit(
         [],
