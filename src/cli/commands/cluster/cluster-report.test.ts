@@ -1,9 +1,17 @@
 import { expect, test } from "vitest";
+import { PortalError } from "../../../client/errors.ts";
 import type { MemberStatus } from "../../../client/maintenance.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
 import { colorsFor } from "../../output/colors.ts";
 import { createPrinter } from "../../output/create-printer.ts";
 import { testIo } from "../../testing/test-io.ts";
-import { type ClusterReport, checkHealth, lagOf, type MemberReport } from "./cluster-report.ts";
+import {
+  type ClusterReport,
+  checkHealth,
+  gatherReport,
+  lagOf,
+  type MemberReport,
+} from "./cluster-report.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 9, raftTerm: 4 };
 
@@ -47,6 +55,17 @@ const well = { quorum: "ok", leader: "ok", reads: "ok", alarms: "ok", lag: "ok",
 
 test("a healthy cluster passes every check", () => {
   expect(verdicts(report(member(1, {}), member(2, {}), member(3, {})))).toEqual(well);
+});
+
+test("a learner that refuses to check the password is not reported as unreachable", async () => {
+  const learner = { ...member(2, {}).member, clientUrls: ["http://m2:2379"], isLearner: true };
+  const { code, message } = EtcdErrors.notSupportedForLearner;
+  const client = {
+    cluster: { memberList: async () => ({ header, members: [learner] }) },
+    maintenance: { status: () => Promise.reject(new PortalError(code, message)) },
+  } as never;
+  const { members } = await gatherReport(client, (_, use) => use(client));
+  expect(members).toMatchObject([{ role: "learner", status: undefined, problem: "" }]);
 });
 
 test("one unreachable member of three is a warning, and two are a failure", () => {

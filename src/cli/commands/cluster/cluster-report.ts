@@ -14,7 +14,7 @@ export interface MemberReport {
   readonly role: MemberRole;
   /** The address that was queried. Empty if the member advertises no client URL. */
   readonly endpoint: string;
-  /** Undefined if the member did not respond. */
+  /** Undefined if the member did not respond, or is a learner that cannot authenticate the user. */
   readonly status: MemberStatus | undefined;
   /** The fastest round-trip time among a few status calls. */
   readonly roundTripMs: number | undefined;
@@ -60,9 +60,9 @@ async function queryMember(member: Member, query: QueryEndpoint): Promise<Member
   for (const url of member.clientUrls) {
     const endpoint = url.replace(/^http:\/\//, "");
     try {
-      const { status, roundTripMs } = await query(endpoint, timeStatus);
-      const role = roleOf(member, status);
-      return { member, role, endpoint, status, roundTripMs, problem: "" };
+      const timed = await query(endpoint, (client) => timeStatus(client).catch(unlessLearner));
+      const role = timed ? roleOf(member, timed.status) : "learner";
+      return { ...noStatus, role, endpoint, ...timed };
     } catch (error) {
       problem = (error as Error).message;
     }
@@ -70,6 +70,12 @@ async function queryMember(member: Member, query: QueryEndpoint): Promise<Member
   const [first = ""] = member.clientUrls;
   const endpoint = first.replace(/^http:\/\//, "");
   return { ...noStatus, role: "unreachable", endpoint, problem };
+}
+
+/** A learner refuses to check passwords. That refusal still shows that it is running. */
+async function unlessLearner(error: unknown): Promise<undefined> {
+  const { hasReason } = await import("../../../client/errors.ts");
+  if (!hasReason(error, "notSupportedForLearner")) throw error;
 }
 
 async function timeStatus(client: Client) {
