@@ -42,8 +42,25 @@ export async function runCli(argv: readonly string[], tool: () => string): Promi
 
 /** Runs `argv` with the streams and environment in `io`, and returns the exit code. */
 export async function runCommandLine(argv: readonly string[], io: CliIo): Promise<number> {
-  const isVersion = argv[0] === "--version" || argv[0] === "-v";
-  return runIn(new Cli(io, isVersion ? ["version"] : argv));
+  const [first, ...rest] = argv;
+  if (first === "etcdctl" || first === "etcdutl") return runEtcdTool(first, new Cli(io, rest));
+  return runIn(new Cli(io, first === "--version" || first === "-v" ? ["version"] : argv));
+}
+
+async function runEtcdTool(tool: "etcdctl" | "etcdutl", cli: Cli): Promise<number> {
+  const { translateEtcdTool } = await import("./etcd-tools.ts");
+  try {
+    const translation = translateEtcdTool(tool, cli.argv, cli.io.env);
+    if ("output" in translation) {
+      await cli.print(translation.output);
+      return ExitCode.success;
+    }
+    // A copy of `io` would open standard input.
+    const io: CliIo = Object.create(cli.io, { env: { value: translation.env } });
+    return await runIn(new Cli(io, translation.argv));
+  } catch (error) {
+    return report(cli, error);
+  }
 }
 
 async function runIn(cli: Cli): Promise<number> {

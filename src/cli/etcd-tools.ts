@@ -1,0 +1,51 @@
+// Translates the command lines of etcdctl and etcdutl, whose names the executable answers to, into
+// those of `portal`. Most of them are the same already.
+
+import { serverVersion } from "../base/versions.ts";
+import type { CliIo } from "./cli-io.ts";
+import { commandNameOf } from "./commands/global-options.ts";
+import { CommandError, ExitCode } from "./exit-code.ts";
+import { apiVersion } from "./versions.ts";
+
+/** Either the `portal` command to run, or the whole output. */
+export type Translation =
+  | { readonly argv: readonly string[]; readonly env: CliIo["env"] }
+  | { readonly output: string };
+
+/** The commands of etcdutl that work on etcd's bbolt file, with the alternative to each. */
+const unsupported: ReadonlyMap<string, string> = new Map([
+  ["defrag", "Portal reclaims space as it runs; `etcdctl defrag` makes a member do so at once"],
+  ["hashkv", "use `etcdctl endpoint hashkv` on a member, or `etcdutl snapshot status` on a file"],
+  ["migrate", "a member converts its data directory when it starts"],
+]);
+
+/** Throws a CommandError for a command that has no equivalent. */
+export function translateEtcdTool(
+  tool: "etcdctl" | "etcdutl",
+  words: readonly string[],
+  env: CliIo["env"],
+): Translation {
+  const argv = tool === "etcdutl" ? withoutLockTimeout(words) : words;
+  const command = commandNameOf(argv);
+  // Scripts choose their flags by this version, so it is the version of the API and not of Portal.
+  if (command === "version")
+    return { output: `${tool} version: ${serverVersion}\nAPI version: ${apiVersion}\n` };
+  if (tool === "etcdctl") return { argv: command === "options" ? ["--help"] : argv, env };
+  if (command === "snapshot") {
+    const entries = Object.entries(env).filter(([name]) => !name.startsWith("ETCDCTL_"));
+    return { argv, env: Object.fromEntries(entries) };
+  }
+  if (["", "help", "--help", "-h"].includes(command)) return { argv: ["snapshot", "--help"], env };
+  // Passing `defrag` on would act on a running member instead of a directory.
+  const hint = unsupported.get(command);
+  throw new CommandError(
+    ExitCode.error,
+    hint ? `Portal's etcdutl does not support ${command}` : `unknown command '${command}'`,
+    hint ?? "Portal's etcdutl has the commands `snapshot` and `version`",
+  );
+}
+
+/** Drops etcdutl's --timeout, the wait for a file lock that Portal does not take. */
+function withoutLockTimeout(words: readonly string[]): string[] {
+  return words.filter((word, at) => !/^--timeout(=|$)/.test(word) && words[at - 1] !== "--timeout");
+}
