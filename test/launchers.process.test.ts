@@ -1,9 +1,10 @@
 // Runs the launchers bin/portal and bin/etcd as users and their scripts do.
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { heapFlags } from "../src/io/runtime/heap-flags.ts";
 import { startPortal } from "./support/servers.mjs";
 
 const root = dirname(import.meta.dirname);
@@ -46,6 +47,35 @@ test("bin/portal runs through the shell and through Node, directly and through s
     expect(spawnSync(process.execPath, [path, "version"]).status, path).toBe(0);
   }
   expect(spawnSync("sh", ["portal", "version"], { cwd: join(root, "bin") }).status).toBe(0);
+});
+
+test.each([
+  ["0::/pod/box", "pod/memory.max", 256, ""],
+  ["0::/", "memory.max", 900, "--max-old-space-size=700"],
+  ["0::/", "memory.max", 2048, "--max_semi_space_size=4"],
+  ["4:memory:/docker/box", "memory/memory.limit_in_bytes", 500, ""],
+  ["4:memory:/", "memory/memory.limit_in_bytes", 2 ** 42, ""],
+])("bin/portal.sh chooses the executable's heap flags in %s", (group, file, limitMiB, options) => {
+  const directory = mkdtempSync(join(tmpdir(), "portal-cgroup-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const files = {
+    "portal.sh": readFileSync(join(root, "bin/portal.sh"), "utf8")
+      .replaceAll("/sys/fs/cgroup", ".")
+      .replaceAll("/proc/self/cgroup", "groups"),
+    node: '#!/bin/sh\necho "$@"',
+    groups: `5:cpu:/other\n${group}\n`,
+    "pod/box/memory.max": "max\n",
+    [file]: `${BigInt(limitMiB) << 20n}\n`,
+  };
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), text, { mode: 0o755 });
+  }
+  const env = { PATH: directory, NODE_OPTIONS: options };
+  const shell = spawnSync("/bin/sh", ["portal.sh", "etcd"], { cwd: directory, env });
+  expect(`${shell.stdout}${shell.stderr}`).toBe(
+    `${heapFlags(limitMiB, options).join(" ")} portal etcd\n`,
+  );
 });
 
 const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));

@@ -2,7 +2,7 @@
 // from the embedded assets, and helper programs run as the executable itself. Only native addons
 // are unpacked, because the system can load them only from files. They are deleted once loaded.
 
-import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { accessSync, constants, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
@@ -41,13 +41,17 @@ function read(path: string): Buffer {
 
 /**
  * Unpacks a native addon into the first directory that works. /tmp may be mounted noexec on a
- * hardened machine, or be read-only in a container.
+ * hardened machine, or be read-only in a container. The image holds the addons as files, in the
+ * directory that PORTAL_ADDONS names.
  */
 function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
+  const { PORTAL_ADDONS, XDG_RUNTIME_DIR, STATE_DIRECTORY, HOME } = process.env;
+  const unpacked = PORTAL_ADDONS && resolve(PORTAL_ADDONS, `${name}.node`);
+  if (unpacked && existsSync(unpacked)) return { path: unpacked, release: () => {} };
   const code = read(`addons/${name}`);
-  const { XDG_RUNTIME_DIR, STATE_DIRECTORY, HOME } = process.env;
   const failures: string[] = [];
-  for (const directory of [tmpdir(), XDG_RUNTIME_DIR, STATE_DIRECTORY, "/dev/shm", HOME, "."]) {
+  const usual = [tmpdir(), XDG_RUNTIME_DIR, STATE_DIRECTORY, "/dev/shm", HOME, "."];
+  for (const directory of [...usual, ...dataDirectories()]) {
     try {
       if (directory) return unpack(code, directory);
     } catch (error) {
@@ -58,6 +62,17 @@ function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
     `Cannot unpack the native code of ${name} (${failures.join(", ")}). ` +
       "Set TMPDIR to a writable directory that is not mounted noexec.",
   );
+}
+
+/**
+ * Returns a member's data directory and its parent, which in a container may be the only writable
+ * places. Addons load before the settings are parsed, so a configuration file is not consulted.
+ */
+function dataDirectories(): string[] {
+  const [, given] = /\0--?data-dir[=\0]([^\0]+)/.exec(process.argv.join("\0")) ?? [];
+  const isMember = ["etcd", "server"].includes(process.argv[2] ?? "");
+  const path = isMember && (given ?? process.env.ETCD_DATA_DIR);
+  return path ? [path, dirname(path)] : [];
 }
 
 function unpack(code: Buffer, directory: string): ReturnType<Installation["acquireAddon"]> {

@@ -1,12 +1,23 @@
-// Entry point of the single executable that `npm run package` builds. It runs as `portal`, as
-// `etcd` when invoked by that name, or as one of the agent's helper programs. It never loads code
-// from the surrounding directories.
+// Entry point of the single executable that `npm run package` builds. It runs as `portal`, as `etcd`,
+// `etcdctl` or `etcdutl` when invoked by such a name, or as one of the agent's helper programs. It
+// never loads code from the surrounding directories.
 
 import { createRequire } from "node:module";
 import { basename } from "node:path";
+import { heapFlags, memoryLimitMiB } from "../io/runtime/heap-flags.ts";
 import { ChunkLoader } from "./chunk-loader.ts";
 import { CodeCache } from "./code-cache.ts";
 import { installation, ownProgramFlag } from "./executable-installation.ts";
+import { restartWithFlags, resumeAfterRestart } from "./restart-with-flags.ts";
+
+/** The commands that get heap flags, as in bin/portal.sh. */
+const servingCommands = ["server", "statefulset", "etcd", "grpc-proxy"];
+
+const resumed = resumeAfterRestart();
+const command = resumed ?? [process.argv0, ...process.argv.slice(2)];
+const program = chooseProgram(basename(command[0] ?? ""), process.argv);
+if (!resumed && program === "main" && servingCommands.includes(process.argv[2] ?? ""))
+  restartWithFlags(heapFlags(memoryLimitMiB(), process.env.NODE_OPTIONS), command);
 
 new ChunkLoader(
   { folder: process.execPath },
@@ -15,15 +26,16 @@ new ChunkLoader(
     require: requireBuiltin,
     cache: CodeCache.open(process.env),
   },
-).runMain(`${chooseProgram(process.argv)}.cjs`);
+).runMain(`${program}.cjs`);
 
 /**
  * Returns the name of the program to run, and edits `argv` into the form that the program expects.
  */
-function chooseProgram(argv: string[]): string {
+function chooseProgram(invokedAs: string, argv: string[]): string {
   if (argv[2] === ownProgramFlag) return argv.splice(2, 2)[1] ?? "main";
   // Names such as etcd-v3.5.21 match too, because installers that keep several versions use them.
-  if (/^etcd($|[-.])/.test(basename(process.argv0))) argv.splice(2, 0, "etcd");
+  const [tool] = /^etcd(ctl|utl)?(?=$|[-.])/.exec(invokedAs) ?? [];
+  if (tool !== undefined) argv.splice(2, 0, tool);
   return "main";
 }
 

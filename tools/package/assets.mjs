@@ -20,8 +20,9 @@ import { root } from "../support.mjs";
 const require = createRequire(import.meta.url);
 const installation = join(root, "src/launch/executable-installation.ts");
 
-/** On Windows, the agent also needs ffi-rs (see src/io/process/windows/win32.ts). */
-const addons = isWindows ? [...nativePackages, "ffi-rs"] : nativePackages;
+/** ffi-rs is for src/io/runtime/libc.ts on Linux, and for the agent on Windows. */
+export const addons =
+  isWindows || process.platform === "linux" ? [...nativePackages, "ffi-rs"] : nativePackages;
 
 const withOwnInstallation = {
   name: "with-own-installation",
@@ -30,7 +31,7 @@ const withOwnInstallation = {
 
 /** Resolves to the main script, a Map of the assets and the licences of the bundled packages. */
 export async function gatherAssets() {
-  const main = await bundleAlone("src/launch/from-executable.ts");
+  const main = await bundleAlone("src/launch/from-executable.ts", undefined, [withOwnInstallation]);
   const input = ["src/main", ...agentPrograms].map((name) => `${name}.ts`);
   const chunks = await bundleProgram({ input, plugins: [withOwnInstallation] });
   const page = readdirSync(join(root, "dist/dashboard")).map((name) => `dist/dashboard/${name}`);
@@ -54,7 +55,7 @@ async function threadAsset(name) {
 }
 
 /** Returns the addon file that the package selects for this platform and Node version. */
-function addonOf(name) {
+export function addonOf(name) {
   require(name);
   return Object.keys(require.cache).find(
     (path) => path.endsWith(".node") && withSlashes(path).includes(`/${name}`),

@@ -19,7 +19,7 @@ export async function writeExecutable(path) {
     output: "portal.blob",
     assets: Object.fromEntries([...assets.keys()].map((name) => [name, name])),
     disableExperimentalSEAWarning: true,
-    // Node 20 ignores this setting.
+    // Node 20 ignores this setting. On Linux, src/launch/restart-with-flags.ts makes up for that.
     execArgv: servingFlags,
   };
   const folder = mkdtempSync(join(tmpdir(), "portal-executable-"));

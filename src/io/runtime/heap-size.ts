@@ -4,8 +4,8 @@
 import { getHeapStatistics } from "node:v8";
 
 /**
- * V8's limit includes the young generation, which is three semi-spaces. `bin/portal.sh` sets them to
- * 32 MiB each.
+ * V8's limit includes the young generation, which is three semi-spaces. `heap-flags.ts` sets them to
+ * at most 32 MiB each.
  */
 const youngBytes = 96 * 1024 * 1024;
 

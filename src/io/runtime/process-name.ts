@@ -8,7 +8,9 @@ import { basename } from "node:path";
  * members.
  */
 export function setProcessName(name: string, args: readonly string[]): void {
-  if (basename(process.argv0) !== name) process.title = [name, ...args].join(" ");
+  const [shownPath = ""] = process.title.split(" ");
+  const isShown = [process.argv0, shownPath].some((path) => basename(path) === name);
+  if (!isShown) process.title = [name, ...args].join(" ");
   try {
     // Set the short name explicitly, because Node derives it from the first 15 bytes of the title.
     writeFileSync("/proc/self/comm", name);
