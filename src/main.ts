@@ -29,6 +29,13 @@ if (getsSignalsAsMessages) {
   });
 }
 
+// The kernel drops the signals that PID 1 of a container does not handle, so a command without a
+// handler could not be stopped.
+if (process.pid === 1) {
+  for (const [signal, exitCode] of Object.entries({ SIGINT: 130, SIGTERM: 143 }))
+    process.on(signal, () => process.listenerCount(signal) === 1 && process.exit(exitCode));
+}
+
 closeDeadTerminalsOnExit();
 const outlivesTerminal = ignoresHangups(process.env);
 if (outlivesTerminal) process.on("SIGHUP", () => {});

@@ -82,6 +82,11 @@ const commands: readonly Entry[] = [
       (await import("./commands/cluster/endpoint-command.ts")).endpointCommand(cli, program),
   },
   {
+    names: ["healthcheck"],
+    register: async (cli, program) =>
+      (await import("./commands/cluster/healthcheck-command.ts")).healthcheckCommand(cli, program),
+  },
+  {
     names: ["cluster"],
     register: async (cli, program) =>
       (await import("./commands/cluster/cluster-command.ts")).clusterCommand(cli, program),

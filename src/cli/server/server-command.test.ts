@@ -40,6 +40,7 @@ function starter(overrides: Partial<Awaited<ReturnType<StartServer>>> = {}) {
     state.started++;
     return {
       nativeUrls: [],
+      failedChecks: async () => [],
       clientUrls: ["http://127.0.0.1:4000"],
       failure: pending,
       close: async () => {

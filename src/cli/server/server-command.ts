@@ -18,6 +18,7 @@ import {
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
+import { serveHealthSocket } from "./health-socket.ts";
 import { openServerLog } from "./server-log.ts";
 
 export type StartServer = (
@@ -105,6 +106,7 @@ export async function runServer(
   } finally {
     stopWaiting();
   }
+  using _health = serveHealthSocket(io.environment, server.failedChecks, log.named("cli/server"));
   announce(server, config, log, io);
   const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();

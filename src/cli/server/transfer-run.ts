@@ -18,6 +18,7 @@ import { aborted, onInterrupt } from "../interrupt.ts";
 import { loadTlsFiles } from "../tls-files.ts";
 import { portalVersion } from "../versions.ts";
 import { accessOf } from "../worker/agent-access.ts";
+import { serveHealthSocket } from "./health-socket.ts";
 import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
 
 export interface TransferFlags {
@@ -76,6 +77,7 @@ export async function runTransfer(
       const agent = await startAgent(run, { client, clock, log }, flags.agentDir);
       if (agent) components.unshift(agent);
     }
+    using _health = serveHealthSocket(run.cli.io.env, async () => [], log);
     notices.ready();
     await aborted(interruption.signal);
     await notices.stopping();

@@ -11,6 +11,8 @@ import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import { failedReadinessChecks } from "../api/http/health-endpoints.ts";
+import { healthSourceOf } from "../api/http/health-source.ts";
 import { registerNetworkMetrics } from "../api/metrics/network-metrics.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { LimitsFile } from "../config/limits-file.ts";
@@ -44,6 +46,8 @@ export interface RunningServer {
    * it. It never resolves.
    */
   readonly failure: Promise<never>;
+  /** Runs the checks of /readyz, and resolves to those that fail. */
+  failedChecks(): Promise<readonly string[]>;
   /** Drains the calls in flight, flushes the data and closes the member. */
   close(): Promise<void>;
 }
@@ -66,6 +70,8 @@ export interface StartOptions {
 }
 
 const drainMs = 5000;
+/** This is below the default timeout of `portal healthcheck`, so that it can report the cause. */
+const readinessTimeoutMs = 3000;
 const mebibyte = 1024 * 1024;
 /**
  * Maximum size of the applied entries kept in memory for slow followers, regardless of their
@@ -184,7 +190,8 @@ export async function startServer(
         (error) => replica.fail(error),
       );
     }
-    return { clientUrls, nativeUrls, failure, close: () => closeAll(components) };
+    const failedChecks = () => failedReadinessChecks(healthSourceOf(replica, readinessTimeoutMs));
+    return { clientUrls, nativeUrls, failure, failedChecks, close: () => closeAll(components) };
   } catch (error) {
     await closeAll(components);
     throw error;

@@ -37,6 +37,19 @@ const checks: Readonly<Record<"livez" | "readyz", Readonly<Record<string, Check>
   },
 };
 
+/** Runs the checks of /readyz, and resolves to a description of each one that fails. */
+export async function failedReadinessChecks(source: HealthSource): Promise<string[]> {
+  const failures: string[] = [];
+  for (const [name, check] of Object.entries(checks.readyz)) {
+    try {
+      await check(source);
+    } catch (error) {
+      failures.push(`${name} failed: ${errorText(error)}`);
+    }
+  }
+  return failures;
+}
+
 export class HealthEndpoints {
   readonly #source: HealthSource;
   readonly #log: Logger;
