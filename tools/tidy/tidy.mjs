@@ -10,7 +10,18 @@ import { checkKind, isTestFile } from "../test/kinds.mjs";
 import { checkCycles } from "./cycles.mjs";
 import { checkFile } from "./rules.mjs";
 
-const topFolders = ["src", "sim", "test", "bench", "examples", "tools", "bin", "proto", ".ci"];
+const topFolders = [
+  "src",
+  "sim",
+  "test",
+  "bench",
+  "examples",
+  "tools",
+  "bin",
+  "proto",
+  ".ci",
+  "deploy",
+];
 const skippedFolders = new Set([
   "node_modules",
   "dist",
