@@ -1,7 +1,7 @@
 // Checks the standalone executable outside the repository and with no `node` on the PATH. It
 // exercises every feature that needs a bundled file, a thread, native code or a child process.
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/support.mjs";
 import { anyPorts, followBanner } from "./installed.mjs";
@@ -21,6 +21,8 @@ export async function checkExecutable(builder) {
   await assert.rejects(shell.run("node --version"), /not found/);
   await followBanner(shell, "portal");
   assert.match(await shell.run("etcd --version"), /^etcd Version: 3/);
+
+  if (process.platform === "linux") await checkHeapFlags(builder, shell);
 
   const secure = anyPorts.replaceAll("client-urls http:", "client-urls https:");
   const etcd = shell.start(`exec etcd --data-dir portal-data --auto-tls ${secure}`);
@@ -45,6 +47,23 @@ export async function checkExecutable(builder) {
     readdirSync(TMPDIR, { recursive: true }).filter((name) => name.endsWith(".node")),
     [],
   );
+}
+
+/** The executable restarts itself to get its V8 flags, which must not cost it a descriptor. */
+async function checkHeapFlags(builder, shell) {
+  const heapLimitOf = async (terminal, command) => {
+    const etcd = terminal.start(`exec ${command} --data-dir heap-data ${anyPorts} 9>inherited`);
+    try {
+      const [, address] = await etcd.prints(/serving client traffic.*"address":"(.*?)"/);
+      assert.match(readlinkSync(`/proc/${etcd.pid}/fd/9`), /inherited$/);
+      return (await (await fetch(`http://${address}/debug/vars`)).json()).memstats.HeapLimit;
+    } finally {
+      await etcd.stop();
+    }
+  };
+  const expected = await heapLimitOf(builder, `'${root}/bin/etcd'`);
+  assert.ok(expected > 0);
+  assert.equal(await heapLimitOf(shell, "etcd"), expected);
 }
 
 async function checkScheduler(shell) {
