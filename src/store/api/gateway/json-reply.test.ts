@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Status } from "../../../base/status.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
-import { TxnResponse } from "../../../wire/generated/rpc.ts";
+import { TxnResponse, WatchResponse } from "../../../wire/generated/rpc.ts";
 import { JsonReply, Replies } from "./json-reply.ts";
 import { JsonRequests } from "./json-requests.ts";
 import { stepBytes } from "./json-scan.ts";
@@ -115,4 +115,66 @@ test("aborts a stream that ends in the middle of a message", async () => {
   answer.onFrames(Buffer.from([0, 0, 0, 1, 0]), 0, 5);
   answer.onEnd(Status.INTERNAL, "the call was reset");
   await expect.poll(() => calls).toEqual(["cut"]);
+});
+
+/** Starts a watch response, and returns the chunks that are written to its client. */
+function watchReply(all: Replies) {
+  const chunks: string[] = [];
+  const reply: HttpReply = {
+    send: () => chunks.push("cut"),
+    head: () => {},
+    write: async (chunk) => void chunks.push(String(chunk)),
+    end: () => chunks.push("end"),
+  };
+  const answer = new JsonReply(routes.get("/v3/watch") as Route, reply, {}, all);
+  const send = (...sizes: number[]) => {
+    const events = sizes.map((size) => ({ kv: { value: Buffer.alloc(size, "\n") } }));
+    const bytes = Buffer.from(WatchResponse.encode(WatchResponse.fromPartial({ events })).finish());
+    answer.onMessage(bytes, 0, bytes.length);
+  };
+  return { answer, chunks, send };
+}
+
+const manyEvents: number[] = Array(500).fill(300);
+
+test("writes each message of a stream, and its error, as one chunk", async () => {
+  const all = new Replies();
+  const { answer, chunks, send } = watchReply(all);
+  const messages = [[1], [2], manyEvents, [3], [10 * chunkBytes], [], [4]];
+  for (const sizes of messages) send(...sizes);
+  answer.onEnd(Status.UNAVAILABLE, "two\nlines");
+  await expect.poll(() => chunks.at(-1)).toBe("end");
+  const parsed = chunks.slice(0, -1).map((chunk) => JSON.parse(chunk));
+  expect(parsed.pop()).toMatchObject({ error: { message: "two\nlines" } });
+  expect(parsed.map(({ result }) => result.events?.length ?? 0)).toEqual(
+    messages.map(({ length }) => length),
+  );
+  expect(all.heldBytes).toBe(0);
+});
+
+test("splits a message while the gateway holds too much, but never joins two", async () => {
+  const all = new Replies();
+  all.heldBytes = 2 ** 30;
+  const { answer, chunks, send } = watchReply(all);
+  for (const sizes of [manyEvents, [1], [2]]) send(...sizes);
+  await answer.written;
+  expect(chunks.length).toBeGreaterThan(3);
+  expect(chunks.filter((chunk) => chunk.slice(0, -1).includes("\n"))).toEqual([]);
+  expect(
+    chunks
+      .join("")
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line)),
+  ).toHaveLength(3);
+});
+
+test("releases a partly converted message when the client disconnects", async () => {
+  const all = new Replies();
+  const { answer } = watchReply(all);
+  answer.onFrames(Buffer.from([0, 0, 0, 1, 0]), 0, 5);
+  await answer.written;
+  expect(all.heldBytes).toBeGreaterThan(0);
+  answer.abandon();
+  expect(all.heldBytes).toBe(0);
 });

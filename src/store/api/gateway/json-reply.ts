@@ -8,6 +8,7 @@ import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
 import { FairTaskQueue } from "../limits/fair-task-queue.ts";
 import { httpStatusOf, jsonHeaders, sendStatus, statusJson } from "./gateway-status.ts";
 import { chunkBytes, JsonStream } from "./json-stream.ts";
+import { LineAssembler } from "./line-assembler.ts";
 import type { LocalCallListener } from "./local-call.ts";
 import { jsonOfMessage } from "./message-to-json.ts";
 import type { Route } from "./routes.ts";
@@ -28,6 +29,8 @@ export class Replies {
   readonly turns = new FairTaskQueue();
   readonly arePaced = true;
   unreadBytes = 0;
+  /** The bytes of stream messages that are being assembled or written. */
+  heldBytes = 0;
 
   get isFull(): boolean {
     return this.unreadBytes > maxUnreadBytes;
@@ -47,6 +50,7 @@ export class JsonReply implements LocalCallListener {
   /** The JSON of a unary response that is small enough to send in one write. */
   #short = "{}";
   #stream: JsonStream | undefined;
+  #lines: LineAssembler | undefined;
   #pumping: Promise<void> | undefined;
   #countedBytes = 0;
   #isAbandoned = false;
@@ -80,6 +84,7 @@ export class JsonReply implements LocalCallListener {
     if (this.#stream === undefined) {
       const { response, streamsOut } = this.#route;
       this.#stream = new JsonStream(response, streamsOut ? ['{"result":', "}\n"] : ["", ""]);
+      if (streamsOut) this.#lines = new LineAssembler(this.#replies);
       this.#reply.head(200, { ...this.#common, ...okHeaders });
     }
     this.#stream.add(source, start, end);
@@ -103,13 +108,14 @@ export class JsonReply implements LocalCallListener {
   /** Stops writing because the client has disconnected. */
   abandon(): void {
     this.#isAbandoned = true;
+    this.#lines?.release();
   }
 
   async #pump(stream: JsonStream): Promise<void> {
     const stall = this.#route.streamsOut
       ? undefined
       : setTimeout(() => this.#abort(), stallMs).unref();
-    // Wait for one microtask so that messages that the service writes together are sent together.
+    // Wait for one microtask so that the parts of a message are converted together.
     await undefined;
     try {
       while (!this.#isAbandoned) {
@@ -118,8 +124,11 @@ export class JsonReply implements LocalCallListener {
         // again.
         const text =
           (isLong && (await this.#replies.turns.call(() => stream.next()))) || stream.next();
-        if (text === "") break;
-        await this.#reply.write(Buffer.from(text));
+        if (text === "" || this.#isAbandoned) break;
+        for (const chunk of this.#lines?.add(text) ?? [Buffer.from(text)]) {
+          await this.#reply.write(chunk);
+          if (this.#isAbandoned) break;
+        }
         stall?.refresh();
       }
     } catch {
