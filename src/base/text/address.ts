@@ -53,6 +53,20 @@ export function isHostName(host: string): boolean {
   return !/^[0-9.]*$|:/.test(host);
 }
 
+/**
+ * Returns the canonical text of an IP address (RFC 5952), so that two spellings of one address
+ * compare equal. An IPv4-mapped address becomes the IPv4 address. Other text is returned unchanged.
+ */
+export function canonicalAddress(text: string): string {
+  const url = `http://[${text}]`;
+  if (!/^[\da-f.]*:[\da-f:.]+$/i.test(text) || !URL.canParse(url)) return text;
+  const address = new URL(url).hostname.slice(1, -1);
+  const mapped = /^::ffff:(\w+):(\w+)$/.exec(address);
+  if (mapped === null) return address;
+  const groups = mapped.slice(1).map((group) => Number.parseInt(group, 16));
+  return groups.flatMap((group) => [group >> 8, group & 255]).join(".");
+}
+
 /** Returns true if listening on `host` means listening on every address of the machine. */
 export function isWildcardHost(host: string): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";

@@ -169,6 +169,13 @@ test("the hosts file serves forward and reverse lookups", async () => {
   expect(await resolver.namesOf("10.0.0.9")).toEqual(["from-dns"]);
 });
 
+test("the hosts file is matched regardless of trailing dots and the spelling of addresses", async () => {
+  const { outcomeAfter, resolver } = imitate({ ...plain, hosts: "FD00:0::01 a.b.\n10.0.0.1 c.d" });
+  expect(await outcomeAfter(0, "a.b")).toEqual(["FD00:0::01"]);
+  expect(await outcomeAfter(0, "c.d.")).toEqual(["10.0.0.1"]);
+  expect(await resolver.namesOf("fd00::1")).toEqual(["a.b."]);
+});
+
 test.each([
   ["search x y.\n", "a", ["a.x", "a.y", "a"]],
   ["search x\n", "a.b", ["a.b", "a.b.x"]],

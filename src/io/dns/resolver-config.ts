@@ -4,6 +4,7 @@
 // pool that is busy with a slow disk.
 
 import { isIP } from "node:net";
+import { canonicalAddress } from "../../base/text/address.ts";
 import { nodeFs, nodeOs } from "../node-modules.ts";
 import { platform } from "../platform/platform.ts";
 import { readEnvironment } from "../runtime/environment.ts";
@@ -42,11 +43,15 @@ export function readResolverFiles(): ResolverFiles {
   };
 }
 
-/** Returns the addresses that the hosts file lists for a name, in file order. */
+/**
+ * Returns the addresses that the hosts file lists for a name, in file order. As in Go's resolver, a
+ * trailing dot makes no difference.
+ */
 export function listedAddresses({ hosts }: ResolverFiles, name: string): string[] {
-  const wanted = name.toLowerCase();
-  const addresses = hostsEntries(hosts, name)
-    .filter(({ names }) => names.some((one) => one.toLowerCase() === wanted))
+  const plain = (text: string) => text.toLowerCase().replace(/(?<=.)\.$/, "");
+  const wanted = plain(name);
+  const addresses = hostsEntries(hosts, wanted)
+    .filter(({ names }) => names.some((one) => plain(one) === wanted))
     .map(({ address }) => address);
   // The hosts file of Windows does not list this name, and it must not be sent to a name server
   // (RFC 6761).
@@ -56,8 +61,10 @@ export function listedAddresses({ hosts }: ResolverFiles, name: string): string[
 
 /** Returns the names that the hosts file lists for an address. */
 export function listedNames({ hosts }: ResolverFiles, address: string): string[] {
-  return hostsEntries(hosts, address)
-    .filter((entry) => entry.address.toLowerCase() === address.toLowerCase())
+  const wanted = canonicalAddress(address);
+  // An IPv6 address has many spellings, so its text cannot select the lines.
+  return hostsEntries(hosts, wanted.includes(":") ? ":" : wanted)
+    .filter((entry) => canonicalAddress(entry.address) === wanted)
     .flatMap(({ names }) => names);
 }
 

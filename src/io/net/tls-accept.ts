@@ -155,14 +155,6 @@ export function checkTlsOptions(options: tls.SecureContextOptions): void {
   nodeTls().createSecureContext(options);
 }
 
-/** Returns an error if the server's certificate is not valid for `host`. */
-export function verifyServerName(
-  host: string,
-  certificate: tls.PeerCertificate,
-): Error | undefined {
-  return nodeTls().checkServerIdentity(host, certificate);
-}
-
 /** Formats an address as "address:port", "[address]:port" or "unix:". */
 export function socketAddress(address: string | undefined, port: number | undefined): string {
   if (address === undefined || port === undefined) return "unix:";

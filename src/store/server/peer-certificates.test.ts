@@ -153,7 +153,7 @@ test("members that trust only an intermediate CA can connect, also by host name"
   const two = await open(await intermediate.issue("two", ["localhost"]), flags);
   const byName = (side: Side) => ({ ...side, url: side.url.replace("127.0.0.1", "localhost") });
   expect(await call(one, byName(two))).toBe("welcome");
-  expect(await call(one, byName(one))).toContain("does not match");
+  expect(await call(one, byName(one))).toContain("wanted to match localhost");
 });
 
 test("matches an IPv4 peer's address on an IPv6 socket", async ({ skip }) => {

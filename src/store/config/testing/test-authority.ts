@@ -10,6 +10,7 @@ import {
   X509CertificateGenerator,
   X509CrlGenerator,
 } from "@peculiar/x509";
+import { isIpAddress } from "../listen-url.ts";
 
 export interface TestPair {
   readonly cert: string;
@@ -78,7 +79,7 @@ export class TestAuthority {
       extensions: [
         new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth]),
         new SubjectAlternativeNameExtension(
-          names.map((value) => ({ type: /^[\d.]+$/.test(value) ? "ip" : "dns", value })),
+          names.map((value) => ({ type: isIpAddress(value) ? "ip" : "dns", value })),
         ),
       ],
     });

@@ -1,10 +1,11 @@
-// Matches a certificate against host names, IP addresses and common names, by the rules of Go and
-// etcd. The subject is never a fallback for missing host names, and a wildcard matches exactly one
-// whole label.
+// Matches a certificate against host names, IP addresses and common names, by the rules of Go's
+// crypto/x509. The subject is never a fallback for missing host names, and a wildcard matches exactly
+// one whole label. The checks of Node and OpenSSL are not used, because they reject names that Go
+// accepts, such as "*.internal", and accept names that Go rejects.
 
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
-import { hostOf } from "../../../base/text/address.ts";
+import { canonicalAddress, hostOf } from "../../../base/text/address.ts";
 import { isIpAddress } from "../listen-url.ts";
 import { type RevokedSerials, revokedSerial } from "./revocation-list.ts";
 
@@ -15,7 +16,14 @@ export interface CertificateRules {
   readonly revoked: RevokedSerials | undefined;
 }
 
-const goHostCheckOptions = { subject: "never", wildcards: true, partialWildcards: false } as const;
+/** A certificate's subject alternative names. The addresses are in canonical form. */
+export interface CertificateNames {
+  readonly dnsNames: readonly string[];
+  readonly addresses: readonly string[];
+}
+
+/** The host names that a wildcard can match. */
+const validHostName = /^\w[\w-]*(\.\w[\w-]*)*\.?$/;
 
 /**
  * Returns etcd's message for rejecting a verified certificate, or undefined if the certificate is
@@ -37,20 +45,50 @@ export function rejectionReason(
   return serial === undefined ? undefined : `transport: certificate serial ${serial} revoked`;
 }
 
-/** Returns whether the certificate is valid for one of these host names or IP addresses. */
-export function hasAnyName(certificate: PeerCertificate, names: readonly string[]): boolean {
-  const parsed = new X509Certificate(certificate.raw);
-  return names.some((name) => matchesName(parsed, name));
+export function namesIn(certificate: PeerCertificate): CertificateNames {
+  // Node writes a name with special characters as a JSON string, in which commas are escaped.
+  const entries = new X509Certificate(certificate.raw).subjectAltName?.split(", ") ?? [];
+  const valuesOf = (prefix: string): string[] =>
+    entries
+      .filter((entry) => entry.startsWith(prefix))
+      .map((entry) => entry.slice(prefix.length))
+      .map((value) => (value.startsWith('"') ? JSON.parse(value) : value));
+  return { dnsNames: valuesOf("DNS:"), addresses: valuesOf("IP Address:").map(canonicalAddress) };
 }
 
-export function matchesName(certificate: X509Certificate, name: string): boolean {
-  const address = hostOf(name);
-  if (isIpAddress(address)) return certificate.checkIP(address) !== undefined;
-  return certificate.checkHost(name, goHostCheckOptions) !== undefined;
+/**
+ * Returns undefined if the certificate is valid for this host name or IP address, and otherwise Go's
+ * description of the mismatch.
+ */
+export function hostMismatch(names: CertificateNames, host: string): string | undefined {
+  const { dnsNames, addresses } = names;
+  const address = canonicalAddress(hostOf(host));
+  if (isIpAddress(address)) {
+    if (addresses.includes(address)) return undefined;
+    return addresses.length === 0
+      ? `x509: cannot validate certificate for ${address} because it doesn't contain any IP SANs`
+      : `x509: certificate is valid for ${addresses.join(", ")}, not ${address}`;
+  }
+  if (dnsNames.some((name) => matchesHostName(name.toLowerCase(), host.toLowerCase())))
+    return undefined;
+  return dnsNames.length === 0
+    ? `x509: certificate is not valid for any names, but wanted to match ${host}`
+    : `x509: certificate is valid for ${dnsNames.join(", ")}, not ${host}`;
 }
 
+function matchesHostName(pattern: string, host: string): boolean {
+  if (pattern === host) return true;
+  if (!validHostName.test(host)) return false;
+  const name = host.replace(/\.$/, "");
+  return pattern === name || pattern === name.replace(/^[^.]+\./, "*.");
+}
+
+function hasAnyName(certificate: PeerCertificate, hosts: readonly string[]): boolean {
+  const names = namesIn(certificate);
+  return hosts.some((host) => hostMismatch(names, host) === undefined);
+}
+
+/** If the subject has several common names, Go uses the last. */
 function hasCommonName(certificate: PeerCertificate, names: readonly string[]): boolean {
-  const { CN } = certificate.subject;
-  const own: readonly unknown[] = Array.isArray(CN) ? CN : [CN];
-  return names.some((name) => own.includes(name));
+  return names.includes([certificate.subject?.CN ?? ""].flat().at(-1) as string);
 }

@@ -1,7 +1,6 @@
 // TLS between members: the options for listening and dialing, and the checks on a peer's
 // certificate.
 
-import { X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type {
@@ -11,11 +10,18 @@ import type {
   TlsOptions,
 } from "node:tls";
 import { firstMatch } from "../../../base/async/first-match.ts";
-import { verifyServerName } from "../../../io/net/tls-accept.ts";
+import { errorText } from "../../../base/error-text.ts";
+import { canonicalAddress } from "../../../base/text/address.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import { isWildcard } from "../listen-url.ts";
 import type { ServerConfig } from "../server-config.ts";
-import { type CertificateRules, matchesName, rejectionReason } from "./certificate-names.ts";
+import {
+  type CertificateNames,
+  type CertificateRules,
+  hostMismatch,
+  namesIn,
+  rejectionReason,
+} from "./certificate-names.ts";
 import { isMistakenForSelfSigned, readPair } from "./pem-files.ts";
 import {
   caOptions,
@@ -105,39 +111,55 @@ export class PeerTls {
     const refused = rejectionReason(certificate, this.#rules);
     if (refused !== undefined) return refused;
     if (certificate?.raw === undefined || this.#source.settings.skipAddressCheck) return undefined;
-    const parsed = new X509Certificate(certificate.raw);
-    if (await matchesAddress(parsed, address, lookup)) return undefined;
-    const names = parsed.subjectAltName ?? "";
-    if (names.includes("DNS:")) return `tls: "${address}" does not match any of DNSNames`;
-    const valid = [...names.matchAll(/IP Address:([^,\s]+)/g)].map((match) => match[1]);
-    return `x509: certificate is valid for ${valid.join(", ")}, not ${address}`;
+    // A Unix socket has no address, and its peer is necessarily on this machine.
+    if (address === "") return undefined;
+    return addressMismatch(namesIn(certificate), canonicalAddress(address), lookup);
   }
 }
 
 /**
- * Returns whether one of the certificate's names matches `address`. A certificate without names
- * matches any address.
+ * Returns etcd's message if a peer with these names may not connect from `address`. A peer is
+ * admitted if one of these conditions holds:
+ *
+ * - Its certificate has no names, or lists the address.
+ * - A reverse look-up of the address gives one of the names. Here a wildcard stands for any number
+ *   of labels, although it stands for one when the same certificate is a server's.
+ * - One of the names resolves to the address.
  */
-async function matchesAddress(
-  certificate: X509Certificate,
+async function addressMismatch(
+  names: CertificateNames,
   address: string,
   lookup: NameLookup,
-): Promise<boolean> {
-  const names = certificate.subjectAltName ?? "";
-  // A Unix socket has no address, and its peer is necessarily on this machine.
-  if (address === "" || certificate.checkIP(address) !== undefined) return true;
-  const dnsNames = [...names.matchAll(/DNS:([^,\s]+)/g)].map((match) => match[1] as string);
-  if (dnsNames.length === 0) return !names.includes("IP Address:");
-  const isNamed = (name: string) => matchesName(certificate, name.replace(/\.$/, ""));
+): Promise<string | undefined> {
+  const { dnsNames, addresses } = names;
+  if (addresses.includes(address)) return undefined;
+  if (dnsNames.length === 0)
+    return addresses.length === 0 ? undefined : hostMismatch(names, address);
+  const patterns = dnsNames.map((name) => name.toLowerCase());
+  const isListed = (found: string) => {
+    const name = found.toLowerCase().replace(/\.$/, "");
+    return patterns.some((one) =>
+      one.startsWith("*.") ? name.endsWith(one.slice(1)) : name === one,
+    );
+  };
+  const resolvesToAddress = async (name: string) =>
+    (await lookup.addressesOf(name)).some((one) => canonicalAddress(one) === address);
   const checks = [
-    async () => (await lookup.namesOf(address)).some(isNamed),
+    async () => (await lookup.namesOf(address)).some(isListed),
     ...dnsNames
       .filter((name) => !name.startsWith("*."))
-      .map((name) => async () => (await lookup.addressesOf(name)).includes(address)),
+      .map((name) => () => resolvesToAddress(name)),
   ];
+  let failure = "";
+  const noteFailure = (error: unknown) => {
+    failure = ` (${errorText(error)})`;
+    return false;
+  };
   // Members often share a certificate that lists all their names. A dead member's name must not
   // delay the others.
-  return (await firstMatch(checks, (check) => check())) !== undefined;
+  if (await firstMatch(checks, (check) => check().catch(noteFailure))) return undefined;
+  const quoted = dnsNames.map((name) => JSON.stringify(name)).join(" ");
+  return `tls: "${address}" does not match any of DNSNames [${quoted}]${failure}`;
 }
 
 function readClientOptions(source: PeerTlsSource, rules: CertificateRules): ConnectionOptions {
@@ -170,9 +192,9 @@ function checkServer(
   certificate: PeerCertificate,
   rules: CertificateRules,
 ): Error | undefined {
-  const mismatch = verifyServerName(host, certificate);
-  if (mismatch !== undefined) return mismatch;
-  const refused = rejectionReason(certificate as DetailedPeerCertificate, rules);
+  const refused =
+    hostMismatch(namesIn(certificate), host) ??
+    rejectionReason(certificate as DetailedPeerCertificate, rules);
   return refused === undefined ? undefined : new Error(refused);
 }
 

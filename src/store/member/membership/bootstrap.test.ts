@@ -106,6 +106,9 @@ test("treats URLs as equal if they resolve to the same address", async () => {
   expect(await equal("http://HOST:1", "http://host:1")).toBe(true);
   expect(await equal("http://host:1", "http://10.0.0.1:1")).toBe(true);
   expect(await equal("http://six:1", "http://[fd00::1]:1")).toBe(true);
+  expect(await equal("http://six:1", "http://[FD00:0:0::01]:1")).toBe(true);
+  expect(await equal("http://[::ffff:10.0.0.1]:1", "http://10.0.0.1:1")).toBe(true);
+  expect(await equal("unix://A:1", "unix://a:1")).toBe(false);
   expect(await equal("http://host:1", "http://host:2")).toBe(false);
   expect(await equal("http://host:1", "https://host:1")).toBe(false);
   expect(await equal("http://nobody:1", "http://10.0.0.1:1")).toBe(false);

@@ -3,6 +3,7 @@
 
 import { errorText } from "../../../base/error-text.ts";
 import {
+  canonicalAddress,
   formatAddress,
   isHostName,
   parseAddress,
@@ -56,11 +57,14 @@ function quoted(urls: readonly string[]): string {
 }
 
 /**
- * Lowercases a URL, because host names are case-insensitive. Unix socket paths are left unchanged.
+ * Returns the URL with its host in canonical form. Unix socket paths are left unchanged, because
+ * they are case-sensitive.
  */
 function normalized(url: string): string {
-  const [, scheme = "", rest = ""] = /^([^:]*:\/\/)(.*)$/.exec(url) ?? [undefined, "", url];
-  return scheme.startsWith("unix") ? url : scheme + rest.toLowerCase();
+  const { scheme, rest } = splitScheme(url);
+  const address = parseAddress(rest);
+  if (!scheme.startsWith("http") || typeof address === "string") return url;
+  return `${scheme}://${formatAddress(canonicalAddress(address.host.toLowerCase()), address.port)}`;
 }
 
 function resolved(urls: readonly string[], lookUpHost: LookUpHost): Promise<string[]> {
