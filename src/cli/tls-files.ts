@@ -16,7 +16,11 @@ export async function loadTls(
   const { caFile, certFile, keyFile, insecureSkipTlsVerify: skipVerify } = globals;
   const isSecure = endpoints.some((endpoint) => /^(https|unixs):/i.test(endpoint));
   if (!isSecure && !caFile && !certFile && !keyFile && !skipVerify) return undefined;
-  const tls = await loadTlsFiles({ caFile, certFile, keyFile, skipVerify }, globals.flagNames?.tls);
+  const files = { caFile, certFile, keyFile, skipVerify };
+  const tls = {
+    ...(await loadTlsFiles(files, globals.flagNames?.tls)),
+    ...(globals.serverName !== undefined && { servername: globals.serverName }),
+  };
   return caFile || skipVerify ? tls : { ...tls, ...(await systemAuthorities()) };
 }
 

@@ -67,19 +67,25 @@ export class CommandRun {
     this.globals = globals;
   }
 
-  static of(cli: Cli, command: Command): CommandRun {
+  static async of(cli: Cli, command: Command): Promise<CommandRun> {
     const levels: Record<string, unknown>[] = [];
     for (let level: Command | null = command; level; level = level.parent) {
       levels.unshift(level.opts());
     }
-    return new CommandRun(cli, resolveGlobalOptions(levels, cli.io.env));
+    const globals = resolveGlobalOptions(levels, cli.io.env);
+    if (globals.discovery === undefined) return new CommandRun(cli, globals);
+    const { discoverEndpoints } = await import("./discover-endpoints.ts");
+    const found = await discoverEndpoints(globals.discovery, (line) => cli.note(line));
+    return new CommandRun(cli, { ...globals, ...found });
   }
 
   /**
    * Returns a copy of this context for another cluster, with its own credentials and certificates.
    */
   forCluster(endpoints: readonly string[], access: Access): CommandRun {
-    return new CommandRun(this.cli, { ...this.globals, ...access, endpoints });
+    const { globals } = this;
+    const serverName = endpoints === globals.endpoints ? globals.serverName : undefined;
+    return new CommandRun(this.cli, { ...globals, ...access, endpoints, serverName });
   }
 
   /** Options for a short call, which is limited by --command-timeout. */
@@ -191,8 +197,8 @@ export function clientCommand<Options>(
   if (spec.aliases) command.aliases(spec.aliases);
   addGlobalFlags(command, { hidden: true });
   command.configureHelp({ ...command.configureHelp(), visibleArguments: () => [] });
-  command.action((args: string[], options: Options) =>
-    action(CommandRun.of(cli, command), args, options),
+  command.action(async (args: string[], options: Options) =>
+    action(await CommandRun.of(cli, command), args, options),
   );
   return command;
 }

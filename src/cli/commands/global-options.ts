@@ -10,6 +10,10 @@ export type OutputFormat = (typeof outputFormats)[number];
 
 export interface GlobalOptions {
   readonly endpoints: readonly string[];
+  /** Set if DNS SRV records take the place of `endpoints`. */
+  readonly discovery?: SrvDiscovery | undefined;
+  /** The name for which the servers' certificates must be valid, instead of their hosts. */
+  readonly serverName?: string | undefined;
   readonly writeOut: OutputFormat;
   readonly hex: boolean;
   readonly debug: boolean;
@@ -28,6 +32,13 @@ export interface GlobalOptions {
   readonly token: string | undefined;
   /** Set if the endpoints, user and certificates come from flags other than the global ones. */
   readonly flagNames?: FlagNames;
+}
+
+export interface SrvDiscovery {
+  readonly domain: string;
+  readonly suffix: string;
+  /** If false, only TLS endpoints with a certificate for `domain` are used. */
+  readonly isInsecure: boolean;
 }
 
 /** The flag names to mention in error messages. */
@@ -60,6 +71,27 @@ export const globalFlags: readonly GlobalFlag[] = [
     name: "endpoints",
     help: "comma-separated client addresses of the members",
     default: "127.0.0.1:2379",
+  },
+  {
+    flags: "-d, --discovery-srv <domain>",
+    name: "discovery-srv",
+    help: "domain whose DNS SRV records list the endpoints",
+  },
+  {
+    flags: "--discovery-srv-name <name>",
+    name: "discovery-srv-name",
+    help: "suffix of the service name in the SRV query",
+  },
+  {
+    flags: "--insecure-discovery",
+    name: "insecure-discovery",
+    help: "accept any discovered endpoint",
+    default: "true",
+  },
+  {
+    flags: "--no-insecure-discovery",
+    name: "no-insecure-discovery",
+    help: "accept only discovered TLS endpoints with a certificate for the domain",
   },
   {
     flags: "-w, --write-out <format>",
@@ -142,7 +174,16 @@ export function resolveGlobalOptions(
   const flag = (name: string) => parsed[camelCase(name)] === true || isTrue(name, text(name));
   const list = parsed.endpoints as string[] | undefined;
   const [user, password] = splitUser(text("user"), text("password"));
+  const domain = nonEmpty(text("discovery-srv"));
+  const discovery = domain && {
+    domain,
+    suffix: text("discovery-srv-name") ?? "",
+    isInsecure:
+      (parsed.insecureDiscovery as boolean | undefined) ??
+      isTrue("insecure-discovery", text("insecure-discovery") ?? "true"),
+  };
   return {
+    ...(discovery && { discovery }),
     endpoints: endpointList(list ?? text("endpoints")?.split(",") ?? ["127.0.0.1:2379"]),
     writeOut: outputFormat(text("write-out") ?? "simple"),
     hex: flag("hex"),

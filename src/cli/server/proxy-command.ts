@@ -4,7 +4,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
 import { parseAddress } from "../../base/text/address.ts";
-import { lookUpClients, type SrvRecord } from "../../io/dns/srv-lookup.ts";
+import { lookUpSrv, type SrvRecord } from "../../io/dns/srv-lookup.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { FlagTable, SettingsOf } from "../../store/config/flags/flag.ts";
@@ -90,10 +90,13 @@ export async function discover(
 ): Promise<readonly SrvRecord[]> {
   const domain = flags.srvDomain;
   if (domain === "") return [];
-  const records = await lookUpClients(domain, flags.srvName);
+  const records = await lookUpSrv({ service: "etcd-client", domain, suffix: flags.srvName });
   const endpoints = records.map(({ host, port }) => `${host}:${port}`);
   log.info("discovered cluster from SRV", { "srv-server": domain, endpoints });
-  return flags.insecureDiscovery ? records : records.filter(({ secure }) => secure);
+  if (flags.insecureDiscovery) return records;
+  if (records.some(({ secure }) => !secure))
+    log.warn("ignoring discovered endpoints without TLS. --insecure-discovery accepts them");
+  return records.filter(({ secure }) => secure);
 }
 
 function helpOf<Table extends FlagTable>({ name, summary, flags }: ProxyCommand<Table>): string {

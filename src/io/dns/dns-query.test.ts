@@ -3,12 +3,13 @@ import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
 import { ManualClock } from "../testing/manual-clock.ts";
 import { createNameServers } from "./dns-query.ts";
+import { lookUpSrv } from "./srv-lookup.ts";
 
 type Reply = readonly number[] | "silent" | "failure";
 const v4 = [10, 0, 0, 1];
 const v6 = [0xfd, ...Array<number>(14).fill(0), 1];
 
-/** The replies to A and to AAAA queries, by name. Other names do not exist. */
+/** The replies to A queries and to all other queries, by name. Other names do not exist. */
 type Zone = Record<string, readonly [Reply, Reply]>;
 
 /**
@@ -136,4 +137,30 @@ test("a lost A query is repeated, instead of leaving the name with IPv6 addresse
   await ask("other");
   clock.advance(1_000);
   expect(await answer).toEqual(["10.0.0.1", "fd00::1"]);
+});
+
+test("SRV look-ups apply the search domains and the suffix, and name what they tried", async () => {
+  const record = (port: number, ...target: number[]) => [0, 1, 0, 2, 0, port, ...target, 0];
+  const { address } = await startServer({
+    "_etcd-server-ssl-blue._tcp.shop.second": [[], record(81, 1, 97)],
+    "_etcd-server-blue._tcp.shop.second": [[], record(80, 1, 98)],
+    "_etcd-client._tcp.shop": [[], record(80)],
+    "_etcd-client-ssl._tcp.shop.first": ["failure", "failure"],
+  });
+  const resolvConf = "search first second\noptions ndots:5";
+  const dependencies = {
+    nameServers: createNameServers(new ManualClock(), [address]),
+    readFiles: () => ({ hosts: "", resolvConf, nsswitchConf: undefined }),
+  };
+  expect(
+    await lookUpSrv({ service: "etcd-server", domain: "shop", suffix: "blue" }, dependencies),
+  ).toEqual([
+    { host: "a", port: 81, priority: 1, weight: 2, secure: true },
+    { host: "b", port: 80, priority: 1, weight: 2, secure: false },
+  ]);
+  await expect(
+    lookUpSrv({ service: "etcd-client", domain: "shop", suffix: "" }, dependencies),
+  ).rejects.toThrow(
+    "lookup _etcd-client-ssl._tcp.shop: no name server answered and lookup _etcd-client._tcp.shop: no such host",
+  );
 });

@@ -2,6 +2,7 @@
 // the event loop and occupies no thread, so unanswered queries do not delay others. c-ares applies
 // neither the hosts file nor the search domains to these queries. resolver-config.ts handles both.
 
+import type { SrvRecord } from "node:dns";
 import type { Resolver } from "node:dns/promises";
 import { anySignal } from "../../base/async/any-signal.ts";
 import { listenForAbort } from "../../base/async/listen-for-abort.ts";
@@ -10,10 +11,13 @@ import type { Clock, Timer } from "../time/clock.ts";
 import { waitAtMost } from "../time/delay.ts";
 
 /**
- * At least one address, or a getaddrinfo error code: ENOTFOUND if the name does not exist, and
+ * At least one address or other record, or a getaddrinfo error code: ENOTFOUND if the name does not exist, and
  * EAI_AGAIN for a temporary failure.
  */
-export type Answer = readonly string[] | "ENOTFOUND" | "EAI_AGAIN";
+export type Answer<Item = string> = readonly Item[] | "ENOTFOUND" | "EAI_AGAIN";
+
+/** Asks one resolver about one name. */
+type Query<Item> = (resolver: Resolver, name: string) => Promise<Answer<Item>>;
 
 export interface NameServers {
   /**
@@ -21,6 +25,8 @@ export interface NameServers {
    * `signal` aborts, and never rejects.
    */
   addressesOf(candidates: readonly string[], signal: AbortSignal): Promise<Answer>;
+  /** Like `addressesOf`, but for SRV records. */
+  servicesOf(candidates: readonly string[], signal: AbortSignal): Promise<Answer<SrvRecord>>;
   /** Returns the names in the PTR records of an address. */
   namesOf(address: string): Promise<readonly string[]>;
 }
@@ -62,19 +68,27 @@ export function createNameServers(clock: Clock, servers?: readonly string[]): Na
     if (first > 0) resolver.setServers(all.slice(first));
     return resolver;
   };
+  const search = async <Item>(
+    candidates: readonly string[],
+    signal: AbortSignal,
+    query: Query<Item>,
+  ): Promise<Answer<Item>> => {
+    let failure: Answer<Item> = "ENOTFOUND";
+    const searchEndMs = clock.now() + searchMs;
+    for (const [index, candidate] of candidates.entries()) {
+      if (index < candidates.length - 1 && clock.now() > searchEndMs) continue;
+      const asking = queryServers(createResolver, (one) => query(one, candidate), clock, signal);
+      const answer = (await waitAtMost(clock, candidateMs, asking)) ?? "EAI_AGAIN";
+      if (typeof answer !== "string") return answer;
+      if (answer === "EAI_AGAIN") failure = answer;
+    }
+    return failure;
+  };
   return {
-    async addressesOf(candidates, signal) {
-      let failure: Answer = "ENOTFOUND";
-      const searchEndMs = clock.now() + searchMs;
-      for (const [index, candidate] of candidates.entries()) {
-        if (index < candidates.length - 1 && clock.now() > searchEndMs) continue;
-        const query = queryServers(createResolver, candidate, clock, signal);
-        const answer = (await waitAtMost(clock, candidateMs, query)) ?? "EAI_AGAIN";
-        if (typeof answer !== "string") return answer;
-        if (answer === "EAI_AGAIN") failure = answer;
-      }
-      return failure;
-    },
+    addressesOf: (candidates, signal) =>
+      search(candidates, signal, (resolver, name) => queryBothFamilies(resolver, name, clock)),
+    servicesOf: (candidates, signal) =>
+      search(candidates, signal, (resolver, name) => toAnswer(resolver.resolveSrv(name))),
     async namesOf(address) {
       const resolver = new (nodeDns().promises.Resolver)();
       if (servers) resolver.setServers(servers);
@@ -89,23 +103,23 @@ export function createNameServers(clock: Clock, servers?: readonly string[]): Na
  * query has been repeated, so a slow server never succeeds, and they take one server's SERVFAIL or
  * REFUSED as final.
  */
-function queryServers(
+function queryServers<Item>(
   createResolver: (attempt: number) => Resolver,
-  name: string,
+  query: (resolver: Resolver) => Promise<Answer<Item>>,
   clock: Clock,
   callerSignal: AbortSignal,
-): Promise<Answer> {
+): Promise<Answer<Item>> {
   const answered = new AbortController();
   const { signal, dispose } = anySignal([callerSignal, answered.signal]);
   let timer: Timer | undefined;
   let [started, failed] = [0, 0];
-  return new Promise<Answer>((resolve) => {
+  return new Promise<Answer<Item>>((resolve) => {
     const startNext = (): void => {
       timer?.cancel();
       if (started === maxAttempts) return;
       const attempt = started++;
       timer = clock.setTimer(nextAttemptMs, startNext);
-      void queryBothFamilies(() => createResolver(attempt), name, clock, signal).then((answer) => {
+      void queryOnce(() => createResolver(attempt), query, signal).then((answer) => {
         if (answer !== "EAI_AGAIN" || signal.aborted || ++failed === maxAttempts) resolve(answer);
         else startNext();
       });
@@ -118,27 +132,18 @@ function queryServers(
   });
 }
 
-async function queryBothFamilies(
+async function queryOnce<Item>(
   createResolver: () => Resolver,
-  name: string,
-  clock: Clock,
+  query: (resolver: Resolver) => Promise<Answer<Item>>,
   signal: AbortSignal,
-): Promise<Answer> {
+): Promise<Answer<Item>> {
   if (signal.aborted) return "EAI_AGAIN";
   let resolver: Resolver | undefined;
   const cancel = (): void => resolver?.cancel();
   listenForAbort(signal, cancel);
   try {
     resolver = createResolver();
-    const ipv6Query = toAnswer(resolver.resolve6(name));
-    const ipv4 = await toAnswer(resolver.resolve4(name));
-    const ipv6 = await (typeof ipv4 === "string"
-      ? ipv6Query
-      : waitAtMost(clock, ipv6GraceMs, ipv6Query));
-    const answers = [ipv4, ipv6 ?? "EAI_AGAIN"] as const;
-    const addresses = answers.flatMap((answer) => (typeof answer === "string" ? [] : answer));
-    if (addresses.length > 0) return addresses;
-    return answers.includes("EAI_AGAIN") ? "EAI_AGAIN" : "ENOTFOUND";
+    return await query(resolver);
   } catch {
     // c-ares cannot be set up in some sandboxes. The system resolver may still work there.
     return "EAI_AGAIN";
@@ -148,10 +153,22 @@ async function queryBothFamilies(
   }
 }
 
+async function queryBothFamilies(resolver: Resolver, name: string, clock: Clock): Promise<Answer> {
+  const ipv6Query = toAnswer(resolver.resolve6(name));
+  const ipv4 = await toAnswer(resolver.resolve4(name));
+  const ipv6 = await (typeof ipv4 === "string"
+    ? ipv6Query
+    : waitAtMost(clock, ipv6GraceMs, ipv6Query));
+  const answers = [ipv4, ipv6 ?? "EAI_AGAIN"] as const;
+  const addresses = answers.flatMap((answer) => (typeof answer === "string" ? [] : answer));
+  if (addresses.length > 0) return addresses;
+  return answers.includes("EAI_AGAIN") ? "EAI_AGAIN" : "ENOTFOUND";
+}
+
 /** Turns the outcome of a query, or of getaddrinfo, into an answer. */
-export function toAnswer(query: Promise<readonly string[]>): Promise<Answer> {
+export function toAnswer<Item>(query: Promise<readonly Item[]>): Promise<Answer<Item>> {
   return query.then(
-    (addresses) => (addresses.length > 0 ? addresses : "ENOTFOUND"),
+    (items) => (items.length > 0 ? items : "ENOTFOUND"),
     ({ code }: NodeJS.ErrnoException) => (notFoundCodes.has(code) ? "ENOTFOUND" : "EAI_AGAIN"),
   );
 }

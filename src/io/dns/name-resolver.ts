@@ -37,7 +37,7 @@ import type { SystemLookup } from "./system-lookup.ts";
 export interface NameResolverDependencies {
   readonly clock: Clock;
   readonly readFiles: () => ResolverFiles;
-  readonly nameServers: NameServers;
+  readonly nameServers: Pick<NameServers, "addressesOf" | "namesOf">;
   readonly system: SystemLookup;
 }
 

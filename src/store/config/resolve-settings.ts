@@ -45,6 +45,7 @@ export function resolveSettings(
   const { server, autoCompaction, ignored: _, ...groups } = settings;
   const { member, maintenance, auth } = groups;
   const { name, peerUrls } = member;
+  const { srvDomain, srvName } = groups.discovery;
   const features = server.featureGates.enabled;
   const isLogStructured = program === "etcd" || structuredLogFlags.some((flag) => texts.has(flag));
   return {
@@ -83,6 +84,7 @@ export function resolveSettings(
       bcryptCost: isBcryptCost(auth.bcryptCost) ? auth.bcryptCost : defaultBcryptCost,
     },
     discovery: resolveDiscovery(groups.discovery),
+    srvDiscovery: srvDomain === "" ? undefined : { domain: srvDomain, suffix: srvName },
     tracing: resolveTracing(groups.tracing),
     log: resolveLogSettings(groups.log, isLogStructured),
   };

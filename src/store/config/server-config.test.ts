@@ -187,10 +187,7 @@ test("rejects inconsistent settings", async () => {
     [["--initial-cluster=a=http://b"], 'URL address does not have the form "host:port": http://b'],
     [["--initial-cluster=a=http://b:1/c"], "URL must not contain a path"],
     [["--discovery-endpoints=http://a:1"], "both --discovery-token and --discovery-endpoints"],
-    [
-      ["--discovery-srv=example.com"],
-      "--discovery (etcd 2) and --discovery-srv (DNS) are not supported",
-    ],
+    [["--discovery=https://example.com/a"], "--discovery (etcd 2) is not supported"],
     [["--discovery-srv=a", "--initial-cluster=a=http://b:1"], "multiple discovery or bootstrap"],
     [["--peer-cert-file=x"], "--peer-cert-file and --peer-key-file must be given together"],
     [["--listen-peer-urls=https://127.0.0.1:1"], "must be provided for peer url"],

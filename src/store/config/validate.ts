@@ -127,8 +127,8 @@ function checkTiming({ heartbeatMs, electionTimeoutMs }: ServerConfig["member"])
 }
 
 /**
- * Checks that at most one supported source defines the initial members: --initial-cluster or v3
- * discovery.
+ * Checks that at most one supported source defines the initial members: --initial-cluster, DNS
+ * or v3 discovery.
  */
 function checkDiscovery(
   { token, endpoints, v2Url, srvDomain }: FlagSettings["discovery"],
@@ -148,9 +148,9 @@ function checkDiscovery(
   if (endpoints.some((endpoint) => endpoint.trim() === "")) {
     throw new ConfigError("--discovery-endpoints must not contain empty endpoints");
   }
-  if (v2Url !== "" || srvDomain !== "") {
-    throw new ConfigError("--discovery (etcd 2) and --discovery-srv (DNS) are not supported", {
-      hint: "List all members of a new cluster in --initial-cluster, or use --discovery-token and --discovery-endpoints.",
+  if (v2Url !== "") {
+    throw new ConfigError("--discovery (etcd 2) is not supported", {
+      hint: "List all members of a new cluster in --initial-cluster, or use --discovery-srv, or --discovery-token and --discovery-endpoints.",
     });
   }
 }

@@ -9,7 +9,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
 import type { Transport } from "../peer/types.ts";
 import type { DatabaseFiles } from "../storage/database-files.ts";
-import type { BootstrapOptions, Discover } from "./membership/bootstrap.ts";
+import type { BootstrapOptions, Discover, ListMembers } from "./membership/bootstrap.ts";
 import type { MemberReplica } from "./replica.ts";
 import type { ReplicaOptions } from "./replica-options.ts";
 
@@ -81,6 +81,8 @@ export interface MemberDependencies {
   readonly lookUpHost?: (name: string) => Promise<string>;
   /** Gets the initial members from a discovery service. Without it, `initialCluster` lists them. */
   readonly discover?: Discover;
+  /** Gets the initial members from DNS. It is called only if the member has no data. */
+  readonly listMembers?: ListMembers;
   /**
    * The source of randomness for election timeouts. By default it is seeded from the member id and
    * the time.

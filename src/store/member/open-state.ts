@@ -282,9 +282,17 @@ function runBootstrap(
   dependencies: MemberDependencies,
   joinedAs?: bigint,
 ): Promise<BootstrapState> {
-  const { peerClient = noPeerClient, lookUpHost = unreachable, discover } = dependencies;
+  const {
+    peerClient = noPeerClient,
+    lookUpHost = unreachable,
+    discover,
+    listMembers,
+  } = dependencies;
   const version = etcdServerVersion;
-  return bootstrapMember({ ...options, version, joinedAs }, { peerClient, lookUpHost, discover });
+  return bootstrapMember(
+    { ...options, version, joinedAs },
+    { peerClient, lookUpHost, discover, listMembers },
+  );
 }
 
 function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {

@@ -43,6 +43,7 @@ export class PeerNetwork {
   readonly #dialer: PeerDialer;
   readonly #client: HttpPeerClient;
   #tls: PeerTls;
+  #serverName: string | undefined;
   #transport: PeerTransport | undefined;
   #pages: PeerEndpoints | undefined;
   #certificates: FileReloader<PeerTls> | undefined;
@@ -100,11 +101,10 @@ export class PeerNetwork {
   }
 
   /** The network dependencies that `openMember` needs. */
-  get dependencies(): Pick<MemberDependencies, "createTransport" | "peerClient" | "lookUpHost"> {
+  get dependencies(): Pick<MemberDependencies, "createTransport" | "peerClient"> {
     return {
       createTransport: (facts) => this.#createTransport(facts),
       peerClient: this.#client,
-      lookUpHost: async (name) => (await systemHostNames.addressesOf(name))[0] as string,
     };
   }
 
@@ -117,6 +117,12 @@ export class PeerNetwork {
 
   get metrics(): PeerMetrics | undefined {
     return this.#transport?.metrics;
+  }
+
+  /** Verifies the other members' certificates against `name` instead of the hosts in their URLs. */
+  expectServerName(name: string): void {
+    this.#serverName = name.replace(/\.$/, "");
+    this.#useCertificates(this.#tls);
   }
 
   /** Starts serving the peer HTTP endpoints. Until this is called, they respond with 503. */
@@ -148,6 +154,11 @@ export class PeerNetwork {
     this.#listeners.push({ listener, secure });
   }
 
+  #dialTls(): PeerTls["client"] {
+    const servername = this.#serverName;
+    return servername === undefined ? this.#tls.client : { ...this.#tls.client, servername };
+  }
+
   #listenTls(): PeerListenTls | undefined {
     const tls = this.#tls;
     if (tls.server === undefined) return undefined;
@@ -163,7 +174,7 @@ export class PeerNetwork {
     const localAddress = this.#config.peerLocalAddress;
     const identity = { memberId, clusterId, peerUrls, serverVersion };
     const transport = new PeerTransport(
-      { identity, tls: this.#tls.client, localAddress },
+      { identity, tls: this.#dialTls(), localAddress },
       {
         clock: this.#clock,
         disk: this.#disk,
@@ -194,8 +205,8 @@ export class PeerNetwork {
 
   #useCertificates(fresh: PeerTls): void {
     this.#tls = fresh;
-    this.#dialer.setTls(fresh.client);
-    this.#transport?.setTls(fresh.client);
+    this.#dialer.setTls(this.#dialTls());
+    this.#transport?.setTls(this.#dialTls());
     const tls = this.#listenTls();
     for (const { listener, secure } of this.#listeners) {
       if (secure && tls) listener.setTls(tls);

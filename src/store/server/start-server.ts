@@ -23,11 +23,11 @@ import { ServerTls } from "../config/tls/server-tls.ts";
 import { hasOlderData, refuseOlderMember } from "../member/compat/format-one.ts";
 import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
 import { watchLogFolder } from "../member/member-folders.ts";
-import type { Discover } from "../member/membership/bootstrap.ts";
-import { discoverMembers, type Registry } from "../member/membership/discovery.ts";
+import type { Registry } from "../member/membership/discovery.ts";
 import { type MemberOptions, type OpenedMember, openMember } from "../member/open-member.ts";
 import type { MemberReplica } from "../member/replica.ts";
 import { CommandField } from "../member/replica-types.ts";
+import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { readTokenKeys } from "./member-auth.ts";
 import { MemberRemovedError } from "./member-removed-error.ts";
@@ -80,29 +80,6 @@ const mebibyte = 1024 * 1024;
 const maxKeptLogBytes = 64 * mebibyte;
 
 /**
- * Returns a function that finds the initial members through the service at --discovery-endpoints.
- */
-function discoveryFor(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
-  return async (own, id) => {
-    if (options.openRegistry === undefined)
-      throw new Error("discovery is not available in an embedded member");
-    const { token, endpoints } = settings;
-    const fields = { "discovery-token": token, "discovery-endpoints": endpoints.join(",") };
-    const logger = log.named("v3discovery/discovery", fields);
-    logger.info("Bootstrapping cluster using v3 discovery.");
-    const registry = await options.openRegistry(settings);
-    const dependencies = {
-      registry,
-      token,
-      clock: systemClock,
-      log: logger,
-      signal: options.signal,
-    };
-    return discoverMembers(own, id, dependencies).finally(() => registry.close());
-  };
-}
-
-/**
  * Resolves when the member is serving clients. If the start fails, it closes everything that it
  * opened and rejects.
  */
@@ -132,20 +109,24 @@ export async function startServer(
     network: await openPeerNetwork(config, disk, log, clock, options),
   };
   try {
-    components.member = await openMember(memberOptions(config, options.memory === true), {
-      clock,
-      uptimeMs: () => uptime() * 1000,
-      disk,
-      logger: log,
-      beforeOpening: () => prepareConversion(config, disk),
-      ...(config.discovery && { discover: discoveryFor(config.discovery, log, options) }),
-      trace: (line) => log.named("raft/raw-node").info(line),
-      ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
-        checkData: (replica) =>
-          createMaintenance(replica, config, log, components).checkBeforeServing(),
+    const { openRegistry, signal } = options;
+    const sources = { log, network: components.network, openRegistry, signal };
+    components.member = await withBootstrapLookups(config, sources, (lookups) =>
+      openMember(memberOptions(config, options.memory === true), {
+        clock,
+        uptimeMs: () => uptime() * 1000,
+        disk,
+        logger: log,
+        beforeOpening: () => prepareConversion(config, disk),
+        ...lookups,
+        trace: (line) => log.named("raft/raw-node").info(line),
+        ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
+          checkData: (replica) =>
+            createMaintenance(replica, config, log, components).checkBeforeServing(),
+        }),
+        ...components.network?.dependencies,
       }),
-      ...components.network?.dependencies,
-    });
+    );
     const { replica } = components.member;
     warnOfSlowApplies(replica, config, log);
     const failure = failureOf(components.member);
@@ -178,7 +159,7 @@ export async function startServer(
       withRealPort(url, config, clientUrls),
     );
     const publishing = replica.publish({ name: config.member.name, clientUrls: advertised });
-    await Promise.race([publishing, failure, abortOf(options.signal)]);
+    await Promise.race([publishing, failure, abortOf(signal)]);
     await components.member.finishTakeover();
     components.maintenance = createMaintenance(replica, config, log, components);
     components.maintenance.start();
@@ -242,6 +223,7 @@ async function openPeerNetwork(
 ): Promise<PeerNetwork | undefined> {
   const needsPeers =
     config.requiresPeerListener ||
+    config.srvDiscovery !== undefined ||
     config.member.initialCluster.length > 1 ||
     config.member.clusterState === "existing";
   if (!needsPeers && (memory || embedded)) return undefined;

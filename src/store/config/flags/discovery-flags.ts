@@ -1,5 +1,5 @@
-// The flags for v3 discovery, in which the members of a new cluster find each other through an
-// existing cluster.
+// The flags for discovery, in which the members of a new cluster find each other through an existing
+// cluster (v3 discovery) or through DNS SRV records.
 
 import { boolean, converted, duration, list, text } from "./flag.ts";
 
@@ -53,11 +53,16 @@ export const discoveryFlags = {
   v2Url: text(
     "discovery",
     "",
-    "URL for etcd's v2 discovery. Not supported: the member refuses to start if it is set.",
+    "URL for etcd's v2 discovery. Not supported: a member without data refuses to start if it is set.",
   ),
   srvDomain: text(
     "discovery-srv",
     "",
-    "Domain for DNS SRV discovery. Not supported: the member refuses to start if it is set.",
+    "Domain whose DNS SRV records _etcd-server-ssl._tcp and _etcd-server._tcp list the members, in place of --initial-cluster.",
+  ),
+  srvName: text(
+    "discovery-srv-name",
+    "",
+    "Suffix of the service names for --discovery-srv, as in _etcd-server-NAME._tcp.",
   ),
 };

@@ -33,11 +33,6 @@ export const ignoredFlags = {
     'Action to take when discovery fails. Only "exit" is accepted.',
   ),
   discoveryProxy: text("discovery-proxy", "", "HTTP proxy for requests to the discovery service."),
-  discoverySrvName: text(
-    "discovery-srv-name",
-    "",
-    "Suffix of the service name in DNS SRV queries.",
-  ),
   v2Deprecation: choice(
     "v2-deprecation",
     ["write-only", "write-only-drop-data", "gone"],

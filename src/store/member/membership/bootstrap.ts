@@ -45,7 +45,14 @@ export interface BootstrapDependencies {
    * this member.
    */
   readonly discover?: Discover | undefined;
+  /**
+   * Gets the members from DNS in place of `initialCluster`. Unlike `discover`, it also serves a
+   * member that joins a running cluster.
+   */
+  readonly listMembers?: ListMembers | undefined;
 }
+
+export type ListMembers = (own: NamedMember) => Promise<readonly NamedMember[]>;
 
 export type Discover = (own: NamedMember, id: bigint) => Promise<readonly NamedMember[]>;
 
@@ -91,9 +98,12 @@ const hints = {
  * invalid or conflict with the running cluster.
  */
 export async function bootstrapMember(
-  options: BootstrapOptions,
+  flags: BootstrapOptions,
   dependencies: BootstrapDependencies,
 ): Promise<BootstrapState> {
+  const { name, peerUrls } = flags;
+  const listed = await dependencies.listMembers?.({ name, peerUrls });
+  const options = { ...flags, initialCluster: listed ?? flags.initialCluster };
   if (options.clusterState === "existing") return joinCluster(options, dependencies);
   return createCluster(options, dependencies);
 }
