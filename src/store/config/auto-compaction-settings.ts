@@ -12,7 +12,7 @@ const hourMs = 3_600_000;
  * ConfigError if the retention is invalid.
  */
 export function resolveAutoCompaction({ mode, retention: text }: FlagSettings["autoCompaction"]) {
-  const count = /^\+?\d+$/.test(text) ? Number(text) : undefined;
+  const count = /^(\+?\d+)?$/.test(text) ? Number(text) : undefined;
   const fitsMode = mode === "periodic" || (count !== undefined && Number.isSafeInteger(count));
   const unit = mode === "periodic" ? hourMs : 1;
   const retention = count === undefined ? parseDuration(text) : count * unit;

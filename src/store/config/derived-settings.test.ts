@@ -2,9 +2,9 @@
 
 import { expect, test } from "vitest";
 import { parseFeatureGates } from "./flags/feature-gates.ts";
+import type { FlagTexts } from "./flags/flag-table.ts";
 import { loggableArguments } from "./flags/loggable-settings.ts";
 import { buildServerConfig } from "./server-config.ts";
-import type { FlagTexts } from "./sources/arguments.ts";
 
 const build = (texts: Record<string, string>) =>
   buildServerConfig("etcd", new Map(Object.entries(texts)) as FlagTexts);

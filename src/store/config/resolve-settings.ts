@@ -5,13 +5,12 @@ import { defaultBcryptCost, isBcryptCost } from "./auth-token.ts";
 import { resolveAutoCompaction } from "./auto-compaction-settings.ts";
 import { ConfigError } from "./config-error.ts";
 import { resolveDiscovery } from "./discovery-settings.ts";
-import type { FlagName, FlagSettings } from "./flags/flag-table.ts";
+import type { FlagName, FlagSettings, FlagTexts } from "./flags/flag-table.ts";
 import { flushDelayIntervals } from "./flags/member-flags.ts";
 import { defaultDataDirs } from "./flags/server-flags.ts";
 import { defaultNativeUrls, isWildcard, type ListenUrl } from "./listen-url.ts";
 import { localAddressFrom } from "./local-address.ts";
 import { resolveLogSettings } from "./log-settings.ts";
-import type { FlagTexts } from "./sources/arguments.ts";
 import { resolveTracing } from "./tracing-settings.ts";
 
 /** The running command: `portal server`, or the drop-in replacement for the etcd binary. */

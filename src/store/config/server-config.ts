@@ -2,14 +2,19 @@
 // etcd's defaults and precedence.
 
 import { ConfigError } from "./config-error.ts";
-import { type FlagName, flags, readFlagSettings } from "./flags/flag-table.ts";
+import { type FlagName, type FlagTexts, flags, readFlagSettings } from "./flags/flag-table.ts";
 import { isIgnoredFlag } from "./flags/ignored-flags.ts";
 import { translateLegacyFlags } from "./flags/legacy-flags.ts";
 import { type LoggableSettings, loggableSettings } from "./flags/loggable-settings.ts";
 import { type Program, resolveSettings, type ServerConfig } from "./resolve-settings.ts";
 import {
+  buildLeniently,
+  hasData,
+  toleratedWarning,
+  withoutUnusedTlsFiles,
+} from "./restart-settings.ts";
+import {
   environmentName,
-  type FlagTexts,
   parseArguments,
   parseEnvironment,
   type RawFlagTexts,
@@ -44,7 +49,8 @@ export async function parseServerConfig(
   argv: readonly string[],
   environment: Readonly<Record<string, string | undefined>>,
 ): Promise<ParsedConfig | "help" | "version"> {
-  const commandLine = parseArguments(argv);
+  const deferred: ConfigError[] = [];
+  const commandLine = parseArguments(argv, deferred);
   if (commandLine.request !== undefined) return commandLine.request;
   const path =
     commandLine.configFile ||
@@ -53,7 +59,7 @@ export async function parseServerConfig(
   let texts: RawFlagTexts;
   if (path !== "") {
     const { readConfigFile } = await import("./sources/config-file.ts");
-    const file = readConfigFile(path);
+    const file = readConfigFile(path, deferred);
     texts = file.texts;
     warnings.push(...file.warnings);
     if (commandLine.texts.size > 0) {
@@ -61,12 +67,14 @@ export async function parseServerConfig(
       warnings.push(`${names} ignored: the settings come from ${path}`);
     }
   } else {
-    const variables = parseEnvironment(environment, commandLine.texts);
+    const variables = parseEnvironment(environment, commandLine.texts, deferred);
     warnings.push(...variables.warnings);
     checkShadowedVariables(program, variables.shadowed, warnings);
     texts = new Map([...variables.texts, ...commandLine.texts]);
   }
   const current = translateLegacyFlags(texts, warnings);
+  if (deferred.length > 0 && !hasData(program, current)) throw deferred[0];
+  warnings.push(...deferred.map(toleratedWarning));
   const built = buildServerConfig(program, current, { fromFile: path !== "" });
   return { ...built, warnings: [...warnings, ...built.warnings] };
 }
@@ -98,9 +106,31 @@ function checkShadowedVariables(
  */
 export function buildServerConfig(
   program: Program,
-  texts: FlagTexts,
+  given: FlagTexts,
   { fromFile = false }: { readonly fromFile?: boolean } = {},
 ): ParsedConfig {
+  const texts = withoutSampleCluster(given);
+  if (!hasData(program, texts)) return buildStrictly(program, texts, fromFile);
+  const tolerated: string[] = [];
+  const built = buildLeniently(texts, (one) => buildStrictly(program, one, fromFile), tolerated);
+  const config = withoutUnusedTlsFiles(built.config, texts);
+  return { ...built, config, warnings: [...tolerated, ...built.warnings] };
+}
+
+/**
+ * Sample files spell out etcd's default for --initial-cluster. Like etcd, treat that value as unset if
+ * the member has another name or uses discovery.
+ */
+function withoutSampleCluster(texts: FlagTexts): FlagTexts {
+  const isOverridden =
+    (texts.get("name") || "default") !== "default" ||
+    texts.get("discovery-srv") ||
+    texts.get("discovery-endpoints");
+  const isSample = texts.get("initial-cluster") === "default=http://localhost:2380";
+  return isSample && isOverridden ? new Map(texts).set("initial-cluster", "") : texts;
+}
+
+function buildStrictly(program: Program, texts: FlagTexts, fromFile: boolean): ParsedConfig {
   const settings = readFlagSettings(texts);
   if (settings.ignored.discoveryFallback === "proxy" && !fromFile) {
     throw new ConfigError(

@@ -3,11 +3,10 @@
 
 import { authWarnings } from "./auth-token.ts";
 import { ConfigError } from "./config-error.ts";
-import type { FlagSettings } from "./flags/flag-table.ts";
+import type { FlagSettings, FlagTexts } from "./flags/flag-table.ts";
 import { maxElectionTimeoutMs, minHeartbeatsPerElection } from "./flags/member-flags.ts";
 import { isIpAddress, type ListenUrl } from "./listen-url.ts";
 import type { ServerConfig } from "./resolve-settings.ts";
-import type { FlagTexts } from "./sources/arguments.ts";
 import {
   cipherSuiteNames,
   unavailableCipherSuites,

@@ -43,6 +43,9 @@ type DeclaredName = { [Group in keyof Groups]: NamesOf<Groups[Group]["flags"]> }
 /** The name of a flag of `portal server`, without the leading dashes, for example "data-dir". */
 export type FlagName = keyof typeof flags;
 
+/** The texts of the flags that are set. */
+export type FlagTexts = ReadonlyMap<FlagName, string>;
+
 /**
  * The setting that each flag yields, by group, before settings that depend on each other are
  * resolved.
@@ -65,7 +68,7 @@ export function isFlagName(name: string): name is FlagName {
 }
 
 /** Reads the settings of all groups. A flag that is absent from `texts` takes its default. */
-export function readFlagSettings(texts: ReadonlyMap<FlagName, string>): FlagSettings {
+export function readFlagSettings(texts: FlagTexts): FlagSettings {
   const entries = Object.entries(flagGroups).map(([key, group]) => [
     key,
     readSettings<FlagTable>(group.flags, texts),

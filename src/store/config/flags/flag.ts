@@ -65,7 +65,10 @@ export function boolean<Name extends string>(name: Name, defaultValue: boolean, 
   return defineFlag(name, "boolean", String(defaultValue), help, parseBoolean);
 }
 
-/** Declares an integer that must be at least `min`. */
+/**
+ * Declares an integer that must be at least `min`. A 64-bit value that a number cannot hold, which is
+ * usually meant as no limit, is reduced to the largest one that it can.
+ */
 export function number<Name extends string>(
   name: Name,
   defaultValue: number,
@@ -73,12 +76,12 @@ export function number<Name extends string>(
   min = 0,
 ) {
   return defineFlag(name, "number", String(defaultValue), help, (value) => {
-    const isWhole = /^([+-]?\d+(_\d+)*|0x[\da-f]+)$/i.test(value);
+    const isWhole = /^([+-]?\d+(_\d+)*|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i.test(value);
     const parsed = isWhole ? Number(value.replaceAll("_", "")) : Number.NaN;
-    if (!Number.isSafeInteger(parsed) || parsed < min) {
+    if (!(parsed >= min && parsed <= 2 ** 64)) {
       throw new FlagValueError(`it must be a whole number, ${min} or more`);
     }
-    return parsed;
+    return Math.min(parsed, Number.MAX_SAFE_INTEGER);
   });
 }
 

@@ -35,7 +35,7 @@ export const ignoredFlags = {
   discoveryProxy: text("discovery-proxy", "", "HTTP proxy for requests to the discovery service."),
   v2Deprecation: choice(
     "v2-deprecation",
-    ["write-only", "write-only-drop-data", "gone"],
+    ["write-only", "write-only-skip-check", "write-only-drop-data", "gone"],
     "Deprecation phase of the v2 store. Deprecated in etcd.",
   ),
 };
@@ -60,6 +60,8 @@ export const obsoleteFlags: ReadonlySet<string> = new Set([
   "peer-election-timeout",
   "retry-interval",
   "snapshot",
+  "test.coverprofile",
+  "test.outputdir",
   "v",
   "vv",
 ]);

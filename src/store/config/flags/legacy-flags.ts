@@ -41,6 +41,7 @@ export const legacyFlags: Readonly<Record<string, LegacyFlag>> = {
     successor: (value) => ["log-level", anyBoolean.read(value) ? "debug" : "info"],
   },
   "enable-v2": anyBoolean,
+  "next-cluster-version-compatible": anyBoolean,
   "ca-file": replacedBy("--trusted-ca-file with --client-cert-auth"),
   "peer-ca-file": replacedBy("--peer-trusted-ca-file with --peer-client-cert-auth"),
   proxy: replacedBy("the command `gateway start` or `grpc-proxy start`"),

@@ -4,15 +4,20 @@
 
 import { ConfigError, nearest } from "../config-error.ts";
 import { FlagValueError } from "../flags/flag.ts";
-import { type FlagName, flagNames } from "../flags/flag-table.ts";
+import { flagNames } from "../flags/flag-table.ts";
 import { obsoleteFlags } from "../flags/ignored-flags.ts";
 import { anyFlag, type FlagSyntax, legacyFlag } from "../flags/legacy-flags.ts";
+import { replacementOf } from "../restart-settings.ts";
 import { normalizeFlagValue } from "./normalize-flag-value.ts";
-
-export type FlagTexts = ReadonlyMap<FlagName, string>;
 
 /** Flag values keyed by the names that the user wrote, which may be legacy names. */
 export type RawFlagTexts = ReadonlyMap<string, string>;
+
+/**
+ * Collects the errors that do not stop a member which has data. The caller decides about them once
+ * it knows the data directory. Without such a list, they are thrown.
+ */
+export type DeferredErrors = ConfigError[] | undefined;
 
 export interface ParsedArguments {
   readonly texts: RawFlagTexts;
@@ -23,12 +28,16 @@ export interface ParsedArguments {
 }
 
 /** Parses the command line. Throws a ConfigError for an unknown flag or an invalid value. */
-export function parseArguments(argv: readonly string[]): ParsedArguments {
+export function parseArguments(
+  argv: readonly string[],
+  deferred?: DeferredErrors,
+): ParsedArguments {
   const texts = new Map<string, string>();
   const warnings: string[] = [];
   let configFile = "";
   for (let at = 0; at < argv.length; at++) {
     const argument = argv[at]!;
+    if (argument === "--" && at === argv.length - 1) break;
     const match = /^--?([^-=][^=]*)(?:=(.*))?$/s.exec(argument);
     if (!match) {
       const hint = argument.includes("=") ? "Flags start with two dashes: --name=value." : "";
@@ -54,10 +63,13 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
     }
     value = normalizeFlagValue(name, value, `--${name}`);
     const hint = legacyFlag(name)?.migrationHint?.(value);
-    if (hint !== undefined)
-      throw new ConfigError(`--${name} has been removed`, { hint, exitCode: 2 });
-    if (flag === undefined) configFile = value;
-    else texts.set(name, checkFlagValue(flag, value, `flag -${name}`, 2));
+    if (hint !== undefined) {
+      const error = new ConfigError(`--${name} has been removed`, { hint, exitCode: 2 });
+      // etcd 3.5 never ran as a proxy in a member's directory.
+      if (name !== "proxy" || deferred === undefined) throw error;
+      deferred.push(error);
+    } else if (flag === undefined) configFile = value;
+    else setFlagValue(texts, { name, value, source: `flag -${name}`, exitCode: 2 }, deferred);
   }
   return { texts, configFile, request: undefined, warnings };
 }
@@ -73,6 +85,31 @@ export function unknownFlag(name: string): ConfigError {
     hint: near ? `Did you mean --${near}?` : "Run with --help to list the flags.",
     exitCode: 2,
   });
+}
+
+export interface FlagValue {
+  /** The name of a current or legacy flag. */
+  readonly name: string;
+  readonly value: string;
+  /** The flag, variable or key, for the error message. */
+  readonly source: string;
+  readonly exitCode: 1 | 2;
+}
+
+/** Adds a value to `texts`. If it is invalid, throws or defers a ConfigError. */
+export function setFlagValue(
+  texts: Map<string, string>,
+  { name, value, source, exitCode }: FlagValue,
+  deferred: DeferredErrors,
+): void {
+  try {
+    texts.set(name, checkFlagValue(anyFlag(name) as FlagSyntax, value, source, exitCode));
+  } catch (error) {
+    const replacement = replacementOf(name, value);
+    if (!(error instanceof ConfigError) || deferred === undefined || !replacement) throw error;
+    deferred.push(error);
+    if (replacement.text !== undefined) texts.set(name, replacement.text);
+  }
 }
 
 /**
@@ -113,6 +150,7 @@ export function environmentName(flag: string): string {
 export function parseEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
   set: RawFlagTexts,
+  deferred?: DeferredErrors,
 ): ParsedEnvironment {
   const texts = new Map<string, string>();
   const shadowed: string[] = [];
@@ -133,7 +171,7 @@ export function parseEnvironment(
     } else if (set.has(name)) {
       shadowed.push(name);
     } else {
-      texts.set(name, checkFlagValue(flag, value, variable, 1));
+      setFlagValue(texts, { name, value, source: variable, exitCode: 1 }, deferred);
     }
   }
   return { texts, shadowed, warnings };

@@ -5,7 +5,7 @@
 import { ConfigError, nearest } from "../config-error.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
 import { anyFlag, type FlagSyntax } from "../flags/legacy-flags.ts";
-import { checkFlagValue, type RawFlagTexts } from "./arguments.ts";
+import { type DeferredErrors, type RawFlagTexts, setFlagValue } from "./arguments.ts";
 import { pointsToExistingData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
 import { isMapping, yamlBoolean, yamlNumber } from "./yaml-values.ts";
@@ -68,9 +68,9 @@ export interface ParsedFile {
 }
 
 /** Reads and validates the file. Throws a ConfigError that names the file and the offending key. */
-export function readConfigFile(path: string): ParsedFile {
+export function readConfigFile(path: string, deferred?: DeferredErrors): ParsedFile {
   const { documents, repeatedKeys, remergedKeys } = readYamlFile(path, "--config-file");
-  const { texts, warnings } = parseConfigFile(documents[0], path);
+  const { texts, warnings } = parseConfigFile(documents[0], path, deferred);
   const notes = repeatedKeys.map(
     (key) => `${key} appears more than once in ${path}: using the last value`,
   );
@@ -87,7 +87,11 @@ export function readConfigFile(path: string): ParsedFile {
 }
 
 /** Extracts the flag values from a parsed YAML document. */
-export function parseConfigFile(settings: unknown, path: string): ParsedFile {
+export function parseConfigFile(
+  settings: unknown,
+  path: string,
+  deferred?: DeferredErrors,
+): ParsedFile {
   const texts = new Map<string, string>();
   const warnings: string[] = [];
   const source = settings ?? {};
@@ -107,7 +111,8 @@ export function parseConfigFile(settings: unknown, path: string): ParsedFile {
     }
     const flag = anyFlag(name) as FlagSyntax;
     const text = textOf(name, flag, parts.join(","));
-    if (text !== undefined) texts.set(name, checkFlagValue(flag, text, `${key} in ${path}`, 1));
+    if (text === undefined) return;
+    setFlagValue(texts, { name, value: text, source: `${key} in ${path}`, exitCode: 1 }, deferred);
   };
   const setSection = (key: string, value: unknown) => {
     if (value === null) return;
@@ -142,6 +147,7 @@ function unknownKey(key: string, path: string, near: string | undefined): string
 function textOf(name: string, { kind }: FlagSyntax, text: string): string | undefined {
   if (kind === "boolean") return String(yamlBoolean(text) ?? text);
   if (kind === "choice" && text === "") return undefined;
+  if (kind === "urls" && text === "" && name !== "listen-native-urls") return undefined;
   if (name === "self-signed-cert-validity" && text === "0") return undefined;
   const number = yamlNumber(kind === "text" ? text : text.replace(/^0(?=[0-7]+$)/, "0o"));
   if (Number.isNaN(number)) {
