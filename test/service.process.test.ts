@@ -101,10 +101,25 @@ test
   expect(notifications).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
 });
 
+test.runIf(has("python3")).each([
+  ["a path", ""],
+  ["an abstract name", "@"],
+])(
+  "a member without a launcher notifies a systemd socket at %s from its own pid",
+  async (_, prefix) => {
+    const { pid, notifications } = await underSystemd(
+      [process.execPath, mainScript, "server"],
+      prefix,
+    );
+    expect(notifications).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
+  },
+);
+
 test.runIf(has("python3") && has("systemd-notify"))(
-  "a member started without a launcher notifies systemd through systemd-notify",
+  "a member without a launcher and without addons notifies systemd through systemd-notify",
   async () => {
-    const { notifications } = await underSystemd([process.execPath, mainScript, "server"], "");
+    const command = [process.execPath, "--no-addons", mainScript, "server"];
+    const { notifications } = await underSystemd(command, "");
     expect(notifications.match(/READY=1/g)).toHaveLength(1);
   },
 );

@@ -1,12 +1,22 @@
-// Notifies systemd that the service is ready, alive or stopping (sd_notify(3)). The protocol needs
-// a Unix datagram socket, which Node cannot open, so bin/portal.sh passes one in. The fallback is the
-// systemd-notify program, which systemd trusts only for root or with NotifyAccess=all.
+// Notifies systemd that the service is ready, alive or stopping (sd_notify(3)). By default, systemd
+// hears only the main process, and the protocol needs a Unix datagram socket, which Node cannot open.
+// The notifier tries these ways in order:
+//
+// 1. A socket that bin/portal.sh has passed in, which needs no native addon.
+// 2. A socket that it opens through the C library.
+// 3. The systemd-notify program, which systemd trusts only for root or with NotifyAccess=all.
 
-import { writeSync } from "node:fs";
+import { closeSync, writeSync } from "node:fs";
 import type { Logger } from "../../base/log/logger.ts";
 import { type Clock, systemClock } from "../time/clock.ts";
+import { delay } from "../time/delay.ts";
 
 const maxHelperMs = 10_000;
+/** systemd's queue can be full for a moment while the machine boots. */
+const retries = { count: 50, delayMs: 100 };
+const AF_UNIX = 1;
+/** SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC */
+const socketType = 2 | 0o4000 | 0o2000000;
 
 /** Does nothing unless NOTIFY_SOCKET is set. */
 export class SystemdNotifier {
@@ -61,8 +71,12 @@ export class SystemdNotifier {
     try {
       if (this.#descriptor !== undefined) return void writeSync(Number(this.#descriptor), notice);
     } catch {
-      // The socket's queue is full, or systemd has replaced the socket. Fall back to
-      // systemd-notify.
+      // The socket's queue is full, or systemd has replaced the socket.
+    }
+    try {
+      return await sendDatagram(this.#address, notice, this.#clock);
+    } catch {
+      // The addon is missing, or the address is of a kind that only systemd-notify knows.
     }
     const { execFile } = await import("node:child_process");
     const env = { PATH: `${process.env.PATH}:/usr/bin:/bin`, NOTIFY_SOCKET: this.#address };
@@ -73,5 +87,29 @@ export class SystemdNotifier {
       if (!this.#hasWarned) this.#log.warn("failed to notify systemd", { notice, error });
       this.#hasWarned = true;
     });
+  }
+}
+
+/** Sends one datagram to a path, or to an abstract name that starts with "@". */
+async function sendDatagram(address: string, text: string, clock: Clock): Promise<void> {
+  const { callLibc } = await import("./libc.ts");
+  const family = Buffer.from(Uint16Array.of(AF_UNIX).buffer);
+  const target = Buffer.concat([family, Buffer.from(address.replace(/^@/, "\0"))]);
+  const socket = callLibc("socket", AF_UNIX, socketType, 0) | 0;
+  if (socket < 0) throw new Error("cannot open a socket");
+  try {
+    if ((callLibc("connect", socket, target, target.length) | 0) !== 0)
+      throw new Error(`cannot connect to ${address}`);
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return void writeSync(socket, text);
+      } catch (error) {
+        const isFull = (error as NodeJS.ErrnoException).code === "EAGAIN";
+        if (!isFull || attempt === retries.count) throw error;
+        await delay(clock, retries.delayMs);
+      }
+    }
+  } finally {
+    closeSync(socket);
   }
 }
