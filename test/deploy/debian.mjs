@@ -1,0 +1,164 @@
+// Takes the Debian package through its life under real systemd: install, crash, upgrade, removal and
+// purge. It is then installed beside Debian's etcd, and replaces that under etcd's own unit.
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { basename, join } from "node:path";
+import { needPackages } from "../../tools/debian-packages.mjs";
+import { root } from "../../tools/support.mjs";
+import { packaged } from "./packaged.mjs";
+import { bootMachine } from "./systemd-machine.mjs";
+
+const etcdPackages = join(root, "node_modules/.cache/portal/etcd-debs");
+
+export function download() {
+  needPackages({ runc: "runc", systemd: "/usr/lib/systemd/systemd" });
+  if (existsSync(etcdPackages)) return;
+  const cwd = `${etcdPackages}.partial`;
+  rmSync(cwd, { recursive: true, force: true });
+  mkdirSync(cwd, { recursive: true });
+  const fetch = () =>
+    execFileSync("apt-get", ["download", "etcd-server", "etcd-client"], { cwd, stdio: "pipe" });
+  try {
+    fetch();
+  } catch {
+    // The package lists may be missing or out of date.
+    spawnSync("apt-get", ["update"]);
+    fetch();
+  }
+  renameSync(cwd, etcdPackages);
+}
+
+export async function run({ checks, folder }) {
+  download();
+  const shared = join(folder, "shared");
+  cpSync(etcdPackages, shared, { recursive: true });
+  const [first, second] = ["1", "2"].map((revision) => build(shared, revision));
+  const machine = await bootMachine(folder, shared);
+  const check = (name, body) =>
+    checks.check(
+      `debian: ${name}`,
+      async () => {
+        try {
+          await body();
+        } catch (error) {
+          console.log(machine.sh("journalctl --no-pager --lines 25 | cut -c 1-300"));
+          throw error;
+        }
+      },
+      180_000,
+    );
+  try {
+    await checkLifeCycle(machine, check, first, second);
+    await checkBesideEtcd(machine, check, second);
+  } finally {
+    await machine.close();
+  }
+}
+
+/** Builds the package, and returns the command that installs it in the container. */
+function build(out, revision) {
+  const flags = ["--from", packaged(), "--out", out, "--revision", revision, "--compress", "none"];
+  const path = execFileSync(process.execPath, [join(root, "deploy/debian/build.mjs"), ...flags]);
+  return `dpkg --no-triggers --install /shared/${basename(String(path).trim())}`;
+}
+
+const get = "portal get greeting --print-value-only";
+
+async function checkLifeCycle({ sh, until }, check, install, upgrade) {
+  const show = (property) => sh(`systemctl show --value --property ${property} portal`);
+  const ready = () => until("systemctl is-active portal");
+
+  await check("the installed member serves as its own user, in a sandbox", async () => {
+    sh(install);
+    await ready();
+    assert.equal(show("UnitFileState"), "enabled");
+    assert.equal(sh("portal put greeting hello"), "OK");
+    assert.match(sh("portal member list"), /started, machine,/);
+    assert.equal(sh("stat -c '%U %a' /var/lib/portal/data"), "portal 700");
+    const process = `/proc/${show("MainPID")}`;
+    assert.equal(sh(`stat -c %U ${process}`), "portal");
+    assert.match(sh(`cat ${process}/status`), /CapBnd:\s0+\n.*NoNewPrivs:\s1\nSeccomp:\s2/s);
+    assert.match(sh(`cat ${process}/mounts`), / \/etc overlay ro,/);
+    assert.doesNotMatch(sh("journalctl --unit portal"), /"level":"(warn|error)"/);
+    assert.equal(sh("dpkg --verify portal"), "");
+  });
+
+  await check("logins and snapshots work in the sandbox", () => {
+    sh("portal user add root:secret; portal user grant-role root root; portal auth enable");
+    sh("portal --user root:secret snapshot save /tmp/saved.db");
+    sh("portal --user root:secret auth disable");
+  });
+
+  await check("systemd restarts a killed member", async () => {
+    sh(`kill -KILL ${show("MainPID")}`);
+    await until('test "$(systemctl show --value --property NRestarts portal)" = 1');
+    await ready();
+    assert.equal(sh(get), "hello");
+  });
+
+  await check("an upgrade restarts the member with its data and settings", async () => {
+    sh("echo ETCD_NAME=renamed >> /etc/default/portal");
+    const before = show("MainPID");
+    sh(upgrade);
+    await ready();
+    assert.notEqual(show("MainPID"), before);
+    assert.match(sh("portal member list"), /started, renamed,/);
+    assert.equal(sh(get), "hello");
+  });
+
+  await check("a removal stops the member, and a new install resumes it", async () => {
+    sh("dpkg --no-triggers --remove portal");
+    assert.equal(show("ActiveState"), "inactive");
+    sh(upgrade);
+    await ready();
+    assert.match(sh("portal member list"), /started, renamed,/);
+    assert.equal(sh(get), "hello");
+  });
+
+  await check("a purge deletes the settings, and says that it kept the data", () => {
+    assert.match(sh("dpkg --no-triggers --purge portal"), /\/var\/lib\/portal .* were kept/);
+    assert.equal(sh("find /etc/default /etc/systemd /var/cache -name 'portal*'"), "");
+    assert.equal(sh("stat -c %U /var/lib/portal/data/member/wal"), "portal");
+  });
+}
+
+async function checkBesideEtcd({ sh, until }, check, install) {
+  await check("beside etcd's packages, the member is not started on etcd's port", async () => {
+    sh("dpkg --no-triggers --install /shared/etcd-*.deb");
+    await until("etcdctl put greeting from-etcd");
+    assert.match(sh(install), /portal.service is not enabled/);
+    sh(install);
+    assert.equal(
+      sh("systemctl is-enabled portal || systemctl is-active portal || true"),
+      "disabled\ninactive",
+    );
+    assert.equal(sh(get), "from-etcd");
+  });
+
+  await check("on other ports, it runs beside etcd with the data that the purge kept", () => {
+    sh(`echo ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2479 >> /etc/default/portal
+      echo DAEMON_ARGS=--listen-peer-urls http://127.0.0.1:2480 >> /etc/default/portal
+      systemctl enable --now portal`);
+    assert.equal(sh(`${get} --endpoints 127.0.0.1:2479`), "hello");
+    sh("systemctl stop portal");
+    assert.equal(sh("systemctl show --value --property Result portal"), "success");
+  });
+
+  await check("etcd's own unit runs the executable on etcd's data, without helper programs", () => {
+    const dropIn = [
+      "[Service]",
+      "ExecStart=",
+      "ExecStart=/usr/lib/portal/bin/etcd $DAEMON_ARGS",
+      "InaccessiblePaths=-/usr/bin/perl /usr/bin/systemd-notify",
+      "Environment=ETCD_DISCOVERY_SRV=gone.invalid",
+    ];
+    sh(`mkdir /etc/systemd/system/etcd.service.d
+      echo '${dropIn.join("\n")}' > /etc/systemd/system/etcd.service.d/portal.conf
+      systemctl daemon-reload
+      systemctl restart etcd`);
+    const pid = sh("systemctl show --value --property MainPID etcd");
+    assert.equal(sh(`readlink /proc/${pid}/exe`), "/usr/bin/portal");
+    assert.equal(sh("etcdctl get greeting --print-value-only"), "from-etcd");
+  });
+}

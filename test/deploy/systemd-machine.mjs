@@ -1,0 +1,144 @@
+// Boots this machine's systemd as process 1 of a runc container, in which packages can be installed.
+// /usr, /etc and dpkg's database are overlays, so no change reaches the real file system. The
+// container has only loopback, and none of the machine's units or generators.
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import {
+  copyFileSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const units = "/usr/lib/systemd/system";
+const capabilities =
+  "CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE SETGID SETPCAP SETUID SYS_ADMIN SYS_CHROOT SYS_PTRACE"
+    .split(" ")
+    .map((name) => `CAP_${name}`);
+const targets = {
+  "sysinit.target": "Wants=systemd-journald.service",
+  "basic.target": "Requires=sysinit.target\nAfter=sysinit.target",
+  "multi-user.target": "Requires=basic.target\nAfter=basic.target\nAllowIsolate=yes",
+  "network-online.target": "",
+  "shutdown.target": "",
+};
+
+/** Boots the container. The directory `shared` appears in it as /shared, read-only. */
+export async function bootMachine(folder, shared) {
+  const id = `portal-systemd-${process.pid}`;
+  const runc = ["--root", join(folder, "state")];
+  const log = join(folder, "console.log");
+  writeFileSync(join(folder, "config.json"), JSON.stringify(specOf(folder, shared, id)));
+  const output = openSync(log, "w");
+  const child = spawn("runc", [...runc, "run", "--bundle", folder, id], {
+    stdio: ["ignore", output, output],
+  });
+  const exited = once(child, "exit");
+  const remove = () => spawnSync("runc", [...runc, "delete", "--force", id]);
+  // This must precede the runner's listener, which removes runc's state.
+  process.prependListener("exit", remove);
+
+  /** Runs a shell script, and returns its standard output and error. Throws if it fails. */
+  const sh = (script) => {
+    const words = [...runc, "exec", id, "/bin/sh", "-ec", `exec 2>&1\n${script}`];
+    const { status, stdout, stderr } = spawnSync("runc", words, {
+      encoding: "utf8",
+      timeout: 120_000,
+    });
+    if (status !== 0) throw new Error(`\`${script}\` ended with ${status}: ${stdout}${stderr}`);
+    return stdout.trim();
+  };
+  /** Repeats a script until it succeeds. */
+  const until = async (script) => {
+    for (const deadline = performance.now() + 50_000; ; await sleep(200)) {
+      if (child.exitCode !== null) throw new Error(`systemd exited: ${readFileSync(log, "utf8")}`);
+      try {
+        return sh(script);
+      } catch (error) {
+        if (performance.now() > deadline) throw error;
+      }
+    }
+  };
+  const close = async () => {
+    process.off("exit", remove);
+    remove();
+    await exited;
+  };
+  await until("systemctl is-active multi-user.target");
+  // Images that are built for containers forbid packages to start services.
+  sh("rm -f /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d/*");
+  return { sh, until, close };
+}
+
+function specOf(folder, shared, id) {
+  const made = (name) => {
+    mkdirSync(join(folder, name), { recursive: true });
+    return join(folder, name);
+  };
+  const overlay = (path) => ({
+    destination: path,
+    type: "overlay",
+    source: "overlay",
+    options: [
+      `lowerdir=${path}`,
+      `upperdir=${made(`upper${path}`)}`,
+      `workdir=${made(`work${path}`)}`,
+    ],
+  });
+  const bind = (destination, source, mode = "rw") => ({
+    destination,
+    type: "bind",
+    source,
+    options: ["bind", mode],
+  });
+  const empty = (path) => bind(path, made(`empty${path}`));
+  const special = (destination, type, ...options) => ({ destination, type, source: type, options });
+
+  for (const name of ["bin", "sbin", "lib", "lib64"])
+    symlinkSync(`usr/${name}`, join(made("rootfs"), name));
+  for (const name of ["log", "cache"]) made(`rootfs/var/${name}`);
+  for (const [name, lines] of Object.entries(targets))
+    writeFileSync(join(made("units"), name), `[Unit]\nDefaultDependencies=no\n${lines}\n`);
+  for (const name of ["systemd-journald.service", "systemd-journald.socket"])
+    copyFileSync(join(units, name), join(folder, "units", name));
+  const hardFileLimit = Number(execFileSync("sh", ["-c", "ulimit -Hn"]));
+
+  return {
+    ociVersion: "1.0.2",
+    root: { path: "rootfs" },
+    hostname: "machine",
+    process: {
+      user: { uid: 0, gid: 0 },
+      args: ["/usr/lib/systemd/systemd", "--unit=multi-user.target"],
+      env: ["PATH=/usr/sbin:/usr/bin", "container=runc", "DEBIAN_FRONTEND=noninteractive"],
+      cwd: "/",
+      capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
+      rlimits: [{ type: "RLIMIT_NOFILE", soft: hardFileLimit, hard: hardFileLimit }],
+    },
+    mounts: [
+      special("/proc", "proc"),
+      special("/dev", "tmpfs", "mode=755"),
+      special("/dev/pts", "devpts", "newinstance", "ptmxmode=0666"),
+      special("/dev/shm", "tmpfs", "mode=1777"),
+      special("/sys", "sysfs", "ro"),
+      special("/sys/fs/cgroup", "cgroup", "rw"),
+      special("/run", "tmpfs", "mode=755"),
+      special("/tmp", "tmpfs", "mode=1777"),
+      special("/var/tmp", "tmpfs", "mode=1777"),
+      ...["/usr", "/etc", "/var/lib/dpkg"].map(overlay),
+      ...["/etc/systemd", "/usr/lib/systemd/system-generators"].map(empty),
+      bind(units, join(folder, "units")),
+      bind("/shared", shared, "ro"),
+    ],
+    linux: {
+      cgroupsPath: id,
+      namespaces: ["pid", "network", "mount", "cgroup", "ipc", "uts"].map((type) => ({ type })),
+      readonlyPaths: ["/proc/sys"],
+      resources: { devices: [{ allow: false, access: "rwm" }] },
+    },
+  };
+}
