@@ -90,7 +90,7 @@ export function withDial<Kind extends Agent>(agent: Kind, timeoutMs: number): Ki
     createConnection(options, done) {
       if (!isName(options)) return createConnection.call(agent, options);
       const { host, port, localAddress } = options;
-      // With TLS, `onread` belongs to the socket that wraps this one.
+      // With TLS, `onread` would receive ciphertext here, and Node ignores it on the wrapping socket.
       const reading = protocol === "https:" ? {} : { onread: options.onread };
       const attempt = new AbortController();
       const onTimeout = () => attempt.abort(new Error(`no connection within ${timeoutMs} ms`));

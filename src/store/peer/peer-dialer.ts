@@ -20,7 +20,10 @@ export interface PeerRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
-  /** Gives the request a connection of its own, whose received bytes go to this callback. */
+  /**
+   * Gives the request a connection of its own, whose received bytes go to this callback. The callback
+   * is not used for TLS to a host name.
+   */
   readonly onread?: OnReadOpts;
 }
 

@@ -60,6 +60,18 @@ test("members with certificates from the same CA exchange messages", async () =>
   await until(() => two.handler.messages.length === 1);
 });
 
+test("streams carry messages when the peer URLs have host names", async () => {
+  const tls = { ...dialTls(ours, [ours]), checkServerIdentity: () => undefined };
+  const one = await start(1n, listenTls(ours, [ours]), tls);
+  const two = await start(2n, listenTls(ours, [ours]), tls);
+  // Only the lowercase name is dialed without a look-up.
+  one.transport.addPeer(two.id, [two.url.replace("127.0.0.1", "LOCALHOST")]);
+  two.transport.addPeer(one.id, [one.url.replace("127.0.0.1", "LOCALHOST")]);
+  await until(() => isConnected(one) && isConnected(two));
+  one.transport.send([aMessage({ type: MessageType.heartbeat, from: 1n, to: 2n, commit: 6 })]);
+  await until(() => two.handler.messages.length === 1);
+});
+
 test("rejects peers with no certificate, an untrusted certificate or no TLS", async () => {
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours, foreign]));
   const bare = await start(2n, listenTls(ours, [ours]), dialTls(undefined, [ours]));

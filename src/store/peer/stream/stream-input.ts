@@ -1,6 +1,9 @@
 // Reads the socket of one incoming stream. Node's HTTP client parses the head of the response, and
 // the body of a rejection. The body of an accepted stream bypasses it, because two readable streams
 // and the HTTP parser cost a quiet member more CPU time per message than Raft does.
+//
+// Node ignores `onread` on a TLS socket that wraps another socket, which is how a host name is
+// dialed (src/io/net/dial.ts). Such a stream is read through the HTTP client.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { OnReadOpts } from "node:net";
@@ -22,11 +25,13 @@ export class StreamInput {
   readonly #buffer = Buffer.allocUnsafeSlow(readBufferBytes);
   readonly #body = new ChunkedBody();
   #handler: BodyHandler | undefined;
+  #readsSocket = false;
 
   /** The socket option that directs all received bytes to this object. */
   readonly onread: OnReadOpts = {
     buffer: this.#buffer,
     callback: (count) => {
+      this.#readsSocket = true;
       const start = this.#handler === undefined ? this.#passToHttp(count) : 0;
       if (start < count) this.#readBody(start, count);
       return true;
@@ -35,7 +40,8 @@ export class StreamInput {
 
   /** Passes the body to `handler`. Call it synchronously from the request's "response" event. */
   takeBody(response: IncomingMessage, handler: BodyHandler): void {
-    if (response.headers["transfer-encoding"]?.toLowerCase() === "chunked") this.#handler = handler;
+    const isChunked = response.headers["transfer-encoding"]?.toLowerCase() === "chunked";
+    if (isChunked && this.#readsSocket) this.#handler = handler;
     else response.on("data", handler.onData);
   }
 
