@@ -74,7 +74,7 @@ async function checkLifeCycle({ sh, until }, check, install, upgrade) {
     await ready();
     assert.equal(show("UnitFileState"), "enabled");
     assert.equal(sh("portal put greeting hello"), "OK");
-    assert.match(sh("portal member list"), /started, machine,/);
+    assert.equal(sh("portal member list").split(", ")[2], sh("uname -n"));
     assert.equal(sh("stat -c '%U %a' /var/lib/portal/data"), "portal 700");
     const process = `/proc/${show("MainPID")}`;
     assert.equal(sh(`stat -c %U ${process}`), "portal");

@@ -110,7 +110,6 @@ function specOf(folder, shared, id) {
   return {
     ociVersion: "1.0.2",
     root: { path: "rootfs" },
-    hostname: "machine",
     process: {
       user: { uid: 0, gid: 0 },
       args: ["/usr/lib/systemd/systemd", "--unit=multi-user.target"],
