@@ -1,6 +1,7 @@
 // The auth context, which tells a client or server how a call's connection is secured.
 
-import type { PeerCertificate } from "node:tls";
+import type { Duplex } from "node:stream";
+import type { PeerCertificate, TLSSocket } from "node:tls";
 import type { Peer } from "../grpc/types.ts";
 
 export interface AuthContext {
@@ -8,10 +9,17 @@ export interface AuthContext {
   sslPeerCertificate?: PeerCertificate;
 }
 
-export function authContextOf({ secure, certificate }: Peer): AuthContext {
-  if (!secure) return {};
-  const presented = certificate !== undefined && {
-    sslPeerCertificate: certificate as PeerCertificate,
-  };
-  return { transportSecurityType: "ssl", ...presented };
+/**
+ * Returns an empty context unless the peer presented a certificate that passed verification. The
+ * handshakes of this layer hide any other certificate with `hideUnverifiedCertificate`.
+ */
+export function authContextOf({ certificate }: Peer): AuthContext {
+  if (certificate === undefined) return {};
+  return { transportSecurityType: "ssl", sslPeerCertificate: certificate as PeerCertificate };
+}
+
+/** Keeps an application from mistaking a certificate that anyone could forge for an identity. */
+export function hideUnverifiedCertificate(socket: Duplex): void {
+  if ((socket as Partial<TLSSocket>).authorized === false)
+    Object.assign(socket, { getPeerCertificate: () => ({}) });
 }

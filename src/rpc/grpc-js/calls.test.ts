@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import * as layer from "./exports.ts";
 import {
@@ -317,6 +318,33 @@ describe("behaviour specific to the layer", () => {
     call.write("stop");
     expect(await eventsOf(call)).toEqual(["metadata", "bye", "status 0"]);
     expect(await new Promise((resolve) => call.write("late", resolve))).toBeFalsy();
+  });
+
+  it("releases an endless source that is piped into a refused upload", async () => {
+    const { client } = await start(layer, {
+      up: (_, callback) => callback({ code: 7, details: "no" }),
+    });
+    const source = new Readable({ objectMode: true, read: () => source.push("x".repeat(1_000)) });
+    await expect(
+      pipeline(
+        source,
+        client.up(() => {}),
+      ),
+    ).rejects.toThrow("7 PERMISSION_DENIED: no");
+    expect(source.destroyed).toBe(true);
+    // A message that cannot be serialized ends the call too, and must not block the pipeline.
+    await pipeline(
+      [1n, 2],
+      client.up(() => {}),
+    );
+  });
+
+  it("reports a passed deadline in the words of grpc-js", async () => {
+    const { client } = await start(layer, { one() {} });
+    for (const deadline of [0, Date.now() + 20])
+      expect((await callUnary(client, 1, { deadline })).details).toMatch(
+        /^Deadline exceeded( after \d+\.\d{3}s,(remote_addr=127|Waiting for LB pick)|$)/,
+      );
   });
 
   it("runs each handler in its own async context, and each callback in its caller's", async () => {

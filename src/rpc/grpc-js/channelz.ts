@@ -15,6 +15,26 @@ import type { handleUnaryCall, ServiceHost, UntypedServiceImplementation } from 
  */
 export const channelzRegistry = { servers: new Set<GrpcServer>(), channels: new Set<Channel>() };
 
+/** One service assigns all ids, so that they are the same for every server and every reference. */
+const service = new ChannelzService();
+const assignedIds = new WeakMap<object, number>();
+
+/** Identifies a channel or a server in the channelz service. */
+export interface ChannelzRef<Kind> {
+  kind: Kind;
+  id: number;
+  name: string;
+}
+
+/** Returns the id of a server or channel. The service does not know it if channelz is disabled. */
+export function channelzIdOf(entity: GrpcServer | Channel): number {
+  if (!assignedIds.has(entity)) {
+    service.tellOnlyOf(channelzRegistry.servers, channelzRegistry.channels);
+    assignedIds.set(entity, service.idOf(entity));
+  }
+  return assignedIds.get(entity) as number;
+}
+
 /** Returns the definition of the channelz service. */
 export function getChannelzServiceDefinition(): ServiceDefinition {
   return definitionOf(ChannelzDefinition);
@@ -22,7 +42,6 @@ export function getChannelzServiceDefinition(): ServiceDefinition {
 
 /** Returns the handlers of the channelz service. */
 export function getChannelzHandlers(): UntypedServiceImplementation {
-  const service = new ChannelzService();
   const handlers: Record<string, Untyped> = service.handlers();
   const handlerOf =
     (key: string): handleUnaryCall<unknown, unknown> =>
@@ -39,7 +58,17 @@ export function getChannelzHandlers(): UntypedServiceImplementation {
   );
 }
 
-/** Adds the channelz service to a server. */
+type AdminService = readonly [() => ServiceDefinition, () => UntypedServiceImplementation];
+
+const adminServices: AdminService[] = [[getChannelzServiceDefinition, getChannelzHandlers]];
+
+/** Adds a service to those that `addAdminServicesToServer` adds. */
+export function registerAdminService(...adminService: AdminService): void {
+  adminServices.push(adminService);
+}
+
+/** Adds the channelz service, and any registered admin services, to a server. */
 export function addAdminServicesToServer(server: ServiceHost): void {
-  server.addService(getChannelzServiceDefinition(), getChannelzHandlers());
+  for (const [getDefinition, getHandlers] of adminServices)
+    server.addService(getDefinition(), getHandlers());
 }

@@ -281,6 +281,15 @@ describe.each(libraries)("%s", (_, grpc) => {
       expect.stringContaining(address),
     );
     expect((await promisify(admin.getServers).call(admin, {})).server).not.toEqual([]);
+    // The two libraries spell the fields differently.
+    const [{ id }, { id: serverId }] = [
+      client.getChannel().getChannelzRef(),
+      server.getChannelzRef(),
+    ];
+    const found = await promisify(admin.GetChannel).call(admin, { channelId: id, channel_id: id });
+    expect(found.channel.data.target).toContain(address);
+    const own = await promisify(admin.GetServer).call(admin, { serverId, server_id: serverId });
+    expect(Number(own.server.ref.serverId ?? own.server.ref.server_id)).toBe(serverId);
   });
 
   it("reports per-call load metrics in a trailer", async () => {

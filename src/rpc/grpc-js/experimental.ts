@@ -1,12 +1,22 @@
-// The part of grpc-js's `experimental` namespace that custom resolvers need.
+// The part of grpc-js's `experimental` namespace that custom resolvers and credentials need.
 
-import type { GrpcUri, StatusOr } from "./client/targets.ts";
+import {
+  type Endpoint,
+  type StatusOr,
+  type SubchannelAddress,
+  subchannelAddressToString,
+} from "./client/targets.ts";
 import { Metadata } from "./metadata.ts";
 import type { PartialStatusObject } from "./statuses.ts";
 
+export { BackoffTimeout } from "./backoff-timeout.ts";
+export * from "./certificates/certificate-provider.ts";
+export * from "./certificates/provider-credentials.ts";
+export { registerAdminService } from "./channelz.ts";
+export type { SecureConnector, SecureConnectResult } from "./client/handshake.ts";
 export {
+  createResolver,
   type Endpoint,
-  type GrpcUri,
   type Resolver,
   type ResolverListener,
   registerResolver,
@@ -14,7 +24,9 @@ export {
   type SubchannelAddress,
   subchannelAddressToString,
 } from "./client/targets.ts";
-export { log } from "./logging.ts";
+export * from "./duration.ts";
+export { log, trace } from "./logging.ts";
+export { type GrpcUri, type HostPort, splitHostPort, uriToString } from "./target-uri.ts";
 
 export function statusOrFromValue<Value>(value: Value): StatusOr<Value> {
   return { ok: true, value };
@@ -24,10 +36,10 @@ export function statusOrFromError<Value>(status: PartialStatusObject): StatusOr<
   return { ok: false, error: { ...status, metadata: status.metadata ?? new Metadata() } };
 }
 
-export function uriToString({ scheme, authority, path }: GrpcUri): string {
-  return (
-    (scheme === undefined ? "" : `${scheme}:`) +
-    (authority === undefined ? "" : `//${authority}/`) +
-    path
-  );
+export function endpointToString({ addresses }: Endpoint): string {
+  return `[${addresses.map(subchannelAddressToString).join(", ")}]`;
+}
+
+export function endpointHasAddress({ addresses }: Endpoint, address: SubchannelAddress): boolean {
+  return addresses.map(subchannelAddressToString).includes(subchannelAddressToString(address));
 }

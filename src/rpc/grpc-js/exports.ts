@@ -81,7 +81,7 @@ export type {
   ServerMethodDefinition,
   ServiceDefinition,
 } from "./definitions.ts";
-/** The part of grpc-js's experimental API that custom resolvers need. */
+/** The part of grpc-js's experimental API that custom resolvers and credentials need. */
 export * as experimental from "./experimental.ts";
 export { setLogger, setLogVerbosity } from "./logging.ts";
 export { Metadata, type MetadataOptions, type MetadataValue } from "./metadata.ts";

@@ -26,3 +26,12 @@ export function log(severity: LogVerbosity, ...parts: unknown[]): void {
   if (severity < verbosity) return;
   ([logger.debug, logger.info][severity] ?? logger.error)?.apply(logger, parts);
 }
+
+/** Logs a library's trace message if GRPC_TRACE names its tracer. The layer itself traces nothing. */
+export function trace(severity: LogVerbosity, tracer: string, text: string): void {
+  const { GRPC_NODE_TRACE, GRPC_TRACE } = readEnvironment();
+  const tracers = (GRPC_NODE_TRACE ?? GRPC_TRACE ?? "").split(",");
+  if (tracers.includes(`-${tracer}`) || !(tracers.includes(tracer) || tracers.includes("all")))
+    return;
+  log(severity, `${new Date().toISOString()} | ${tracer} | ${text}`);
+}

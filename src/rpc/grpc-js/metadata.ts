@@ -1,9 +1,10 @@
-// The `Metadata` class of grpc-js, and its conversion to and from the transport's metadata. It may
+// The `Metadata` class of grpc-js, and its conversion to and from the transport's headers. It may
 // contain headers that the transport sets itself, because applications forward the metadata that
 // they receive. Those headers are not sent.
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http2";
 import { Metadata as TransportMetadata } from "../grpc/metadata.ts";
+import type { HeaderList } from "../http2/types.ts";
 
 export type MetadataValue = string | Buffer;
 
@@ -17,6 +18,9 @@ export interface MetadataOptions {
   cacheableRequest?: boolean;
   corked?: boolean;
 }
+
+const namePattern = /^[:0-9a-z_.-]+$/;
+const valuePattern = /^[ -~]*$/;
 
 /** The headers or trailers of a call. */
 export class Metadata {
@@ -102,7 +106,10 @@ export class Metadata {
   }
 
   toHttp2Headers(): OutgoingHttpHeaders {
-    return byName(this, (values) => values.map(textOf));
+    const headers = byName(this, (values) =>
+      values.length > 1 ? values.map(textOf) : textOf(values[0] as MetadataValue),
+    );
+    return Object.fromEntries(Object.entries(headers).filter(([name]) => !name.startsWith(":")));
   }
 
   toJSON(): Record<string, MetadataValue[]> {
@@ -118,36 +125,76 @@ export function isMetadata(value: unknown): value is Metadata {
   return (value as Metadata | undefined)?.internalRepr instanceof Map;
 }
 
+/** The headers that grpc-js removes before the application sees a header list. */
+const hiddenNames = {
+  request: new Set([
+    "accept-encoding",
+    "content-type",
+    "grpc-accept-encoding",
+    "grpc-encoding",
+    "grpc-timeout",
+    "te",
+  ]),
+  response: new Set(["grpc-accept-encoding", "grpc-encoding"]),
+  trailers: new Set(["grpc-message", "grpc-status"]),
+};
+
 /**
- * Converts received metadata. String values of the same key are joined, as node:http2 does for
- * grpc-js.
+ * Converts a received header list, and drops the entries that `Metadata.add` would reject. String
+ * values of the same key are joined, as node:http2 does for grpc-js.
  */
-export function receivedMetadata(received: TransportMetadata): Metadata {
+export function receivedMetadata(headers: HeaderList, kind: keyof typeof hiddenNames): Metadata {
   const metadata = new Metadata();
-  if (received.isEmpty) return metadata;
-  for (const [name, value] of received) {
+  const hidden = hiddenNames[kind];
+  for (let at = 0; at < headers.length; at += 2) {
+    const name = headers[at] as string;
+    const text = headers[at + 1] as string;
+    if (name[0] === ":" || hidden.has(name) || !namePattern.test(name)) continue;
+    if (name.endsWith("-bin")) {
+      for (const part of text.split(",")) metadata.add(name, Buffer.from(part, "base64"));
+      continue;
+    }
+    if (!valuePattern.test(text)) continue;
     const values = metadata.internalRepr.get(name);
-    if (values === undefined) metadata.internalRepr.set(name, [value as MetadataValue]);
-    else if (typeof value !== "string" || name === "set-cookie")
-      values.push(value as MetadataValue);
-    else values[0] += (name === "cookie" ? "; " : ", ") + value;
+    if (values === undefined) metadata.internalRepr.set(name, [text]);
+    else if (name === "set-cookie") values.push(text);
+    else if (!singleValueNames.has(name)) values[0] += (name === "cookie" ? "; " : ", ") + text;
   }
   return metadata;
 }
+
+/** The headers that matter to gRPC, among those of which node:http2 keeps only the first value. */
+const singleValueNames: ReadonlySet<string> = new Set([
+  "authorization",
+  "content-type",
+  "date",
+  "host",
+  "user-agent",
+]);
 
 /**
  * Converts metadata for sending. Returns undefined if it is empty, which lets the transport take
  * its fast path. Throws if the argument is not a `Metadata`.
  */
-export function sentMetadata(metadata: Metadata | null | undefined): TransportMetadata | undefined {
+export function sentMetadata(
+  metadata: Metadata | null | undefined,
+  kind: "request" | "response",
+): TransportMetadata | undefined {
   if (metadata === undefined || metadata === null) return undefined;
   if (!isMetadata(metadata)) throw new TypeError("Metadata must be made with new Metadata()");
   if (metadata.internalRepr.size === 0) return undefined;
   const headers: string[] = [];
   for (const [name, values] of metadata.internalRepr) {
-    if (name !== "user-agent") for (const value of values) headers.push(name, textOf(value).trim());
+    if (name === "user-agent" && kind === "request") continue;
+    // Untyped programs also pass an array of strings, or undefined, as a value.
+    for (const value of values.flat())
+      if (value !== undefined) headers.push(name, textOf(value).trim());
   }
-  return TransportMetadata.fromHeaders(headers);
+  const sent = TransportMetadata.fromHeaders(headers);
+  // The transport reserves this name, but proxies route by it and grpc-js sends it.
+  const host = kind === "request" ? metadata.internalRepr.get("host")?.[0] : undefined;
+  if (host !== undefined) sent.appendUnchecked("host", textOf(host).trim());
+  return sent;
 }
 
 function byName<Value>(
@@ -161,7 +208,7 @@ function byName<Value>(
 function checkedName(key: string, value: MetadataValue): string {
   const name = key.toLowerCase();
   const problem = findEntryError(name, value);
-  if (problem !== undefined) throw new Error(`Metadata key ${JSON.stringify(name)} ${problem}`);
+  if (problem !== undefined) throw new Error(problem);
   return name;
 }
 
@@ -170,13 +217,15 @@ function checkedName(key: string, value: MetadataValue): string {
  * accepted and sent as text, because untyped programs pass them.
  */
 function findEntryError(name: string, value: MetadataValue): string | undefined {
-  if (!/^[:0-9a-z_.-]+$/.test(name)) return "contains illegal characters";
+  if (!namePattern.test(name)) return `Metadata key "${name}" contains illegal characters`;
   if (value === undefined || value === null) return undefined;
   const isBytes = Buffer.isBuffer(value);
   if (name.endsWith("-bin"))
-    return isBytes ? undefined : 'ends with "-bin" and must have Buffer values';
-  if (isBytes) return 'does not end with "-bin" and must have String values';
-  return /^[ -~]*$/.test(value) ? undefined : "has a value that contains illegal characters";
+    return isBytes ? undefined : "keys that end with '-bin' must have Buffer values";
+  if (isBytes) return "keys that don't end with '-bin' must have String values";
+  return valuePattern.test(value)
+    ? undefined
+    : `Metadata string value "${value}" contains illegal characters`;
 }
 
 function copyOf(value: MetadataValue): MetadataValue {

@@ -38,7 +38,8 @@ type NumberOption =
   | "grpc.server_call_metric_recording"
   | "grpc.service_config_disable_resolution"
   | "grpc.use_local_subchannel_pool"
-  | "grpc-node.flow_control_window";
+  | "grpc-node.flow_control_window"
+  | "grpc-node.retry_max_attempts_limit";
 
 export interface ChannelOptions
   extends Partial<Record<TextOption, string>>,
@@ -118,7 +119,7 @@ export function numberOf(options: ChannelOptions, name: NumberOption): number | 
  * Returns a positive numeric option. Zero and negative values return undefined, which selects the
  * default.
  */
-function positiveNumberOf(options: ChannelOptions, name: NumberOption): number | undefined {
+export function positiveNumberOf(options: ChannelOptions, name: NumberOption): number | undefined {
   const amount = numberOf(options, name) ?? 0;
   return amount > 0 ? amount : undefined;
 }

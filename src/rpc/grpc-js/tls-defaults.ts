@@ -14,7 +14,3 @@ export function tlsDefaults(rootCerts: Buffer | null | undefined): SecureContext
   const ca = rootCerts ?? (rootsFile && readFileNow(rootsFile));
   return { ...(ca && { ca }), ...(ciphers && { ciphers }) };
 }
-
-export function checkBuffer(value: unknown, name: string): void {
-  if (!Buffer.isBuffer(value)) throw new TypeError(`${name} must be a Buffer`);
-}

@@ -276,6 +276,7 @@ describe("text formats", () => {
     ]);
     expect(short("dns:///c:3")).toEqual([["c", 3, undefined, undefined]]);
     expect(short("ipv4:1.2.3.4:5,6.7.8.9:10").length).toBe(2);
+    expect(short("ipv4:///1.2.3.4:5,6.7.8.9:10")).toEqual(short("ipv4:1.2.3.4:5,6.7.8.9:10"));
     expect(short("unix:///run/x.sock")[0]?.[2]).toBe("/run/x.sock");
     for (const target of ["", "host", "ftp://a:1", "a:99999", "a:b", "unix:"]) {
       expect(() => parseTargets(target)).toThrow("Cannot use target");

@@ -9,6 +9,8 @@ import { Status, type StatusCode } from "../../base/status.ts";
 export const frameHeaderBytes = 5;
 
 export interface ReadFailure {
+  /** The length that follows an invalid flag byte. */
+  readonly length?: number;
   readonly code: StatusCode;
   readonly message: string;
 }
@@ -150,7 +152,9 @@ export class MessageReader {
 
   #begin(flag: number, length: number): boolean {
     if (flag > this.#maxFlag) {
-      return this.#fail(Status.INTERNAL, `grpc: received unexpected payload format ${flag}`);
+      const message = `grpc: received unexpected payload format ${flag}`;
+      this.failure = { code: Status.INTERNAL, message, length };
+      return false;
     }
     if (length > this.#limitBytes) {
       const text = `grpc: received message larger than max (${length} vs. ${this.#limitBytes})`;

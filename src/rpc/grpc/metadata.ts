@@ -85,6 +85,11 @@ export class Metadata {
     return metadata;
   }
 
+  /** @internal Adds a header without validating it, even one that the transport reserves. */
+  appendUnchecked(name: string, value: string): void {
+    this.#entries.push(name, value);
+  }
+
   /** Returns the first value of `name`, or undefined if there is none. */
   get(name: `${string}-bin`): Uint8Array | undefined;
   get(name: string): string | undefined;

@@ -116,7 +116,10 @@ function parseTarget(target: string, defaultPort: number | undefined): Endpoint[
       return [parseHostPort(rest.replace(/^\//, ""), target, undefined, defaultPort)];
     case "ipv4":
     case "ipv6":
-      return rest.split(",").map((one) => parseHostPort(one, target, undefined, defaultPort));
+      return rest
+        .replace(/^\//, "")
+        .split(",")
+        .map((one) => parseHostPort(one, target, undefined, defaultPort));
     default:
       // This also rejects targets such as "localhost:http", whose port is not a number.
       throw invalidTarget(target, "the scheme is unknown");

@@ -122,13 +122,14 @@ export async function listen(
 export function acceptor(options: ListenOptions, dependencies: ListenDependencies = {}): Acceptor {
   const listener = new HttpListener(options, dependencies.clock ?? systemClock);
   return {
+    sessions: listener.sessions,
     accept: (stream) => listener.accept(connectionOver(stream)),
     drain: (graceMs) => listener.drain(graceMs),
     close: (graceMs) => listener.close(graceMs),
   };
 }
 
-export interface Acceptor extends Pick<Listener, "drain" | "close"> {
+export interface Acceptor extends Pick<Listener, "sessions" | "drain" | "close"> {
   /** Serves a connection. If it uses TLS, the handshake must be complete. */
   accept(stream: Duplex): void;
 }

@@ -64,10 +64,10 @@ export function callChain(
   return from(0)({ ...options, method_definition: method });
 }
 
-export function checkChoice(choice: InterceptorChoice): void {
+export function checkChoice(choice: InterceptorChoice, place = "call options"): void {
   if (choice.interceptors?.length && choice.interceptor_providers?.length) {
     throw new InterceptorConfigurationError(
-      "Cannot use both interceptors and interceptor_providers: set only one",
+      `Both interceptors and interceptor_providers were passed as ${place}. Only one of these is allowed.`,
     );
   }
 }

@@ -11,13 +11,20 @@ import type { EventEmitter } from "node:events";
 import type { StatusCode } from "../../../base/status.ts";
 import { hostOf } from "../../../base/text/address.ts";
 import type { InternalListener } from "../../grpc/client/caller-context-listener.ts";
-import type { Channel as Transport } from "../../grpc/client/channel.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
+import { parseTimeout } from "../../grpc/timeout.ts";
 import type { CallOptions, ClientCallHandle, Encoding } from "../../grpc/types.ts";
+import { findHeader } from "../../http2/header-rules.ts";
 import { afterPromises } from "../after-promises.ts";
 import { type AuthContext, authContextOf } from "../auth-context.ts";
 import { Status } from "../constants.ts";
 import type { Deadline, WriteCallback } from "../definitions.ts";
+import {
+  channelClosedDetails,
+  clientFailure,
+  controlPlaneStatus,
+  invalidTimeoutDetails,
+} from "../failure-texts.ts";
 import { Metadata, receivedMetadata, sentMetadata } from "../metadata.ts";
 import { unlimited } from "../options.ts";
 import { messageOf, type StatusObject } from "../statuses.ts";
@@ -27,7 +34,8 @@ import type {
   InterceptingListener,
   MessageContext,
 } from "./intercepting-call.ts";
-import { receivedStatus } from "./received-status.ts";
+import { ReceivedHeaders } from "./response-rules.ts";
+import type { TransportShare } from "./shared-transport.ts";
 
 export interface BytesCall extends Omit<InterceptingCallInterface, "sendMessage" | "start"> {
   start(metadata: Metadata, listener: InterceptingListener): void;
@@ -36,12 +44,13 @@ export interface BytesCall extends Omit<InterceptingCallInterface, "sendMessage"
 
 /** State shared by all calls of a channel. */
 export interface CallRoute {
-  readonly transport: Transport;
+  readonly share: TransportShare;
   readonly target: string;
   readonly authority: string;
-  readonly credentials: CallCredentials | undefined;
+  /** Returns the call credentials that the channel adds to every call. */
+  credentials(): CallCredentials | undefined;
   /**
-   * Callbacks that cancel wait-for-ready calls. The channel invokes them when it closes, because
+   * Callbacks that cancel waiting calls. The channel invokes them when it closes, because
    * its transport may stay open for other channels.
    */
   readonly waiting: Set<() => void>;
@@ -52,25 +61,15 @@ export interface CallRoute {
 export const lastMessage: MessageContext = {};
 
 const noCompressFlag = 2;
+const twoAuthorizationsDetails = '"authorization" metadata cannot have multiple values';
 const contextOptions = { requireManualDestroy: true };
 
 /**
- * Maximum number of writes that are acknowledged after the call has ended. A writer that waits for
- * its callback can continue, and an endless writer eventually stops.
+ * Writes are still acknowledged after the call has ended, as in grpc-js, so that a short upload
+ * finishes normally. They are refused once both limits are exceeded, so that an endless one stops.
  */
 const maxLateWrites = 1_024;
-
-/** Status codes that only a server may produce (gRFC A54). */
-const serverOnlyCodes: ReadonlySet<Status> = new Set([
-  Status.OK,
-  Status.INVALID_ARGUMENT,
-  Status.NOT_FOUND,
-  Status.ALREADY_EXISTS,
-  Status.FAILED_PRECONDITION,
-  Status.ABORTED,
-  Status.OUT_OF_RANGE,
-  Status.DATA_LOSS,
-]);
+const maxLateBytes = 1 << 20;
 
 export class ChannelCall implements BytesCall, InternalListener {
   readonly skipsContext = true;
@@ -87,6 +86,11 @@ export class ChannelCall implements BytesCall, InternalListener {
   #buffered: Buffer | undefined;
   #onWritten: WriteCallback | undefined;
   #lateWrites = 0;
+  #lateBytes = 0;
+  #startedMs = 0;
+  /** True if the time limit comes from a grpc-timeout entry in the metadata. */
+  #hasTimeoutEntry = false;
+  #responseHeaders: ReceivedHeaders | undefined;
   #detachFromChannel: (() => void) | undefined;
   #detachFromParent: (() => void) | undefined;
 
@@ -95,7 +99,7 @@ export class ChannelCall implements BytesCall, InternalListener {
     this.#path = path;
     this.#deadlineMs = deadlineMs;
     this.#host = host;
-    this.#credentials = route.credentials;
+    this.#credentials = route.credentials();
   }
 
   cancelWith(parent: EventEmitter): void {
@@ -105,22 +109,22 @@ export class ChannelCall implements BytesCall, InternalListener {
   }
 
   setCredentials(credentials: CallCredentials): void {
-    this.#credentials = this.#route.credentials?.compose(credentials) ?? credentials;
+    const ofChannel = this.#route.credentials();
+    this.#credentials = ofChannel ? credentials.compose(ofChannel) : credentials;
   }
 
   start(metadata: Metadata, listener: InterceptingListener): void {
     this.#context = new AsyncResource("PortalCall", contextOptions);
     this.#listener = listener;
     if (this.#status !== undefined) return this.#notifyEnd();
-    const options = this.#optionsWith(metadata);
-    if (options.timeoutMs === 0)
-      return this.cancelWithStatus(
-        Status.DEADLINE_EXCEEDED,
-        "Deadline exceeded before the call began",
-      );
-    if (options.waitForReady) this.#cancelOnChannelClose();
+    this.#startedMs = Date.now();
     try {
-      this.#handle = this.#route.transport.rawStream(this.#path, this, options);
+      const options = this.#optionsWith(metadata);
+      if (options.timeoutMs === 0)
+        return this.cancelWithStatus(Status.DEADLINE_EXCEEDED, this.#deadlineDetails());
+      const { transport } = this.#route.share;
+      if (transport.state !== "READY" || options.waitForReady) this.#cancelOnChannelClose();
+      this.#handle = transport.rawStream(this.#path, this, options);
     } catch (error) {
       this.cancelWithStatus(Status.INTERNAL, messageOf(error));
     }
@@ -129,10 +133,8 @@ export class ChannelCall implements BytesCall, InternalListener {
   sendMessageWithContext(context: MessageContext, message: Buffer): void {
     const handle = this.#handle;
     const { callback, flags = 0 } = context;
-    if (handle === undefined || this.#status !== undefined) {
-      if (callback && this.#lateWrites++ < maxLateWrites) setImmediate(callback);
-      return;
-    }
+    if (handle === undefined || this.#status !== undefined)
+      return this.#dropWrite(context, message);
     if (context === lastMessage && handle.writeLast)
       return handle.writeLast(message, 0, message.length);
     const options = flags & noCompressFlag ? { compress: false } : undefined;
@@ -165,7 +167,11 @@ export class ChannelCall implements BytesCall, InternalListener {
   }
 
   onHeaders(headers: TransportMetadata): void {
-    this.#invoke(this.#listener?.onReceiveMetadata, receivedMetadata(headers));
+    this.#responseHeaders = headers as ReceivedHeaders;
+    this.#invoke(
+      this.#listener?.onReceiveMetadata,
+      receivedMetadata(this.#responseHeaders.list, "response"),
+    );
   }
 
   onMessage(source: Buffer, start: number, end: number): void {
@@ -182,20 +188,70 @@ export class ChannelCall implements BytesCall, InternalListener {
   }
 
   onEnd(code: StatusCode, message: string, trailers: TransportMetadata): void {
-    this.#end(receivedStatus(code, message, trailers));
+    if (this.#status !== undefined) return;
+    if (trailers instanceof ReceivedHeaders) {
+      // Portal's servers omit the text "OK", which those of grpc-js send.
+      const details = code === Status.OK ? message || "OK" : message;
+      const metadata = receivedMetadata(trailers.list, "trailers");
+      return this.#end({ code: trailers.nonstandardCode ?? code, details, metadata });
+    }
+    const { target, share } = this.#route;
+    this.#end(
+      clientFailure(code, message, {
+        target,
+        policy: share.policy,
+        resolverError: share.target.resolverError,
+        encoding: findHeader(this.#responseHeaders?.list ?? [], "grpc-encoding"),
+        deadlineDetails: this.#deadlineDetails(),
+      }),
+    );
   }
 
+  #dropWrite({ callback, onRefused }: MessageContext, message: Buffer): void {
+    this.#lateWrites++;
+    this.#lateBytes += Math.max(message.length, 5);
+    if (this.#lateWrites > maxLateWrites && this.#lateBytes > maxLateBytes)
+      onRefused?.(this.#status);
+    else if (callback) setImmediate(callback);
+  }
+
+  #deadlineDetails(): string {
+    // In grpc-js it is the server that enforces such an entry, and this is the server's text.
+    if (this.#hasTimeoutEntry) return "Deadline exceeded";
+    const seconds = ((Date.now() - this.#startedMs) / 1000).toFixed(3);
+    const address = this.#handle?.peer?.address;
+    return `Deadline exceeded after ${seconds}s,${address ? `remote_addr=${address}` : "Waiting for LB pick"}`;
+  }
+
+  /** Returns the time limit that a grpc-timeout entry sets. Throws if the entry is invalid. */
+  #timeoutOfEntry(metadata: Metadata): number | undefined {
+    const entry = metadata.internalRepr.get("grpc-timeout")?.[0];
+    if (entry === undefined) return undefined;
+    // grpc-js finds the value anywhere in the text, so "300ms" works.
+    const [, count, unit] = /(\d{1,8})\s*([HMSmun])/.exec(String(entry)) ?? [];
+    const timeoutMs = parseTimeout(`${count}${unit}`);
+    if (timeoutMs === undefined) throw new Error(invalidTimeoutDetails(String(entry)));
+    this.#hasTimeoutEntry = true;
+    return timeoutMs > unlimited ? undefined : timeoutMs;
+  }
+
+  /** Throws if the metadata cannot be sent. */
   #optionsWith(metadata: Metadata): CallOptions {
     const options: { -readonly [Name in keyof CallOptions]: CallOptions[Name] } = {};
-    const sent = sentMetadata(metadata);
-    const timeoutMs = timeoutOf(this.#deadlineMs);
+    const sent = sentMetadata(metadata, "request");
+    const timeoutMs =
+      this.#deadlineMs === Number.POSITIVE_INFINITY
+        ? this.#timeoutOfEntry(metadata)
+        : timeoutOf(this.#deadlineMs);
+    const authorizations = metadata.internalRepr.get("authorization")?.length ?? 0;
+    if (authorizations > 1) throw new Error(twoAuthorizationsDetails);
     const { waitForReady } = metadata.getOptions();
     const credentials = this.#credentials;
     if (sent !== undefined) options.metadata = sent;
     if (timeoutMs !== undefined) options.timeoutMs = timeoutMs;
     if (waitForReady !== undefined) options.waitForReady = Boolean(waitForReady);
     if (credentials !== undefined)
-      options.credentials = ({ service }) => this.#authorize(credentials, service);
+      options.credentials = ({ service }) => this.#authorize(credentials, service, authorizations);
     if (this.#route.encoding !== undefined) options.encoding = this.#route.encoding;
     if (this.#host !== undefined) options.authority = this.#host;
     return options;
@@ -204,27 +260,31 @@ export class ChannelCall implements BytesCall, InternalListener {
   #cancelOnChannelClose(): void {
     const { waiting } = this.#route;
     const cancel = () => {
-      if (!this.#handle?.peer)
-        this.cancelWithStatus(Status.UNAVAILABLE, "Channel closed before call started");
+      if (!this.#handle?.peer) this.cancelWithStatus(Status.UNAVAILABLE, channelClosedDetails);
     };
     waiting.add(cancel);
     this.#detachFromChannel = () => waiting.delete(cancel);
   }
 
-  async #authorize(credentials: CallCredentials, service: string) {
+  async #authorize(credentials: CallCredentials, service: string, authorizations: number) {
     const url = `https://${hostOf(this.#host ?? this.#route.authority)}/${service}`;
     try {
-      return (
-        sentMetadata(
-          await credentials.generateMetadata({ method_name: this.#path, service_url: url }),
-        ) ?? {}
-      );
+      const generated = await credentials.generateMetadata({
+        method_name: this.#path,
+        service_url: url,
+      });
+      const sent = sentMetadata(generated, "request");
+      if (authorizations + (sent?.getAll("authorization").length ?? 0) > 1)
+        this.cancelWithStatus(Status.INTERNAL, twoAuthorizationsDetails);
+      return sent ?? {};
     } catch (error) {
       const errorCode = (error as Partial<StatusObject> | undefined)?.code;
-      const code = typeof errorCode === "number" ? errorCode : Status.UNKNOWN;
-      // Google's client libraries match this text.
-      const details = `Getting metadata from plugin failed with error: ${messageOf(error)}`;
-      this.cancelWithStatus(serverOnlyCodes.has(code) ? Status.INTERNAL : code, details);
+      const { code, details } = controlPlaneStatus(
+        typeof errorCode === "number" ? errorCode : Status.UNKNOWN,
+        // Google's client libraries match this text.
+        `Getting metadata from plugin failed with error: ${messageOf(error)}`,
+      );
+      this.cancelWithStatus(code, details);
       throw error;
     }
   }

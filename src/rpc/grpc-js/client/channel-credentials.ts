@@ -1,10 +1,15 @@
-// Channel credentials: either insecure, or TLS with optional call credentials that apply to every
-// call.
+// Channel credentials, which secure a channel's connections and may add call credentials to every
+// call. As in grpc-js, each kind supplies a connector that performs the handshake. Applications
+// extend the class to supply their own.
 
+import type { Socket } from "node:net";
 import type { ConnectionOptions, PeerCertificate, SecureContext } from "node:tls";
 import { nodeTls } from "../../../io/node-modules.ts";
-import { checkBuffer, tlsDefaults } from "../tls-defaults.ts";
+import type { ChannelOptions } from "../options.ts";
+import type { GrpcUri } from "../target-uri.ts";
+import { tlsDefaults } from "../tls-defaults.ts";
 import { CallCredentials } from "./call-credentials.ts";
+import { type SecureConnector, startTls } from "./handshake.ts";
 
 export interface VerifyOptions {
   /** Replaces the default host name check. Return an error to reject the server. */
@@ -13,21 +18,14 @@ export interface VerifyOptions {
 }
 
 /** Defines whether and how a channel uses TLS. */
-export class ChannelCredentials {
-  readonly tls: ConnectionOptions | undefined;
-  readonly callCredentials: CallCredentials | undefined;
-
-  protected constructor(tls?: ConnectionOptions, callCredentials?: CallCredentials) {
-    // Portal would never call a subclass's overrides, so the subclass would silently fail to secure
-    // the connection.
-    if (new.target !== ChannelCredentials)
-      throw new TypeError("ChannelCredentials cannot be extended: use createFromSecureContext");
-    this.tls = tls;
-    this.callCredentials = callCredentials;
-  }
+export abstract class ChannelCredentials {
+  /** The TLS options, if the credentials come from `createSsl` or `createFromSecureContext`. */
+  declare readonly tls?: ConnectionOptions | undefined;
+  /** The call credentials, if the credentials come from `compose`. */
+  declare readonly callCredentials?: CallCredentials | undefined;
 
   static createInsecure(): ChannelCredentials {
-    return new ChannelCredentials();
+    return new InsecureCredentials();
   }
 
   static createSsl(
@@ -36,10 +34,18 @@ export class ChannelCredentials {
     certChain?: Buffer | null,
     verifyOptions?: VerifyOptions,
   ): ChannelCredentials {
-    for (const [name, value] of Object.entries({ rootCerts, privateKey, certChain }))
-      if (value) checkBuffer(value, name);
-    if (!privateKey !== !certChain)
-      throw new Error("A private key and its certificate chain must be given together");
+    const named = {
+      "Root certificate": rootCerts,
+      "Private key": privateKey,
+      "Certificate chain": certChain,
+    };
+    for (const [name, value] of Object.entries(named))
+      if (value && !Buffer.isBuffer(value))
+        throw new TypeError(`${name}, if provided, must be a Buffer.`);
+    if (privateKey && !certChain)
+      throw new Error("Private key must be given with accompanying certificate chain");
+    if (certChain && !privateKey)
+      throw new Error("Certificate chain must be given with accompanying private key");
     const identity = privateKey && certChain && { key: privateKey, cert: certChain };
     const context = nodeTls().createSecureContext({ ...tlsDefaults(rootCerts), ...identity });
     return ChannelCredentials.createFromSecureContext(context, verifyOptions);
@@ -49,29 +55,127 @@ export class ChannelCredentials {
     secureContext: SecureContext,
     verifyOptions?: VerifyOptions,
   ): ChannelCredentials {
-    const { checkServerIdentity, rejectUnauthorized } = verifyOptions ?? {};
-    return new ChannelCredentials({
-      secureContext,
-      ...(checkServerIdentity && { checkServerIdentity }),
-      ...(rejectUnauthorized !== undefined && { rejectUnauthorized }),
-    });
+    return new TlsCredentials({ secureContext, ...verificationOf(verifyOptions) });
   }
 
   compose(callCredentials: CallCredentials): ChannelCredentials {
-    if (this.tls === undefined) throw new Error("Cannot compose insecure credentials");
-    return new ChannelCredentials(
-      this.tls,
-      this.callCredentials?.compose(callCredentials) ?? callCredentials,
+    if (!this._isSecure()) throw new Error("Cannot compose insecure credentials");
+    return new ComposedCredentials(this, callCredentials);
+  }
+
+  abstract _isSecure(): boolean;
+  abstract _equals(other: ChannelCredentials): boolean;
+  /** Creates the connector for a channel's connections. It must return `callCredentials` to calls. */
+  abstract _createSecureConnector(
+    target: GrpcUri,
+    options: ChannelOptions,
+    callCredentials?: CallCredentials,
+  ): SecureConnector;
+}
+
+export class InsecureCredentials extends ChannelCredentials {
+  _isSecure(): boolean {
+    return false;
+  }
+
+  _equals(other: ChannelCredentials): boolean {
+    return other instanceof InsecureCredentials;
+  }
+
+  _createSecureConnector(
+    _target: GrpcUri,
+    _options: ChannelOptions,
+    own?: CallCredentials,
+  ): SecureConnector {
+    return staticConnector(async (socket) => ({ socket, secure: false }), own);
+  }
+}
+
+class TlsCredentials extends ChannelCredentials {
+  override readonly tls: ConnectionOptions;
+
+  constructor(tls: ConnectionOptions) {
+    super();
+    this.tls = tls;
+  }
+
+  _isSecure(): boolean {
+    return true;
+  }
+
+  _equals(other: ChannelCredentials): boolean {
+    const names = ["secureContext", "checkServerIdentity", "rejectUnauthorized"] as const;
+    return (
+      other instanceof TlsCredentials && names.every((name) => this.tls[name] === other.tls[name])
     );
   }
 
-  /**
-   * Returns whether the credentials use TLS. This method is internal to grpc-js, but libraries call
-   * it.
-   */
-  _isSecure(): boolean {
-    return this.tls !== undefined;
+  _createSecureConnector(
+    target: GrpcUri,
+    options: ChannelOptions,
+    own?: CallCredentials,
+  ): SecureConnector {
+    return staticConnector((socket: Socket) => startTls(socket, this.tls, target, options), own);
   }
+}
+
+export class ComposedCredentials extends ChannelCredentials {
+  readonly channelCredentials: ChannelCredentials;
+  override readonly tls: ConnectionOptions | undefined;
+  override readonly callCredentials: CallCredentials;
+
+  constructor(channelCredentials: ChannelCredentials, callCredentials: CallCredentials) {
+    super();
+    this.channelCredentials = channelCredentials;
+    this.tls = channelCredentials.tls;
+    this.callCredentials = callCredentials;
+  }
+
+  override compose(other: CallCredentials): ChannelCredentials {
+    return new ComposedCredentials(this.channelCredentials, this.callCredentials.compose(other));
+  }
+
+  _isSecure(): boolean {
+    return true;
+  }
+
+  _equals(other: ChannelCredentials): boolean {
+    return (
+      other instanceof ComposedCredentials &&
+      this.channelCredentials._equals(other.channelCredentials) &&
+      this.callCredentials._equals(other.callCredentials)
+    );
+  }
+
+  _createSecureConnector(
+    target: GrpcUri,
+    options: ChannelOptions,
+    own?: CallCredentials,
+  ): SecureConnector {
+    const all = own ? this.callCredentials.compose(own) : this.callCredentials;
+    return this.channelCredentials._createSecureConnector(target, options, all);
+  }
+}
+
+/** Returns the TLS options for `verifyOptions`. node:tls does not accept undefined values for them. */
+export function verificationOf(verifyOptions: VerifyOptions | undefined): ConnectionOptions {
+  const { checkServerIdentity, rejectUnauthorized } = verifyOptions ?? {};
+  return {
+    ...(checkServerIdentity && { checkServerIdentity }),
+    ...(rejectUnauthorized !== undefined && { rejectUnauthorized }),
+  };
+}
+
+function staticConnector(
+  connect: SecureConnector["connect"],
+  callCredentials = CallCredentials.createEmpty(),
+): SecureConnector {
+  return {
+    connect,
+    waitForReady: async () => {},
+    getCallCredentials: () => callCredentials,
+    destroy() {},
+  };
 }
 
 /** Functions that create and combine channel and call credentials. */

@@ -3,12 +3,14 @@
 
 import { setMaxListeners } from "node:events";
 import type { ChannelState, Encoding } from "../../grpc/types.ts";
+import { type ChannelzRef, channelzIdOf } from "../channelz.ts";
 import { CompressionAlgorithms, ConnectivityState, Propagate } from "../constants.ts";
 import type { Deadline } from "../definitions.ts";
 import { type ChannelOptions, numberOf } from "../options.ts";
 import type { ServerSurfaceCall } from "../server/surface-calls.ts";
+import { isEmpty } from "./call-credentials.ts";
 import { type BytesCall, type CallRoute, ChannelCall, timeoutOf } from "./channel-call.ts";
-import { ChannelCredentials } from "./channel-credentials.ts";
+import { ChannelCredentials, ComposedCredentials } from "./channel-credentials.ts";
 import { shareTransport, type TransportShare } from "./shared-transport.ts";
 import { parseChannelTarget } from "./targets.ts";
 
@@ -21,6 +23,7 @@ export class Channel {
   readonly #share: TransportShare;
   readonly #route: CallRoute;
   readonly #closing = new AbortController();
+  readonly #writtenTarget: string;
   #isClosed = false;
 
   constructor(target: string, credentials: ChannelCredentials, options: ChannelOptions = {}) {
@@ -31,12 +34,20 @@ export class Channel {
     const parsed = parseChannelTarget(target, options);
     const algorithm = numberOf(options, "grpc.default_compression_algorithm");
     this.#target = parsed.name;
-    this.#share = shareTransport(parsed, credentials.tls, options);
+    this.#writtenTarget = target;
+    // Channels that differ only in their call credentials share a transport.
+    const composed = credentials instanceof ComposedCredentials ? credentials : undefined;
+    const share = shareTransport(parsed, composed?.channelCredentials ?? credentials, options);
+    this.#share = share;
     this.#route = {
-      transport: this.#share.transport,
+      share,
       target: parsed.name,
       authority: options["grpc.default_authority"] ?? parsed.host,
-      credentials: credentials.callCredentials,
+      credentials() {
+        const own = composed?.callCredentials;
+        const supplied = share.connector?.getCallCredentials();
+        return !supplied || isEmpty(supplied) ? own : (own?.compose(supplied) ?? supplied);
+      },
       waiting: new Set(),
       encoding: algorithm ? (CompressionAlgorithms[algorithm] as Encoding) : undefined,
     };
@@ -85,6 +96,11 @@ export class Channel {
     );
   }
 
+  /** Returns the id under which the channelz service reports this channel. */
+  getChannelzRef(): ChannelzRef<"channel"> {
+    return { kind: "channel", id: channelzIdOf(this.#share.transport), name: this.#writtenTarget };
+  }
+
   createCall(
     path: string,
     deadline: Deadline,
@@ -92,9 +108,10 @@ export class Channel {
     parent?: ServerSurfaceCall | null,
     propagateFlags?: number | null,
   ): BytesCall {
-    if (typeof path !== "string") throw new TypeError("The method of a call must be a string");
+    if (typeof path !== "string")
+      throw new TypeError("Channel#createCall: method must be a string");
     if (Number.isNaN(Number(deadline)) || typeof deadline === "string")
-      throw new TypeError("The deadline must be a number or Date");
+      throw new TypeError("Channel#createCall: deadline must be a number or Date");
     this.#throwIfClosed();
     const flags = propagateFlags ?? Propagate.DEFAULTS;
     const inherited = parent && flags & Propagate.DEADLINE ? parent.getDeadline() : deadline;

@@ -69,7 +69,12 @@ interface ClientDependencies extends InterceptorChoice {
  */
 const stateKey = Symbol("state");
 
-/** The base class of all generated clients. */
+/**
+ * The base class of all generated clients.
+ *
+ * The overloads with `this: never` cannot be called. They make a client assignable to the types of
+ * libraries that import the real grpc-js, whose `Metadata` class no other class can match.
+ */
 export class Client {
   private readonly [stateKey]: ClientDependencies;
 
@@ -82,7 +87,7 @@ export class Client {
       channelFactoryOverride,
       ...channelOptions
     } = options ?? {};
-    checkChoice({ interceptors, interceptor_providers });
+    checkChoice({ interceptors, interceptor_providers }, "options to the client constructor");
     const channel =
       channelOverride ??
       channelFactoryOverride?.(address, credentials, channelOptions) ??
@@ -94,6 +99,8 @@ export class Client {
     this[stateKey].channel.close();
   }
 
+  getChannel(this: never, ...foreign: Untyped[]): Untyped;
+  getChannel(): ChannelInterface;
   getChannel(): ChannelInterface {
     return this[stateKey].channel;
   }
@@ -114,6 +121,14 @@ export class Client {
     setImmediate(checkState);
   }
 
+  makeUnaryRequest(this: never, ...foreign: Untyped[]): Untyped;
+  makeUnaryRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    request: Request,
+    ...rest: SettingsAndCallback<Response>
+  ): ClientUnaryCall;
   makeUnaryRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,
@@ -129,6 +144,13 @@ export class Client {
     );
   }
 
+  makeClientStreamRequest(this: never, ...foreign: Untyped[]): Untyped;
+  makeClientStreamRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    ...rest: SettingsAndCallback<Response>
+  ): ClientWritableStream<Request>;
   makeClientStreamRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,
@@ -143,6 +165,14 @@ export class Client {
     );
   }
 
+  makeServerStreamRequest(this: never, ...foreign: Untyped[]): Untyped;
+  makeServerStreamRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    request: Request,
+    ...rest: Settings
+  ): ClientReadableStream<Response>;
   makeServerStreamRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,
@@ -158,6 +188,13 @@ export class Client {
     );
   }
 
+  makeBidiStreamRequest(this: never, ...foreign: Untyped[]): Untyped;
+  makeBidiStreamRequest<Request, Response>(
+    path: string,
+    serialize: Serialize<Request>,
+    deserialize: Deserialize<Response>,
+    ...rest: Settings
+  ): ClientDuplexStream<Request, Response>;
   makeBidiStreamRequest<Request, Response>(
     path: string,
     serialize: Serialize<Request>,

@@ -12,6 +12,8 @@ export interface MessageContext {
   /** Called when the next message may be sent. */
   callback?: WriteCallback;
   flags?: number;
+  /** @internal Called instead of `callback` if the call has ended and accepts no more writes. */
+  onRefused?: (status: StatusObject | undefined) => void;
 }
 
 /** Receives the inbound events of a call. */

@@ -42,9 +42,11 @@ export class MessageCall implements InterceptingCallInterface, InterceptingListe
 
   sendMessageWithContext(context: MessageContext, message: unknown): void {
     const bytes = trySerialize(this.#method.requestSerialize, message);
-    if (typeof bytes === "string")
+    if (typeof bytes === "string") {
       this.cancelWithStatus(Status.INTERNAL, `Request message serialization failure: ${bytes}`);
-    else if (this.#method.requestStream || context.callback)
+      // The ended call sends nothing, but it still answers the writer.
+      this.#call.sendMessageWithContext(context, Buffer.alloc(0));
+    } else if (this.#method.requestStream || context.callback)
       this.#call.sendMessageWithContext(context, bytes);
     else this.#request = bytes;
   }

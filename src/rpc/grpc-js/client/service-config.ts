@@ -2,6 +2,7 @@
 // specification allows.
 
 import type { ServiceConfig as TransportConfig } from "../../grpc/client/service-config.ts";
+import { isUsablePolicy } from "../balancers/policies.ts";
 import type { Status } from "../constants.ts";
 import type { Untyped } from "../definitions.ts";
 import { type ChannelOptions, numberOf } from "../options.ts";
@@ -53,11 +54,9 @@ export function standardConfig(
           : timeout,
     }),
   );
-  // Outlier detection is not implemented, so its child policy is used directly.
-  const balancers = (config.loadBalancingConfig ?? []).flatMap(
-    (one) => one.outlier_detection?.child_policy ?? one,
-  );
+  const listed = config.loadBalancingConfig ?? [];
+  const balancers = listed.filter(isUsablePolicy);
   // Fall back to pick_first if none of the listed policies is supported.
-  if (balancers.length > 0) balancers.push({ pick_first: {} });
+  if (listed.length > 0) balancers.push({ pick_first: {} });
   return { ...config, methodConfig, loadBalancingConfig: balancers } as TransportConfig;
 }

@@ -39,6 +39,8 @@ export type ClientWritableStream<Request> = ClientUnaryCall &
   WritableOf<Request> & { serialize: Serialize<Request> };
 export type ClientDuplexStream<Request, Response> = ClientWritableStream<Request> &
   ClientReadableStream<Response>;
+type RequestStream = CallControl & Writable & { readonly path: string };
+
 export type Call =
   | ClientUnaryCall
   | ClientReadableStream<Untyped>
@@ -51,6 +53,7 @@ export function createClientCall(method: ClientMethodDefinition): ClientUnaryCal
   if (!requestStream && !responseStream) return new UnaryCall();
   const Stream = requestStream ? (responseStream ? DuplexCall : WritableCall) : ReadableCall;
   return Object.assign(new Stream({ objectMode: true, write, final }), {
+    path: method.path,
     serialize: method.requestSerialize,
     deserialize: method.responseDeserialize,
   });
@@ -80,11 +83,33 @@ const WritableCall = withCallControl(Writable);
 const DuplexCall = withCallControl(Duplex);
 
 /** Implements `Writable._write`. As in grpc-js, write flags are passed in place of the encoding. */
-function write(this: CallControl, message: unknown, flags: unknown, callback: WriteCallback): void {
-  this.call?.sendMessageWithContext(
-    typeof flags === "number" ? { callback, flags } : { callback },
-    message,
-  );
+function write(
+  this: RequestStream,
+  message: unknown,
+  flags: unknown,
+  callback: WriteCallback,
+): void {
+  const onRefused = (status?: StatusObject) => stopWriter(this, status);
+  this.call?.sendMessageWithContext({ callback, onRefused, flags: Number(flags) || 0 }, message);
+}
+
+/**
+ * Stops a writer that continues long after its call has ended. A pipeline, a pipe or a loop that
+ * waits for "drain" notices that the stream is destroyed, and releases its source. Any other writer
+ * just stalls, as in grpc-js, because it might spin on writes that fail immediately.
+ */
+function stopWriter(stream: RequestStream, status: StatusObject | undefined): void {
+  if (stream.listenerCount("close") + stream.listenerCount("drain") === 0) return;
+  if (stream instanceof Readable) {
+    // A response stream has already emitted its error, but its messages may still be unread.
+    if (stream.readableLength === 0) stream.destroy();
+    else stream.once("end", () => stream.destroy());
+    return;
+  }
+  // The call's callback reports the status, so programs do not expect to need an error listener.
+  stream.on("error", () => {});
+  const error = new Error("Cannot write: the server has already ended the call");
+  stream.destroy(status?.code ? serviceError(status, stream.path) : error);
 }
 
 function final(this: CallControl, callback: WriteCallback): void {

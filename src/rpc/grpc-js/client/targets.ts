@@ -4,10 +4,25 @@
 
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { formatAddress, hostOf } from "../../../base/text/address.ts";
-import type { ResolverFactory, Resolvers } from "../../grpc/resolver/resolver.ts";
-import { parseTargets, parseTargetUri } from "../../grpc/target.ts";
+import { systemClock } from "../../../io/time/clock.ts";
+import { chooseResolver } from "../../grpc/resolver/choose-resolver.ts";
+import type {
+  ResolverFactory,
+  Resolvers,
+  Resolver as TransportResolver,
+} from "../../grpc/resolver/resolver.ts";
+import { parseTargets } from "../../grpc/target.ts";
+import { Status } from "../constants.ts";
+import { Metadata } from "../metadata.ts";
 import type { ChannelOptions } from "../options.ts";
 import { messageOf, type StatusObject } from "../statuses.ts";
+import {
+  type GrpcUri,
+  parseUri,
+  splitHostPort,
+  toTransportTarget,
+  uriToString,
+} from "../target-uri.ts";
 import { type ServiceConfig, standardConfig } from "./service-config.ts";
 
 export interface Target {
@@ -20,12 +35,12 @@ export interface Target {
   readonly resolvers?: Resolvers;
   /** The server's host name, used for certificate checks and call credentials. */
   readonly host: string;
-}
-
-export interface GrpcUri {
-  scheme?: string;
-  authority?: string;
-  path: string;
+  /** The :authority of all calls, if it differs from the address that each is sent to. */
+  readonly authority?: string | undefined;
+  /** The parsed form of `name`, which custom credentials and resolvers receive. */
+  readonly uri: GrpcUri;
+  /** The error that a custom resolver last reported, unless it has recovered. */
+  resolverError?: StatusObject | undefined;
 }
 
 export type SubchannelAddress = { host: string; port: number } | { path: string };
@@ -56,30 +71,99 @@ export function registerResolver(scheme: string, resolver: ResolverConstructor):
   registered.set(scheme.toLowerCase(), resolver);
 }
 
+/** Creates the resolver for a target, which is how a custom resolver builds on another one. */
+export function createResolver(
+  target: GrpcUri,
+  listener: ResolverListener,
+  options: ChannelOptions,
+): Resolver {
+  const CustomResolver = registered.get(target.scheme?.toLowerCase() ?? "");
+  if (CustomResolver !== undefined) return new CustomResolver(target, listener, options);
+  if (!builtInSchemes.test(target.scheme ?? ""))
+    throw new Error(`No resolver could be created for target ${uriToString(target)}`);
+  return builtInResolver(uriToString(target), listener);
+}
+
+const builtInSchemes = /^(dns|ipv4|ipv6|unix|unix-abstract)$/;
+
+/** Throws if the target is empty. */
 export function parseChannelTarget(text: string, options: ChannelOptions): Target {
-  const { scheme = "", authority = "", path = "" } = parseTargetUri(text) ?? {};
-  const CustomResolver = registered.get(scheme);
+  const written = parseUri(text);
+  if (written === undefined) throw new Error(`Could not parse target name "${text}"`);
+  const scheme = written.scheme?.toLowerCase() ?? "";
+  const hasScheme = registered.has(scheme) || builtInSchemes.test(scheme);
+  const uri = hasScheme ? written : { scheme: "dns", path: text };
+  const name = uriToString(uri);
+  // An application may also replace the resolver of the default scheme.
+  const CustomResolver = registered.get(hasScheme ? scheme : "dns");
   if (CustomResolver !== undefined) {
-    const uri = { scheme, ...(text.startsWith("//", scheme.length + 1) && { authority }), path };
     const host = hostOf(CustomResolver.getDefaultAuthority(uri));
-    return {
-      name: text,
-      address: text,
-      host,
-      resolvers: { [scheme]: adaptResolver(CustomResolver, uri, options) },
-    };
+    const resolvers: Record<string, ResolverFactory> = {};
+    const target = { name, uri, address: name, host, resolvers };
+    resolvers[hasScheme ? scheme : "dns"] = adaptResolver(CustomResolver, target, options);
+    return target;
   }
-  const name = /^(dns|ipv4|ipv6|unix|unix-abstract)$/.test(scheme) ? text : `dns:${text}`;
   try {
     // The transport would turn TLS on or off based on this scheme, overriding the credentials.
     if (/^https?:\/\//i.test(text)) throw new Error(`remove the ${scheme}:// prefix`);
-    return { name, address: text, host: parseTargets(text, 443)[0]?.host || "localhost" };
+    const address = toTransportTarget(text);
+    const [first, second] = parseTargets(address, 443);
+    return {
+      name,
+      uri,
+      address,
+      host: first?.host || "localhost",
+      authority: second && first?.authority,
+    };
   } catch (error) {
-    const unusable = failingResolver(
-      `Name resolution failed for target ${name}: ${messageOf(error)}`,
-    );
-    return { name, address: `unusable:${text}`, host: "", resolvers: { unusable } };
+    const unusable = failingResolver(targetErrorOf(uri, messageOf(error)));
+    return { name, uri, address: `unusable:${text}`, host: "", resolvers: { unusable } };
   }
+}
+
+function targetErrorOf(uri: GrpcUri, cause: string): string {
+  const { scheme, path } = uri;
+  if (scheme === "ipv4" || scheme === "ipv6") {
+    const invalid = path.split(",").find((one) => !splitHostPort(one)?.host);
+    return `Failed to parse ${scheme} address ${invalid ?? path}`;
+  }
+  if (splitHostPort(path) === null) return `Failed to parse DNS address ${uriToString(uri)}`;
+  return `Name resolution failed for target ${uriToString(uri)}: ${cause}`;
+}
+
+/** Presents one of the transport's resolvers as a resolver of grpc-js. */
+function builtInResolver(name: string, listener: ResolverListener): Resolver {
+  const report = (result: StatusOr<Endpoint[]>) => process.nextTick(listener, result, {}, null, "");
+  const onFailed = () => {
+    const details = `Name resolution failed for target ${name}`;
+    report({ ok: false, error: { code: Status.UNAVAILABLE, details, metadata: new Metadata() } });
+  };
+  const endpointOf = ({ address }: { address: string }): Endpoint => ({
+    addresses: parseTargets(address).map(({ host, port, path }) =>
+      path === undefined ? { host, port } : { path },
+    ),
+  });
+  let running: TransportResolver | undefined;
+  return {
+    updateResolution() {
+      if (running !== undefined) return running.resolveNow();
+      try {
+        running = chooseResolver(toTransportTarget(name))(
+          {
+            onResolved: ({ endpoints }) => report({ ok: true, value: endpoints.map(endpointOf) }),
+            onFailed,
+          },
+          { clock: systemClock, random: Math.random },
+        );
+      } catch {
+        onFailed();
+      }
+    },
+    destroy() {
+      running?.close();
+      running = undefined;
+    },
+  };
 }
 
 export function subchannelAddressToString(address: SubchannelAddress): string {
@@ -88,9 +172,10 @@ export function subchannelAddressToString(address: SubchannelAddress): string {
 
 function adaptResolver(
   CustomResolver: ResolverConstructor,
-  uri: GrpcUri,
+  target: Target,
   options: ChannelOptions,
 ): ResolverFactory {
+  const { uri } = target;
   const authority = CustomResolver.getDefaultAuthority(uri);
   const endpointOf = (one: SubchannelAddress) => ({
     address: ("port" in one ? "" : "unix:") + subchannelAddressToString(one),
@@ -100,6 +185,7 @@ function adaptResolver(
     let isClosed = false;
     const onResult: ResolverListener = (found, _attributes, config) => {
       if (isClosed) return false;
+      target.resolverError = found.ok ? undefined : found.error;
       if (!found.ok) listener.onFailed(found.error.details);
       else {
         listener.onResolved({

@@ -2,27 +2,27 @@
 // name is bound on all of its IP addresses with the same port. Binding succeeds if at least one of
 // them succeeds.
 
-import { isDeepStrictEqual } from "node:util";
 import { isHostName } from "../../../base/text/address.ts";
 import { systemHostNames } from "../../../io/dns/host-names.ts";
-import type { GrpcListenOptions, GrpcServer } from "../../grpc/server/server.ts";
 import { type Endpoint, endpointText, parseTargets } from "../../grpc/target.ts";
-import type { Listener } from "../../http2/listener.ts";
 import { messageOf } from "../statuses.ts";
+import { toTransportTarget } from "../target-uri.ts";
+import type { Entrances, PortListener } from "./entrances.ts";
+import type { ServerCredentials } from "./server-credentials.ts";
 
 interface Binding {
-  readonly options: GrpcListenOptions;
-  readonly listeners: Listener[];
+  readonly credentials: ServerCredentials;
+  readonly listeners: PortListener[];
   name: string;
   port?: Promise<number>;
 }
 
 export class BoundPorts {
-  readonly #server: GrpcServer;
+  readonly #entrances: Entrances;
   readonly #bindings = new Set<Binding>();
 
-  constructor(server: GrpcServer) {
-    this.#server = server;
+  constructor(entrances: Entrances) {
+    this.#entrances = entrances;
   }
 
   get isListening(): boolean {
@@ -31,33 +31,36 @@ export class BoundPorts {
 
   /**
    * Binds an address and resolves with the port, which is 1 for a Unix socket. Binding the same
-   * address again with the same options succeeds.
+   * address again with equal credentials succeeds.
    */
-  async bind(address: string, options: GrpcListenOptions): Promise<number> {
-    const endpoints = parseTargets(address, defaultPort);
+  async bind(address: string, credentials: ServerCredentials): Promise<number> {
+    const endpoints = endpointsOf(address);
     const known = address.endsWith(":0") ? undefined : this.#find(address);
-    if (known !== undefined && !isDeepStrictEqual(known.options, options))
+    if (known !== undefined && !credentials._equals(known.credentials))
       throw new Error(`${address} already bound with incompatible credentials`);
-    const binding: Binding = known ?? { options, listeners: [], name: nameOf(endpoints) };
+    const binding: Binding = known ?? { credentials, listeners: [], name: nameOf(endpoints) };
     this.#bindings.add(binding);
     binding.port ??= this.#listen(endpoints, binding).catch((error) => {
       this.#bindings.delete(binding);
-      for (const listener of binding.listeners) void listener.close(0);
+      for (const listener of binding.listeners) void this.#entrances.close(listener);
       throw error;
     });
     return binding.port;
   }
 
-  listenersOf(address: string): readonly Listener[] {
-    return this.#find(address)?.listeners ?? [];
+  drain(address: string, graceMs: number): void {
+    if (address.endsWith(":0")) throw new Error("Cannot drain port 0");
+    for (const listener of this.#find(address)?.listeners ?? [])
+      this.#entrances.drain(listener, graceMs);
   }
 
-  /**
-   * Removes a binding, which makes a pending `bind` for it fail. The caller must close its
-   * listeners.
-   */
-  forget(address: string): void {
-    this.#bindings.delete(this.#find(address) as Binding);
+  /** Closes a binding gracefully. A pending `bind` for it fails. */
+  unbind(address: string): void {
+    if (address.endsWith(":0")) throw new Error("Cannot unbind port 0");
+    const binding = this.#find(address);
+    if (binding === undefined) return;
+    this.#bindings.delete(binding);
+    for (const listener of binding.listeners) void this.#entrances.close(listener);
   }
 
   forgetAll(): void {
@@ -65,14 +68,12 @@ export class BoundPorts {
   }
 
   #find(address: string): Binding | undefined {
-    if (address.endsWith(":0"))
-      throw new Error("Cannot look up port 0: use the port that bindAsync returned");
-    const name = nameOf(parseTargets(address, defaultPort));
+    const name = nameOf(endpointsOf(address));
     return [...this.#bindings].find((binding) => binding.name === name);
   }
 
   async #listen(endpoints: readonly Endpoint[], binding: Binding): Promise<number> {
-    const { listeners, options } = binding;
+    const { listeners, credentials } = binding;
     const addresses = (await Promise.all(endpoints.map(addressesOf))).flat();
     const failures: string[] = [];
     for (const { host, port, path } of addresses) {
@@ -83,24 +84,26 @@ export class BoundPorts {
           ? { host, port: port || (listeners[0]?.port ?? 0), exclusive: port === 0 }
           : { path };
       try {
-        listeners.push(await this.#server.listen({ ...options, ...listenAddress }));
+        listeners.push(await this.#entrances.listen(listenAddress, credentials));
       } catch (error) {
         failures.push(messageOf(error));
       }
     }
     if (!this.#bindings.has(binding))
-      throw new Error(`Binding ${binding.name} was cancelled by unbind or shutdown`);
+      throw new Error("bindAsync operation cancelled by unbind call");
     const [first] = listeners;
     if (first === undefined)
       throw new Error(
-        `No address added out of total ${addresses.length} resolved: ${failures.join("; ")}`,
+        `No address added out of total ${addresses.length} resolved errors: [${failures.join(",")}]`,
       );
     binding.name = nameOf(endpoints.map((one) => ({ ...one, port: one.port || first.port })));
     return first.port || 1;
   }
 }
 
-const defaultPort = 443;
+function endpointsOf(address: string): Endpoint[] {
+  return parseTargets(toTransportTarget(address), 443);
+}
 
 function nameOf(endpoints: readonly Endpoint[]): string {
   return endpoints.map(endpointText).join(",");

@@ -1,10 +1,14 @@
-// Serves connections that the application has accepted itself. It performs the TLS handshake first
-// if the credentials use TLS.
+// Serves connections that were accepted elsewhere. If the credentials use TLS, it performs the
+// handshake first, with their current certificates.
 
 import type { Duplex } from "node:stream";
-import type { TlsOptions } from "node:tls";
 import { nodeTls } from "../../../io/node-modules.ts";
 import type { Acceptor } from "../../http2/listener.ts";
+import { hideUnverifiedCertificate } from "../auth-context.ts";
+import { LogVerbosity } from "../constants.ts";
+import { log } from "../logging.ts";
+import { messageOf } from "../statuses.ts";
+import type { SecureContextWatcher, ServerCredentials } from "./server-credentials.ts";
 
 export interface ConnectionInjector {
   injectConnection(connection: Duplex): void;
@@ -14,22 +18,48 @@ export interface ConnectionInjector {
   destroy(): void;
 }
 
-export function connectionInjector(
-  acceptor: Acceptor,
-  tls: TlsOptions | undefined,
-): ConnectionInjector {
+/** Returns an acceptor that applies `credentials`. It watches them until it is closed. */
+export function withCredentials(acceptor: Acceptor, credentials: ServerCredentials): Acceptor {
+  const { tls } = credentials;
+  const accept = (connection: Duplex) => {
+    hideUnverifiedCertificate(connection);
+    acceptor.accept(connection);
+  };
+  if (tls === undefined) return { ...acceptor, accept };
   // This server never listens. It only performs TLS handshakes.
-  const secure =
-    tls &&
-    nodeTls().createServer(
-      { ...tls, ALPNProtocols: ["h2"], handshakeTimeout: 10_000 },
-      acceptor.accept,
-    );
-  secure?.on("tlsClientError", (_, socket) => socket.destroy());
+  const secure = nodeTls().createServer(
+    { handshakeTimeout: 10_000, ...tls, ALPNProtocols: ["h2"] },
+    accept,
+  );
+  secure.on("tlsClientError", (_, socket) => socket.destroy());
+  let hasCertificates = credentials._getSecureContextOptions() !== null;
+  const watcher: SecureContextWatcher = (context) => {
+    hasCertificates = false;
+    if (context === null) return;
+    try {
+      secure.setSecureContext({ ...credentials._getConstructorOptions(), ...context });
+      hasCertificates = true;
+    } catch (error) {
+      log(
+        LogVerbosity.ERROR,
+        `Refusing connections, because the new certificates are unusable: ${messageOf(error)}`,
+      );
+    }
+  };
+  credentials._addWatcher(watcher);
+  let isWatching = true;
   return {
-    injectConnection: (connection) =>
-      void (secure ? secure.emit("connection", connection) : acceptor.accept(connection)),
-    drain: (graceTimeMs) => void acceptor.drain(graceTimeMs),
-    destroy: () => void acceptor.close(Number.POSITIVE_INFINITY),
+    ...acceptor,
+    accept(connection) {
+      if (!hasCertificates || !isWatching) return void connection.destroy();
+      // A half-open socket would leak if the client disconnected during the handshake.
+      connection.allowHalfOpen = false;
+      secure.emit("connection", connection);
+    },
+    close(graceMs) {
+      if (isWatching) credentials._removeWatcher(watcher);
+      isWatching = false;
+      return acceptor.close(graceMs);
+    },
   };
 }

@@ -57,6 +57,9 @@ export interface UntypedServiceImplementation {
   [name: string]: UntypedHandleCall;
 }
 
+/** Handlers from a library whose declarations use the types of the real grpc-js. */
+export type ForeignImplementation = Record<string, (call: Untyped, callback: Untyped) => void>;
+
 /** The part of a server that is needed to add a service. */
 export interface ServiceHost {
   addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void;

@@ -6,6 +6,7 @@
 
 import type { StatusCode } from "../../../base/status.ts";
 import { parseAddress } from "../../../base/text/address.ts";
+import { readEnvironment } from "../../../io/runtime/environment.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import type {
@@ -41,13 +42,13 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   protected readonly raw: Raw;
   protected buffered: Buffer | undefined;
   protected input: "open" | "ended" | "delivered" = "open";
+  protected hasSentHeaders = false;
   readonly #method: ServerMethodDefinition;
   readonly #reportsLoad: boolean;
   #load: CallMetricRecorder | undefined;
   #listener: InterceptingServerListener | undefined;
   #isReadRequested = false;
   #isDelivering = false;
-  #hasSentHeaders = false;
   #hasEnded = false;
 
   constructor(raw: Raw, method: MethodSettings) {
@@ -67,7 +68,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
 
   start(listener: InterceptingServerListener): void {
     this.#listener = listener;
-    if (!this.#hasEnded) listener.onReceiveMetadata(receivedMetadata(this.raw.metadata));
+    if (!this.#hasEnded) listener.onReceiveMetadata(receivedMetadata(this.raw.headers, "request"));
   }
 
   startRead(): void {
@@ -76,21 +77,23 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   }
 
   sendMetadata(metadata: Metadata): void {
-    if (this.#hasEnded || this.#hasSentHeaders) return;
-    const sent = sentMetadata(metadata);
-    this.#hasSentHeaders = true;
+    if (this.#hasEnded || this.hasSentHeaders) return;
+    const sent = sentMetadata(metadata, "response");
+    this.hasSentHeaders = true;
     this.raw.sendHeaders(sent ?? {});
   }
 
   sendMessage(message: unknown, callback: () => void): void {
     if (this.#hasEnded) return;
     const bytes = trySerialize(this.#method.responseSerialize, message);
-    if (typeof bytes === "string")
+    if (typeof bytes === "string") {
+      log(LogVerbosity.ERROR, `Cannot serialize a response of ${this.#method.path}:`, bytes);
       return this.sendStatus({
         code: Status.INTERNAL,
-        details: `Error serializing response: ${bytes}`,
+        details: withCause("Error serializing response", bytes),
       });
-    this.#hasSentHeaders = true;
+    }
+    this.hasSentHeaders = true;
     this.write(bytes, callback);
   }
 
@@ -98,7 +101,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     if (this.#hasEnded) return;
     let trailers: TransportMetadata | undefined;
     try {
-      trailers = sentMetadata(metadata);
+      trailers = sentMetadata(metadata, "response");
     } catch (error) {
       return failWithException(this, this.#method.path, error);
     }
@@ -185,7 +188,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     } catch (error) {
       return this.sendStatus({
         code: Status.INTERNAL,
-        details: `Error deserializing request: ${messageOf(error)}`,
+        details: withCause("Error deserializing request", messageOf(error)),
       });
     }
     this.#listener?.onReceiveMessage(message);
@@ -278,7 +281,8 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
     details: string,
     trailers: TransportMetadata | undefined,
   ): void {
-    this.raw.end(code, details, trailers);
+    // With trailers, the transport sends no headers for an empty response, and neither does grpc-js.
+    this.raw.end(code, details, trailers ?? (this.hasSentHeaders ? undefined : {}));
   }
 }
 
@@ -292,7 +296,19 @@ export function failWithException(
   error: unknown,
 ): void {
   log(LogVerbosity.ERROR, `A handler or interceptor of ${path} failed:`, error);
-  call.sendStatus({ code: Status.UNKNOWN, details: "Unknown error", metadata: null });
+  const details = sendsCauses()
+    ? `Server method handler threw error ${messageOf(error)}`
+    : "Unknown error";
+  call.sendStatus({ code: Status.UNKNOWN, details, metadata: null });
+}
+
+/** The text of an exception may reveal secrets, so clients get it only if the operator opts in. */
+function sendsCauses(): boolean {
+  return readEnvironment().GRPC_NODE_DEBUG_SEND_ERROR_DETAILS === "true";
+}
+
+function withCause(details: string, cause: string): string {
+  return sendsCauses() ? `${details}: ${cause}` : details;
 }
 
 /** Splits an address into host and port. Both are undefined for a Unix socket. */

@@ -1,27 +1,33 @@
-// Server credentials, which define how one address of a server is secured.
+// Server credentials, which define how one address of a server is secured. As in grpc-js, a subclass
+// may supply its certificates later and replace them while the server runs.
 
-import type { TlsOptions } from "node:tls";
-import { checkBuffer, tlsDefaults } from "../tls-defaults.ts";
+import type { SecureContextOptions, TlsOptions } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
+import { tlsDefaults } from "../tls-defaults.ts";
+import type { ServerInterceptor } from "./server-intercepting-call.ts";
 
 export interface KeyCertPair {
   private_key: Buffer;
   cert_chain: Buffer;
 }
 
-/** Defines whether and how one address of a server uses TLS. */
-export class ServerCredentials {
-  readonly #tls: TlsOptions | undefined;
+/** Receives new certificates, or null if there are none and connections must be refused. */
+export type SecureContextWatcher = (context: SecureContextOptions | null) => void;
 
-  protected constructor(tls?: TlsOptions) {
-    // Portal would never call a subclass's overrides, so the subclass would silently fail to secure
-    // the connections.
-    if (new.target !== ServerCredentials)
-      throw new TypeError("ServerCredentials cannot be extended: use createSsl");
-    this.#tls = tls;
+/** Defines whether and how one address of a server uses TLS. */
+export abstract class ServerCredentials {
+  readonly #serverOptions: TlsOptions | null;
+  readonly #watchers = new Set<SecureContextWatcher>();
+  #context: SecureContextOptions | null;
+
+  /** `serverOptions` is null for a server without TLS. */
+  constructor(serverOptions: TlsOptions | null, context?: SecureContextOptions) {
+    this.#serverOptions = serverOptions;
+    this.#context = context ?? null;
   }
 
   static createInsecure(): ServerCredentials {
-    return new ServerCredentials();
+    return new StaticServerCredentials(null);
   }
 
   /**
@@ -33,36 +39,77 @@ export class ServerCredentials {
     keyCertPairs: KeyCertPair[],
     checkClientCertificate = false,
   ): ServerCredentials {
-    if (rootCerts !== null) checkBuffer(rootCerts, "rootCerts, unless it is null,");
+    if (rootCerts !== null && !Buffer.isBuffer(rootCerts))
+      throw new TypeError("rootCerts must be null or a Buffer");
     if (!Array.isArray(keyCertPairs)) throw new TypeError("keyCertPairs must be an array");
     if (typeof checkClientCertificate !== "boolean")
       throw new TypeError("checkClientCertificate must be a boolean");
     for (const [index, pair] of keyCertPairs.entries()) {
-      checkBuffer(pair?.private_key, `keyCertPairs[${index}].private_key`);
-      checkBuffer(pair.cert_chain, `keyCertPairs[${index}].cert_chain`);
+      if (typeof pair !== "object" || pair === null)
+        throw new TypeError(`keyCertPair[${index}] must be an object`);
+      for (const name of ["private_key", "cert_chain"] as const)
+        if (!Buffer.isBuffer(pair[name]))
+          throw new TypeError(`keyCertPair[${index}].${name} must be a Buffer`);
     }
-    return new ServerCredentials({
-      ...tlsDefaults(rootCerts),
-      key: keyCertPairs.map((pair) => pair.private_key),
-      cert: keyCertPairs.map((pair) => pair.cert_chain),
-      requestCert: checkClientCertificate,
-      rejectUnauthorized: true,
-    });
+    return new StaticServerCredentials(
+      { requestCert: checkClientCertificate, rejectUnauthorized: true },
+      {
+        ...tlsDefaults(rootCerts),
+        key: keyCertPairs.map((pair) => pair.private_key),
+        cert: keyCertPairs.map((pair) => pair.cert_chain),
+      },
+    );
   }
 
   /**
-   * The TLS options. This is a getter so that logging the credentials does not print the private
-   * keys.
+   * The current TLS options. This is a getter so that logging the credentials does not print the
+   * private keys.
    */
   get tls(): TlsOptions | undefined {
-    return this.#tls;
+    if (!this._isSecure()) return undefined;
+    return { ...this._getConstructorOptions(), ...this._getSecureContextOptions() };
   }
 
-  /**
-   * Returns whether the credentials use TLS. This method is internal to grpc-js, but libraries call
-   * it.
-   */
+  abstract _equals(other: ServerCredentials): boolean;
+
   _isSecure(): boolean {
-    return this.#tls !== undefined;
+    return this.#serverOptions !== null;
+  }
+
+  _getConstructorOptions(): TlsOptions | null {
+    return this.#serverOptions;
+  }
+
+  _getSecureContextOptions(): SecureContextOptions | null {
+    return this.#context;
+  }
+
+  /** A server refuses credentials that return any interceptors, because it would not run them. */
+  _getInterceptors(): ServerInterceptor[] {
+    return [];
+  }
+
+  _addWatcher(watcher: SecureContextWatcher): void {
+    this.#watchers.add(watcher);
+  }
+
+  _removeWatcher(watcher: SecureContextWatcher): void {
+    this.#watchers.delete(watcher);
+  }
+
+  protected getWatcherCount(): number {
+    return this.#watchers.size;
+  }
+
+  protected updateSecureContextOptions(context: SecureContextOptions | null): void {
+    this.#context = context;
+    for (const watcher of this.#watchers) watcher(context);
+  }
+}
+
+/** Credentials that never change, and that verify every client certificate that they request. */
+export class StaticServerCredentials extends ServerCredentials {
+  _equals(other: ServerCredentials): boolean {
+    return other instanceof StaticServerCredentials && isDeepStrictEqual(this.tls, other.tls);
   }
 }

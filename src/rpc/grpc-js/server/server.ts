@@ -2,7 +2,7 @@
 // soon as a port is bound.
 
 import { GrpcServer } from "../../grpc/server/server.ts";
-import { channelzRegistry } from "../channelz.ts";
+import { type ChannelzRef, channelzIdOf, channelzRegistry } from "../channelz.ts";
 import { Status } from "../constants.ts";
 import type {
   Deserialize,
@@ -11,10 +11,13 @@ import type {
   ServiceDefinition,
   Untyped,
 } from "../definitions.ts";
+import { serverFailureDetails } from "../failure-texts.ts";
 import { type ChannelOptions, http2Settings, numberOf, serverSettings } from "../options.ts";
 import { BoundPorts } from "./bound-ports.ts";
-import { type ConnectionInjector, connectionInjector } from "./connection-injector.ts";
+import type { ConnectionInjector } from "./connection-injector.ts";
+import { Entrances } from "./entrances.ts";
 import {
+  type ForeignImplementation,
   type HandleCall,
   type ServedMethod,
   serve,
@@ -32,6 +35,7 @@ export interface ServerOptions extends ChannelOptions {
 export class Server {
   readonly #options: ServerOptions;
   readonly #transport: GrpcServer;
+  readonly #entrances: Entrances;
   readonly #ports: BoundPorts;
   /**
    * The registered methods by path. This is not a #private field because tracing libraries access
@@ -43,8 +47,12 @@ export class Server {
 
   constructor(options?: ServerOptions) {
     this.#options = options ?? {};
-    this.#transport = new GrpcServer(serverSettings(this.#options));
-    this.#ports = new BoundPorts(this.#transport);
+    this.#transport = new GrpcServer(serverSettings(this.#options), {
+      rewordFailure: serverFailureDetails,
+      acceptsAnyCodec: true,
+    });
+    this.#entrances = new Entrances(this.#transport, http2Settings(this.#options));
+    this.#ports = new BoundPorts(this.#entrances);
     if (numberOf(this.#options, "grpc.enable_channelz") !== 0)
       channelzRegistry.servers.add(this.#transport);
   }
@@ -53,7 +61,10 @@ export class Server {
    * Adds a service. Methods without a handler return UNIMPLEMENTED. Throws if a method is already
    * registered.
    */
-  addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void {
+  addService(
+    service: ServiceDefinition,
+    handlers: UntypedServiceImplementation | ForeignImplementation,
+  ): void {
     if (!isObject(service) || !isObject(handlers))
       throw new Error("addService() requires two objects as arguments");
     const methods = Object.entries(service);
@@ -125,25 +136,24 @@ export class Server {
   ): void {
     if (this.#isShutDown) throw new Error("bindAsync called after shutdown");
     if (typeof address !== "string") throw new TypeError("port must be a string");
+    checkCredentials(credentials);
     if (typeof callback !== "function") throw new TypeError("callback must be a function");
     // Call back outside the promise, so that a throwing callback causes an ordinary uncaught
     // exception.
-    this.#ports.bind(address, this.#listenOptions(credentials)).then(
+    this.#ports.bind(address, credentials).then(
       (port) => process.nextTick(callback, null, port),
       (error) => process.nextTick(callback, error, 0),
     );
   }
 
   createConnectionInjector(credentials: ServerCredentials): ConnectionInjector {
-    const { tls, ...options } = this.#listenOptions(credentials);
-    return connectionInjector(this.#transport.acceptor(options), tls);
+    checkCredentials(credentials);
+    return this.#entrances.createInjector(credentials);
   }
 
   /** Stops listening on an address. In-flight calls are allowed to finish. */
   unbind(address: string): void {
-    for (const listener of this.#ports.listenersOf(address))
-      void listener.close(Number.POSITIVE_INFINITY);
-    this.#ports.forget(address);
+    this.#ports.unbind(address);
   }
 
   /**
@@ -151,7 +161,7 @@ export class Server {
    * `graceTimeMs` to finish.
    */
   drain(address: string, graceTimeMs: number): void {
-    for (const listener of this.#ports.listenersOf(address)) void listener.drain(graceTimeMs);
+    this.#ports.drain(address, graceTimeMs);
   }
 
   /** @deprecated The server starts serving as soon as `bindAsync` completes. */
@@ -166,27 +176,48 @@ export class Server {
    * ended them.
    */
   tryShutdown(callback: (error?: Error) => void): void {
-    void this.#shutDown(Number.POSITIVE_INFINITY).then(
-      () => callback && process.nextTick(callback),
-    );
+    void this.#shutDown(true).then(() => callback && process.nextTick(callback));
   }
 
   forceShutdown(): void {
-    void this.#shutDown(0);
+    void this.#shutDown(false);
   }
 
-  #shutDown(graceMs: number): Promise<void> {
+  /** Returns the id under which the channelz service reports this server. */
+  getChannelzRef(): ChannelzRef<"server"> {
+    return { kind: "server", id: channelzIdOf(this.#transport), name: "server" };
+  }
+
+  /** @deprecated This method always throws, as in grpc-js. Use `bindAsync`. */
+  bind(_address: string, _credentials: ServerCredentials): never {
+    throw new Error("Not implemented. Use bindAsync() instead");
+  }
+
+  /** @deprecated This method always throws, as in grpc-js. Use `addService`. */
+  addProtoService(): never {
+    throw new Error("Not implemented. Use addService() instead");
+  }
+
+  /** @deprecated This method always throws, as in grpc-js. Use `bindAsync`. */
+  addHttp2Port(): never {
+    throw new Error("Not yet implemented");
+  }
+
+  #shutDown(isGraceful: boolean): Promise<void> {
     this.#isShutDown = true;
     this.#ports.forgetAll();
     channelzRegistry.servers.delete(this.#transport);
-    return this.#transport.shutdown(graceMs);
+    return this.#entrances.shutDown(isGraceful);
   }
+}
 
-  #listenOptions(credentials: ServerCredentials) {
-    if (!(credentials instanceof ServerCredentials))
-      throw new TypeError("creds must be a ServerCredentials object");
-    return { tls: credentials.tls, http2Options: http2Settings(this.#options) };
-  }
+function checkCredentials(credentials: ServerCredentials): void {
+  if (!(credentials instanceof ServerCredentials))
+    throw new TypeError("creds must be a ServerCredentials object");
+  if (credentials._getInterceptors().length > 0)
+    throw new TypeError(
+      "Cannot use credentials that have interceptors: pass the interceptors to new Server()",
+    );
 }
 
 function addMethod(transport: GrpcServer, method: ServedMethod): void {

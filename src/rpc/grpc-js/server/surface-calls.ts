@@ -4,7 +4,13 @@
 import { EventEmitter } from "node:events";
 import { Duplex, Readable, Writable } from "node:stream";
 import { Status } from "../constants.ts";
-import type { ReadableOf, ServerMethodDefinition, Untyped, WritableOf } from "../definitions.ts";
+import type {
+  ReadableOf,
+  ServerMethodDefinition,
+  Untyped,
+  WritableOf,
+  WriteCallback,
+} from "../definitions.ts";
 import { isMetadata, type Metadata } from "../metadata.ts";
 import { type PartialStatusObject, statusOfFailure } from "../statuses.ts";
 import { failWithException } from "./served-call.ts";
@@ -122,8 +128,39 @@ function withServerCall(Base: new (options?: object) => EventEmitter) {
   };
 }
 
-const UnaryCall = withServerCall(EventEmitter);
-const ReadableCall = withServerCall(Readable);
+/**
+ * In grpc-js, a call with a single response is a writable stream too, so a handler may respond or
+ * fail through it instead of the callback. This class provides that without the cost of a stream.
+ */
+function withSingleResponse(Base: ReturnType<typeof withServerCall>) {
+  return class SingleResponseCall extends Base {
+    /** The error with which a request stream was destroyed. */
+    declare readonly errored?: Error | null;
+
+    write(message: unknown, ...rest: unknown[]): boolean {
+      const callback = rest.find((one) => typeof one === "function") as WriteCallback | undefined;
+      this.call.sendMessage(message, () => callback && process.nextTick(callback));
+      return true;
+    }
+
+    end(trailers?: Metadata): this {
+      const metadata = isMetadata(trailers) ? trailers : null;
+      this.call.sendStatus({ code: Status.OK, details: "OK", metadata });
+      return this;
+    }
+
+    override emit(event: string | symbol, ...args: Untyped[]): boolean {
+      if (event !== "error") return super.emit(event, ...args);
+      const isObserved = this.listenerCount("error") > 0;
+      // A failed pipeline or loop destroys the request stream, and the handler then still responds.
+      if (!isObserved || !this.errored) this.call.sendStatus(statusOfFailure(args[0] ?? {}));
+      return !isObserved || super.emit(event, ...args);
+    }
+  };
+}
+
+const UnaryCall = withSingleResponse(withServerCall(EventEmitter));
+const ReadableCall = withSingleResponse(withServerCall(Readable));
 const WritableCall = withServerCall(Writable);
 const DuplexCall = withServerCall(
   class extends Duplex {
@@ -142,12 +179,13 @@ function connectResponses(
   call: ServerInterceptingCallInterface,
 ): void {
   let status: PartialStatusObject = { code: Status.OK, details: "OK" };
+  let trailers: Metadata | undefined;
   let isWritten = false;
   let isSent = false;
   const send = () => {
     if (isSent || stream.cancelled) return;
     isSent = true;
-    call.sendStatus(status);
+    call.sendStatus({ ...status, metadata: status.metadata ?? trailers });
   };
   const end = stream.end.bind(stream);
   stream._write = (message, _encoding, callback) => call.sendMessage(message, callback);
@@ -158,7 +196,7 @@ function connectResponses(
     process.nextTick(send);
   };
   stream.end = (...args: Untyped[]) => {
-    if (isMetadata(args[0])) status.metadata = args.shift();
+    if (isMetadata(args[0])) trailers = args.shift();
     return end(...args);
   };
   stream._destroy = (error, callback) => {

@@ -9,7 +9,7 @@ import { LeastRequest } from "./least-request.ts";
 import { PickFirst } from "./pick-first.ts";
 import { RingHash } from "./ring-hash.ts";
 import { RoundRobin } from "./round-robin.ts";
-import { SpreadBalancer } from "./spread-balancer.ts";
+import { type Picker, SpreadBalancer } from "./spread-balancer.ts";
 import { WeightedRoundRobin } from "./weighted-round-robin.ts";
 
 export type BuiltInBalancer =
@@ -25,17 +25,20 @@ export type BuiltInBalancer =
  */
 export type BalancerChoice = BuiltInBalancer | (string & {}) | LoadBalancingConfig;
 
-const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
-  pick_first: (config, dependencies) =>
-    new PickFirst(config.shuffleAddressList === true, dependencies),
-  round_robin: (_, { random }) => new SpreadBalancer(new RoundRobin(random)),
-  weighted_round_robin: (_, { random }) => new SpreadBalancer(new WeightedRoundRobin(random)),
+type PickerFactory = (...args: Parameters<BalancerFactory>) => Picker;
+
+/** The pickers of the built-in policies that connect to every endpoint. */
+export const builtInPickers: Readonly<
+  Record<Exclude<BuiltInBalancer, "pick_first">, PickerFactory>
+> = {
+  round_robin: (_, { random }) => new RoundRobin(random),
+  weighted_round_robin: (_, { random }) => new WeightedRoundRobin(random),
   least_request(config, { random }) {
     const { choiceCount = 2 } = config;
     if (!Number.isSafeInteger(choiceCount) || (choiceCount as number) < 2) {
       throw invalidBalancer("least_request", "choiceCount must be an integer of at least 2");
     }
-    return new SpreadBalancer(new LeastRequest(Math.min(10, choiceCount as number), random));
+    return new LeastRequest(Math.min(10, choiceCount as number), random);
   },
   ring_hash(config, { random }) {
     const { requestHashHeader = "" } = config;
@@ -45,9 +48,25 @@ const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
         "requestHashHeader must be the name of a text header, which does not end in -bin",
       );
     }
-    return new SpreadBalancer(new RingHash(requestHashHeader, random));
+    return new RingHash(requestHashHeader, random);
   },
 };
+
+const builtIn: Balancers = {
+  pick_first: (config, dependencies) =>
+    new PickFirst(config.shuffleAddressList === true, dependencies),
+  ...spreadBalancers(builtInPickers),
+};
+
+/** Turns picker factories into balancer factories with the same names. */
+export function spreadBalancers(pickers: Readonly<Record<string, PickerFactory>>): Balancers {
+  return Object.fromEntries(
+    Object.entries(pickers).map(([name, createPicker]): [string, BalancerFactory] => [
+      name,
+      (config, dependencies) => new SpreadBalancer(createPicker(config, dependencies)),
+    ]),
+  );
+}
 
 /**
  * Creates the balancer for the first choice whose name is known. Throws a StatusError

@@ -14,22 +14,28 @@ interface Entry {
 
 export class WeightedRoundRobin implements Picker {
   readonly #random: () => number;
+  readonly #weightOf: (subchannel: Subchannel) => number;
   #entries: readonly Entry[] = [];
   #maxWeight = 1;
   #index = 0;
 
-  constructor(random: () => number) {
+  /** The default weights are those that the resolver reports. */
+  constructor(random: () => number, weightOf = ({ traits }: Subchannel) => traits.weight) {
+    this.#weightOf = weightOf;
     this.#random = random;
   }
 
   update(ready: readonly Subchannel[]): void {
     const before = new Map(this.#entries.map((entry) => [entry.subchannel, entry]));
-    this.#maxWeight = ready.reduce((max, subchannel) => Math.max(max, subchannel.traits.weight), 0);
+    this.#maxWeight = ready.reduce(
+      (max, subchannel) => Math.max(max, this.#weightOf(subchannel)),
+      0,
+    );
     // Raise tiny weights to a thousandth of the largest. Otherwise one pick could need too many
     // visits.
     const minWeight = this.#maxWeight / 1_000;
     this.#entries = ready.map((subchannel) => {
-      const weight = Math.max(minWeight, subchannel.traits.weight);
+      const weight = Math.max(minWeight, this.#weightOf(subchannel));
       const credit = before.get(subchannel)?.credit ?? this.#random() * this.#maxWeight;
       return { subchannel, weight, credit: Math.min(credit, this.#maxWeight) };
     });

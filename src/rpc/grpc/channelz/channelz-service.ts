@@ -102,6 +102,12 @@ export class ChannelzService {
     sync(this.#channels, channels);
   }
 
+  /** @internal Returns the id of a reported server or channel, and an unused id for any other. */
+  idOf(entity: GrpcServer | Channel): number {
+    const known = [...this.#servers, ...this.#channels].find(([, one]) => one === entity);
+    return known?.[0] ?? this.#ids.next();
+  }
+
   #addServer(server: GrpcServer): void {
     if ([...this.#servers.values()].includes(server)) return;
     this.#servers.set(this.#ids.next(), server);

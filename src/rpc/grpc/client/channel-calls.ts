@@ -30,6 +30,7 @@ import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
 import { type Connections, tooManyPendingText } from "./connections.ts";
 import { FinishListener } from "./finish-listener.ts";
+import type { ResponseRules } from "./outcome.ts";
 import { RequestHeaders } from "./request-headers.ts";
 import type { MethodRules, ServiceConfig } from "./service-config.ts";
 import { type StartedCall, UnresolvedCall } from "./unresolved-call.ts";
@@ -38,6 +39,7 @@ export interface ChannelCallsDependencies {
   readonly clock: Clock;
   readonly random: () => number;
   readonly connections: Connections;
+  readonly responses: ResponseRules;
 }
 
 const mebibyte = 1024 * 1024;
@@ -46,6 +48,7 @@ export class ChannelCalls implements CallOwner {
   readonly deadlines: DeadlineWheel;
   readonly budget: ByteBudget;
   readonly streamHighWaterBytes: number;
+  readonly responses: ResponseRules;
   started = 0;
   succeeded = 0;
   failed = 0;
@@ -74,6 +77,7 @@ export class ChannelCalls implements CallOwner {
     const { clock, random, connections } = dependencies;
     this.#options = options;
     this.#clock = clock;
+    this.responses = dependencies.responses;
     this.#random = random;
     this.#connections = connections;
     this.deadlines = new DeadlineWheel(clock);
@@ -85,6 +89,7 @@ export class ChannelCalls implements CallOwner {
     this.#attemptOwner = {
       deadlines: this.deadlines,
       budget: this.budget,
+      responses: this.responses,
       streamHighWaterBytes: this.streamHighWaterBytes,
       nowMs: () => clock.now(),
       headersFor: (call, session) => this.headersFor(call, session),

@@ -22,6 +22,7 @@ import type { Resolvers } from "../resolver/resolver.ts";
 import type { CallCredentials, ChannelState, ClientInterceptor } from "../types.ts";
 import type { BackoffOptions } from "./backoff.ts";
 import type { ConnectorOptions } from "./connector.ts";
+import type { ResponseRules } from "./outcome.ts";
 import type { Environment } from "./proxy-choice.ts";
 import type { ServiceConfig } from "./service-config.ts";
 import type { Connector } from "./subchannel.ts";
@@ -112,6 +113,12 @@ export interface ChannelDependencies {
   readonly connector?: Connector;
   /** @internal */
   readonly environment?: Environment;
+  /** @internal */
+  readonly responses?: ResponseRules;
+  /** @internal Wraps the network, including any proxy tunnel, to run a custom handshake. */
+  readonly withHandshake?: ((network: Network) => Network) | undefined;
+  /** @internal Replaces the specification's limit on the `maxAttempts` of a service config. */
+  readonly maxAttempts?: number | undefined;
 }
 
 const factories = {

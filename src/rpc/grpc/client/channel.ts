@@ -33,6 +33,7 @@ import { type ChannelDependencies, type ChannelOptions, channelRules } from "./c
 import { Connections } from "./connections.ts";
 import { createConnector } from "./connector.ts";
 import { intercepted } from "./interceptors.ts";
+import { standardResponseRules } from "./outcome.ts";
 import { ProxyChoice } from "./proxy-choice.ts";
 import type { StateHistoryStatistics } from "./state-history.ts";
 import type { SubchannelStatistics } from "./subchannels.ts";
@@ -107,7 +108,8 @@ export class Channel {
     const options = withoutNullish(channelRules.read(userOptions));
     const { clock = systemClock, random = Math.random, network = systemNetwork } = dependencies;
     const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? readEnvironment());
-    const networkFor = (endpoint: Endpoint) => proxies.networkFor(endpoint, network);
+    const { responses = standardResponseRules, withHandshake = (plain) => plain } = dependencies;
+    const networkFor = (endpoint: Endpoint) => withHandshake(proxies.networkFor(endpoint, network));
     const isProxied = (endpoint: Endpoint) => proxies.covers(endpoint);
     this.#target = String(target);
     this.#notifyStateChange = AsyncResource.bind((state) =>
@@ -116,6 +118,7 @@ export class Channel {
     this.#clock = clock;
     const { hostNames, textRecords } = dependencies;
     const { resolvers, dns } = options;
+    const resolving = { resolvers, dns, isProxied, hostNames, textRecords };
     this.#connections = new Connections(
       {
         subchannel: {
@@ -126,6 +129,7 @@ export class Channel {
         balancer: options.balancer,
         balancers: options.balancers ?? {},
         serviceConfig: options.serviceConfig,
+        maxAttempts: dependencies.maxAttempts,
         idleTimeoutMs: options.idleTimeoutMs ?? 30 * 60 * 1000,
         holdsProcess: options.holdsProcess ?? false,
         maxPendingCalls: options.pendingCallsMax ?? 10_000,
@@ -138,16 +142,11 @@ export class Channel {
         random,
         connector:
           dependencies.connector ?? createConnector(options, options.authority, networkFor),
-        startResolver: chooseResolver(target, {
-          resolvers,
-          dns,
-          isProxied,
-          hostNames,
-          textRecords,
-        }),
+        startResolver: chooseResolver(target, resolving),
       },
     );
-    const calls = new ChannelCalls(options, { clock, random, connections: this.#connections });
+    const connections = this.#connections;
+    const calls = new ChannelCalls(options, { clock, random, connections, responses });
     this.#calls = calls;
     this.#start = intercepted(
       options.interceptors ?? [],

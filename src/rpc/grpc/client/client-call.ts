@@ -34,13 +34,7 @@ import {
   expiredText,
   type WatchedCall,
 } from "./call-watch.ts";
-import {
-  localOutcome,
-  type Outcome,
-  outcomeOfHeaders,
-  outcomeOfReset,
-  outcomeOfTrailers,
-} from "./outcome.ts";
+import { localOutcome, type Outcome, type ResponseRules } from "./outcome.ts";
 import type { Subchannel } from "./subchannel.ts";
 
 /** The services that a call needs from its channel. */
@@ -48,6 +42,7 @@ export interface CallOwner {
   readonly deadlines: DeadlineWheel;
   readonly budget: ByteBudget;
   readonly streamHighWaterBytes: number;
+  readonly responses: ResponseRules;
   nowMs(): number;
   /** Builds the call's request headers, with the timeout that remains now. */
   headersFor(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders;
@@ -242,10 +237,11 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     const isInformational = headers[1]?.[0] === "1";
     if (this.#ended || isInformational) return;
     this.#retryBuffer = undefined;
-    const outcome = outcomeOfHeaders(headers, endStream);
+    const { responses } = this.#owner;
+    const outcome = responses.ofHeaders(headers, endStream, this.subchannel);
     if (outcome === undefined) {
       this.#responseHeaders = headers;
-      this.#listener.onHeaders(Metadata.fromHeaders(headers));
+      this.#listener.onHeaders(responses.metadataOf(headers));
       return;
     }
     if (!endStream) this.#resetStream(ErrorCode.CANCEL);
@@ -256,13 +252,13 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (this.#ended) return;
     this.#reader.push(source, start, end);
     if (!endStream) return this.#read();
-    this.#onOutcome(
-      localOutcome(Status.INTERNAL, "server closed the stream without sending trailers"),
-    );
+    this.#onOutcome(this.#owner.responses.ofMissingTrailers(this.#responseHeaders ?? []));
   }
 
-  onTrailers(headers: HeaderList): void {
-    if (!this.#ended) this.#onOutcome(outcomeOfTrailers(headers));
+  onTrailers(trailers: HeaderList): void {
+    if (this.#ended) return;
+    const headers = this.#responseHeaders ?? [];
+    this.#onOutcome(this.#owner.responses.ofTrailers(trailers, headers, this.subchannel));
   }
 
   onReset(errorCode: number, reason: string): void {
@@ -280,7 +276,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (errorCode === ErrorCode.REFUSED_STREAM && this.#retryTransparently()) return;
     if (this.#owner.isGraceExpired())
       return this.#onOutcome(localOutcome(Status.CANCELLED, closingText));
-    const outcome = outcomeOfReset(errorCode, reason, closed);
+    const reset = { errorCode, reason, isLost: closed, goAwayCode: farewell?.errorCode };
+    const outcome = this.#owner.responses.ofReset(reset, this.#responseHeaders ?? []);
     // The server may notice the deadline and cancel the stream before the local timer fires.
     const isLate = outcome.code === Status.CANCELLED && this.#owner.nowMs() >= this.deadlineMs;
     this.#onOutcome(isLate ? localOutcome(Status.DEADLINE_EXCEEDED, expiredText) : outcome);
@@ -380,7 +377,10 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#reading = false;
     if (this.#ended) return;
     if (reader.failure !== undefined) {
-      this.abort(reader.failure.code, reader.failure.message);
+      const headers = this.#responseHeaders ?? [];
+      const { responses } = this.#owner;
+      const failure = responses.ofBadMessage(reader.failure, headers, this.#maxReceiveBytes);
+      this.abort(failure.code, failure.message);
       return;
     }
     const credit = reader.takeCredit();

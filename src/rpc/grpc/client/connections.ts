@@ -27,6 +27,7 @@ export interface ConnectionsOptions {
   readonly balancer: BalancerChoice | undefined;
   readonly balancers: Balancers;
   readonly serviceConfig: ServiceConfig | string | undefined;
+  readonly maxAttempts?: number | undefined;
   readonly idleTimeoutMs: number;
   /**
    * Keeps the process alive even without calls, as long as the channel is neither idle nor closed.
@@ -93,9 +94,11 @@ export class Connections {
   constructor(options: ConnectionsOptions, dependencies: ConnectionsDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    const { serviceConfig } = options;
+    const { serviceConfig, maxAttempts } = options;
     this.#defaultConfig =
-      serviceConfig === undefined ? undefined : new CheckedServiceConfig(serviceConfig);
+      serviceConfig === undefined
+        ? undefined
+        : new CheckedServiceConfig(serviceConfig, maxAttempts);
     this.serviceConfig = this.#defaultConfig;
     const choices = this.#balancerChoices(this.#defaultConfig);
     this.#balancerKey = JSON.stringify(choices);
@@ -313,7 +316,9 @@ export class Connections {
 
   #useConfig(config: ServiceConfig | StatusError | undefined): void {
     if (config instanceof StatusError) throw config;
-    const checked = config === undefined ? this.#defaultConfig : new CheckedServiceConfig(config);
+    const { maxAttempts } = this.#options;
+    const checked =
+      config === undefined ? this.#defaultConfig : new CheckedServiceConfig(config, maxAttempts);
     const choices = this.#balancerChoices(checked);
     const key = JSON.stringify(choices);
     if (key !== this.#balancerKey) {

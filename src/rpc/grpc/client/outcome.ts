@@ -4,6 +4,7 @@
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { findHeader } from "../../http2/header-rules.ts";
 import { ErrorCode, errorCodeName, type HeaderList, resetByPeer } from "../../http2/types.ts";
+import type { ReadFailure } from "../message-reader.ts";
 import { Metadata } from "../metadata.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
 import {
@@ -13,6 +14,7 @@ import {
   isGrpcContentType,
   parseStatusCode,
 } from "../status-text.ts";
+import type { Subchannel } from "./subchannel.ts";
 
 export interface Outcome {
   readonly code: StatusCode;
@@ -20,19 +22,41 @@ export interface Outcome {
   readonly trailers: Metadata;
 }
 
-/**
- * The trailers of a call whose status is reported as UNKNOWN because the server sent a nonstandard
- * code. `code` holds that code.
- */
-export class NonstandardStatusTrailers extends Metadata {
-  readonly code: number;
-
-  constructor(code: number, trailers: Metadata) {
-    super();
-    this.code = code;
-    this.merge(trailers);
-  }
+/** A stream that ended without a status. */
+export interface StreamReset {
+  readonly errorCode: number;
+  readonly reason: string;
+  /** True if the whole connection has closed. */
+  readonly isLost: boolean;
+  /** The error code of the server's GOAWAY frame, if it sent one. */
+  readonly goAwayCode: number | undefined;
 }
+
+/**
+ * Interprets what arrives on a call's stream. gRPC implementations disagree about responses that
+ * are not well formed, so the grpc-js layer supplies its own rules. `headers` are the response
+ * headers, and `source` is the subchannel that delivered the response.
+ */
+export interface ResponseRules {
+  /** Returns undefined if the headers start a response that the call should read. */
+  ofHeaders(headers: HeaderList, isLast: boolean, source?: Subchannel): Outcome | undefined;
+  metadataOf(headers: HeaderList): Metadata;
+  ofTrailers(trailers: HeaderList, headers: HeaderList, source?: Subchannel): Outcome;
+  ofMissingTrailers(headers: HeaderList): Outcome;
+  ofBadMessage(failure: ReadFailure, headers: HeaderList, limitBytes: number): ReadFailure;
+  ofReset(reset: StreamReset, headers: HeaderList): Outcome;
+}
+
+/** The default rules, which give grpc-go's codes and messages. */
+export const standardResponseRules: ResponseRules = {
+  ofHeaders: outcomeOfHeaders,
+  metadataOf: (headers) => Metadata.fromHeaders(headers),
+  ofTrailers: outcomeOfTrailers,
+  ofMissingTrailers: () =>
+    localOutcome(Status.INTERNAL, "server closed the stream without sending trailers"),
+  ofBadMessage: (failure) => failure,
+  ofReset: outcomeOfReset,
+};
 
 /** Returns an outcome that the client decided itself, without trailers from a server. */
 export function localOutcome(code: StatusCode, message: string): Outcome {
@@ -43,7 +67,7 @@ export function localOutcome(code: StatusCode, message: string): Outcome {
  * Returns the outcome that the response headers imply, or undefined if they start a normal gRPC
  * response.
  */
-export function outcomeOfHeaders(headers: HeaderList, isLast: boolean): Outcome | undefined {
+function outcomeOfHeaders(headers: HeaderList, isLast: boolean): Outcome | undefined {
   const httpStatus = headers[1];
   const contentType = findHeader(headers, "content-type") ?? "";
   if (httpStatus === "200" && isGrpcContentType(contentType)) {
@@ -60,7 +84,7 @@ export function outcomeOfHeaders(headers: HeaderList, isLast: boolean): Outcome 
   return { code, message, trailers: Metadata.fromHeaders(headers) };
 }
 
-export function outcomeOfTrailers(headers: HeaderList): Outcome {
+function outcomeOfTrailers(headers: HeaderList): Outcome {
   const status = findHeader(headers, "grpc-status");
   const trailers = Metadata.fromHeaders(headers);
   if (status === undefined) {
@@ -70,16 +94,10 @@ export function outcomeOfTrailers(headers: HeaderList): Outcome {
   const text = findHeader(headers, "grpc-message");
   const code = status === "0" ? Status.OK : parseStatusCode(status);
   const message = text ? decodeStatusMessage(text) : "";
-  const isNonstandard = code === Status.UNKNOWN && status !== "2" && /^-?\d{1,9}$/.test(status);
-  return {
-    code,
-    message,
-    trailers: isNonstandard ? new NonstandardStatusTrailers(Number(status), trailers) : trailers,
-  };
+  return { code, message, trailers };
 }
 
-/** Returns the outcome of a reset stream. `isLost` is true if the whole connection has closed. */
-export function outcomeOfReset(errorCode: number, reason: string, isLost: boolean): Outcome {
+function outcomeOfReset({ errorCode, reason, isLost }: StreamReset): Outcome {
   // A refused call gets here if it was too large to buffer or was refused too often. Either way, no
   // server processed it.
   const trailers = errorCode === ErrorCode.REFUSED_STREAM ? new UnsentTrailers() : new Metadata();

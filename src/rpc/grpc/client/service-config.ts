@@ -86,7 +86,7 @@ export class CheckedServiceConfig {
    * Validates a config, which is an object or JSON text. Throws a StatusError INVALID_ARGUMENT that
    * names the invalid field.
    */
-  constructor(config: ServiceConfig | string) {
+  constructor(config: ServiceConfig | string, maxAttempts = maxAttemptsLimit) {
     const root = new ConfigReader(typeof config === "string" ? parseJson(config) : config, "");
     this.loadBalancing = root.list("loadBalancingConfig").map(readBalancer);
     const throttling = root.object("retryThrottling");
@@ -94,7 +94,7 @@ export class CheckedServiceConfig {
       maxTokens: throttling.number("maxTokens", 0.001, 1_000),
       tokenRatio: throttling.number("tokenRatio", 0.001),
     };
-    for (const method of root.list("methodConfig")) this.#add(method);
+    for (const method of root.list("methodConfig")) this.#add(method, maxAttempts);
   }
 
   /** Returns the most specific config for a method, or undefined if no entry matches. */
@@ -103,8 +103,8 @@ export class CheckedServiceConfig {
     return rules.get(method.path) ?? rules.get(method.service) ?? rules.get("");
   }
 
-  #add(config: ConfigReader): void {
-    const rules = readRules(config);
+  #add(config: ConfigReader, maxAttempts: number): void {
+    const rules = readRules(config, maxAttempts);
     for (const name of config.list("name")) {
       const service = name.text("service") ?? "";
       const method = name.text("method") ?? "";
@@ -120,7 +120,7 @@ export class CheckedServiceConfig {
 /** The specification's upper limit on `maxAttempts`. */
 const maxAttemptsLimit = 5;
 
-function readRules(config: ConfigReader): MethodRules {
+function readRules(config: ConfigReader, maxAttempts: number): MethodRules {
   const retry = config.object("retryPolicy");
   const hedging = config.object("hedgingPolicy");
   if (retry && hedging) config.fail("hedgingPolicy", "cannot be combined with retryPolicy");
@@ -129,15 +129,17 @@ function readRules(config: ConfigReader): MethodRules {
     waitForReady: config.boolean("waitForReady"),
     maxSendBytes: config.bytes("maxRequestMessageBytes"),
     maxReceiveBytes: config.bytes("maxResponseMessageBytes"),
-    attemptPolicy: retry ? readRetry(retry) : hedging && readHedging(hedging),
+    attemptPolicy: retry
+      ? readRetry(retry, maxAttempts)
+      : hedging && readHedging(hedging, maxAttempts),
   };
 }
 
-function readRetry(policy: ConfigReader): AttemptPolicy {
+function readRetry(policy: ConfigReader, maxAttempts: number): AttemptPolicy {
   const codes = readCodes(policy, "retryableStatusCodes");
   if (codes.size === 0) policy.fail("retryableStatusCodes", "must list at least one status code");
   return {
-    maxAttempts: Math.min(maxAttemptsLimit, policy.count("maxAttempts", 2)),
+    maxAttempts: Math.min(maxAttempts, policy.count("maxAttempts", 2)),
     codes,
     backoff: {
       initialMs: policy.delayMs("initialBackoff"),
@@ -149,9 +151,9 @@ function readRetry(policy: ConfigReader): AttemptPolicy {
   };
 }
 
-function readHedging(policy: ConfigReader): AttemptPolicy {
+function readHedging(policy: ConfigReader, maxAttempts: number): AttemptPolicy {
   return {
-    maxAttempts: Math.min(maxAttemptsLimit, policy.count("maxAttempts", 2)),
+    maxAttempts: Math.min(maxAttempts, policy.count("maxAttempts", 2)),
     codes: readCodes(policy, "nonFatalStatusCodes"),
     backoff: undefined,
     hedgingDelayMs: policy.durationMs("hedgingDelay") ?? 0,

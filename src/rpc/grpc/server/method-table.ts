@@ -72,6 +72,11 @@ export class MethodTable {
   readonly #methods = new Map<string, RegisteredMethod>();
   readonly services = new Set<string>();
   readonly clientCalls = new Map<string, ClientCalls>();
+  readonly #acceptsAnyCodec: boolean;
+
+  constructor(acceptsAnyCodec = false) {
+    this.#acceptsAnyCodec = acceptsAnyCodec;
+  }
 
   /** Registers a method. Throws if the path is malformed or already registered. */
   add(
@@ -162,7 +167,11 @@ export class MethodTable {
     const method = this.#methods.get(path);
     const encoding = parseEncoding(encodingName);
     const timeoutMs = timeout === undefined ? Number.POSITIVE_INFINITY : parseTimeout(timeout);
-    let failure = checkTransport(httpMethod, contentType);
+    // The listener passes on only requests whose content type starts with "application/grpc".
+    let failure = checkTransport(
+      httpMethod,
+      this.#acceptsAnyCodec ? "application/grpc" : contentType,
+    );
     if (failure === undefined && timeoutMs === undefined) {
       failure = grpcFailure(Status.INTERNAL, `malformed grpc-timeout: ${JSON.stringify(timeout)}`);
     }

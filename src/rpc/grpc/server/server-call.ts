@@ -53,6 +53,7 @@ export interface ServerCore {
   /** Called with handler exceptions other than StatusError. */
   readonly onHandlerError: (error: unknown, method: MethodInfo) => void;
   readonly causeOfFailure: ((message: string) => string | undefined) | undefined;
+  readonly rewordFailure: ((message: string, path: string) => string) | undefined;
   /** If true, calls do not get their own async context. */
   readonly sharesContext: boolean;
 }
@@ -332,7 +333,8 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   /** Fails the call on the server's initiative. The handler sees this as a cancellation. */
   failCall(code: StatusCode, message: string, trailers?: Metadata): void {
     if (!this.isOpen) return;
-    this.sendStatus(code, message, trailers);
+    const text = this.core.rewordFailure?.(message, this.method.path) ?? message;
+    this.sendStatus(code, text, trailers);
     this.#cancel(code, message);
   }
 

@@ -55,6 +55,10 @@ export interface GrpcServerDependencies {
   readonly clock?: Clock;
   /** @internal */
   readonly network?: Network;
+  /** @internal Rewords the status of a call that the server itself refuses or fails. */
+  readonly rewordFailure?: (message: string, path: string) => string;
+  /** @internal Accepts every content subtype, such as "application/grpc+json". */
+  readonly acceptsAnyCodec?: boolean;
   /** The source of randomness for the jitter of `maxConnectionAgeMs`. */
   readonly random?: () => number;
 }

@@ -42,7 +42,10 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   reply(source: Uint8Array, start: number, end: number): void {
     if (end - start > this.core.maxSendMessageBytes) {
       const text = tooLongToSendText(end - start, this.core.maxSendMessageBytes);
-      this.fail(Status.RESOURCE_EXHAUSTED, text);
+      this.fail(
+        Status.RESOURCE_EXHAUSTED,
+        this.core.rewordFailure?.(text, this.method.path) ?? text,
+      );
       return;
     }
     const isPlain = this.isPlainReply;

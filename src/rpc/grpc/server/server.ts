@@ -74,7 +74,7 @@ export type { GrpcListenOptions, GrpcServerDependencies, GrpcServerOptions };
 
 /** A gRPC server, which dispatches calls to the handlers of its services. */
 export class GrpcServer {
-  readonly #methods = new MethodTable();
+  readonly #methods: MethodTable;
   readonly #services = new Map<string, ServiceDefinition>();
   readonly #core: ServerCore;
   readonly #interceptors: readonly ServerInterceptor[];
@@ -99,6 +99,7 @@ export class GrpcServer {
     const onHandlerError = options.onHandlerError ?? new HandlerErrors(clock).report;
     this.#options = options;
     this.#dependencies = dependencies;
+    this.#methods = new MethodTable(dependencies.acceptsAnyCodec);
     this.#core = {
       clock,
       deadlines: new DeadlineWheel(clock),
@@ -111,6 +112,7 @@ export class GrpcServer {
       slow: options.slowCalls && new SlowCalls(options.slowCalls, clock),
       onHandlerError: (error, method) => invokeCallback(onHandlerError, error, method),
       causeOfFailure: guarded(options.causeOfFailure, undefined),
+      rewordFailure: dependencies.rewordFailure,
       sharesContext: options.sharesContext ?? false,
     };
     this.#connections = new ServerConnections(options, dependencies);
@@ -338,7 +340,7 @@ export class GrpcServer {
       head = this.#methods.readHead(headers);
       this.#lastHead = head;
     }
-    if (head.failure !== undefined) return refuse(stream, head);
+    if (head.failure !== undefined) return refuse(stream, head, this.#core);
     const method = head.method as RegisteredMethod;
     if (method.unary !== undefined) {
       head.clientCalls.unary++;
@@ -441,9 +443,10 @@ const refuseHttp: HttpHandler = (_request, reply) => {
 };
 
 /** Rejects a request with the failure in `head`, without creating a call. */
-function refuse(stream: Http2Stream, head: CallHead): StreamReceiver {
+function refuse(stream: Http2Stream, head: CallHead, core: ServerCore): StreamReceiver {
   const failure = head.failure as NonNullable<CallHead["failure"]>;
-  const { httpStatus, code, message } = failure;
+  const { httpStatus, code } = failure;
+  const message = core.rewordFailure?.(failure.message, head.path) ?? failure.message;
   const before = [":status", String(httpStatus), "content-type", "application/grpc"];
   const more = code === Status.UNIMPLEMENTED ? ["grpc-accept-encoding", acceptEncoding] : [];
   const limitBytes = stream.session.peerHeaderListBytesMax;
