@@ -58,6 +58,11 @@ await test("ts-proto code compiles and runs with portal-kv/grpc-js as its import
   await compile("portal-kv/grpc-js");
   await check("ts-proto.mjs", [], "the layer");
 });
+await test("libraries that are typed for grpc-js accept the objects of portal-kv/grpc-js", async () => {
+  await typeScript("changed-import.mts");
+  const output = await run(process.execPath, "changed-import.mjs");
+  assert.deepEqual(output.trimEnd().split("\n"), expectedLinesOf("changed-import.mts"));
+});
 await test("the etcd3 suite passes on portal-kv/grpc-js", async () => {
   assert.match(
     await node(...mapped, join(root, "test/interop/etcd3.mjs")),
@@ -103,18 +108,26 @@ async function compile(library) {
   for (const file of ["counter.ts", "ts-proto.mts"].map((name) => join(project, name))) {
     writeFileSync(file, readFileSync(file, "utf8").replaceAll("@grpc/grpc-js", library));
   }
-  await run(
+  await typeScript("ts-proto.mts");
+}
+
+function typeScript(file) {
+  return run(
     packageCommand("tsc"),
-    ..."--strict --skipLibCheck --module nodenext --types node ts-proto.mts".split(" "),
+    ..."--strict --skipLibCheck --module nodenext --types node".split(" "),
+    file,
+  );
+}
+
+function expectedLinesOf(name) {
+  return [...readFileSync(join(project, name), "utf8").matchAll(/\/\/ -> (.*)$/gm)].map(
+    (match) => match[1],
   );
 }
 
 async function check(name, flags, library) {
-  const expected = [...readFileSync(join(project, name), "utf8").matchAll(/\/\/ -> (.*)$/gm)].map(
-    (match) => match[1],
-  );
   assert.deepEqual((await node(...flags, name)).trimEnd().split("\n"), [
-    ...expected,
+    ...expectedLinesOf(name),
     `by ${library}`,
   ]);
 }
