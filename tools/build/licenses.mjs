@@ -4,8 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
-
-const dashboardPackages = ["preact", "uplot"].map((name) => join(root, "node_modules", name));
+import { packageOwners } from "../tidy/layers.mjs";
 
 /**
  * Returns the combined licence text of the dashboard's packages and the packages that contain
@@ -15,9 +14,23 @@ export function licensesOf(files) {
   const folderOf = (file) => /^[^\0]*\/node_modules\/(@[^/]+\/)?[^/.][^/]*/.exec(file)?.[0] ?? [];
   const folders = new Set([
     ...files.map(withSlashes).flatMap(folderOf),
-    ...dashboardPackages.map(withSlashes),
+    ...dashboardPackages().map(withSlashes),
   ]);
   return [...folders].map(licenseOf).sort().join("\n\n");
+}
+
+/** Returns the folders of the packages that only the dashboard uses, and of their dependencies. */
+function dashboardPackages() {
+  const folderOf = (name) => join(root, "node_modules", name);
+  const names = new Set(
+    Object.keys(packageOwners).filter((name) => packageOwners[name].join() === "dashboard"),
+  );
+  // The loop also visits the names that it adds.
+  for (const name of names) {
+    const { dependencies = {} } = JSON.parse(readFileSync(join(folderOf(name), "package.json")));
+    for (const dependency of Object.keys(dependencies)) names.add(dependency);
+  }
+  return [...names].map(folderOf);
 }
 
 function licenseOf(folder) {

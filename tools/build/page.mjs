@@ -1,6 +1,6 @@
-// Builds dist/dashboard/ from src/dashboard/page: one script, one style sheet, index.html and a
-// gzipped copy of each. The script and style sheet have content hashes in their names, so browsers
-// can cache them indefinitely.
+// Builds dist/dashboard/ from src/dashboard/page: the main script, the scripts that it loads on
+// demand, one style sheet, index.html and a gzipped copy of each. The scripts and the style sheet
+// have content hashes in their names, so browsers can cache them indefinitely.
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -13,7 +13,8 @@ const to = join(root, "dist/dashboard");
 const target = ["chrome123", "firefox120", "safari17.5"];
 
 const files = bundle();
-const nameOf = (ending) => files.find(([name]) => name.endsWith(ending))[0];
+const nameOf = (ending) =>
+  files.find(([name]) => name.startsWith("main-") && name.endsWith(ending))[0];
 const index = readFileSync(join(from, "index.html"), "utf8")
   .replace("main.js", nameOf(".js"))
   .replace("main.css", nameOf(".css"));
@@ -28,7 +29,9 @@ function bundle() {
       entryPoints: [join(from, "main.tsx")],
       outdir: to,
       entryNames: "[name]-[hash]",
+      chunkNames: "[name]-[hash]",
       bundle: true,
+      splitting: true,
       minify: true,
       format: "esm",
       target,
