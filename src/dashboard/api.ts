@@ -132,12 +132,23 @@ export type ValueView = {
   readonly truncated: boolean;
 } & ({ readonly text: string } | { readonly base64: string });
 
+/**
+ * Stands in for the value of a worker's secret. /api/key, /api/history and /api/watch send it only
+ * if the query has `mask=true`.
+ */
+export interface MaskedValue {
+  readonly bytes: number;
+  readonly masked: true;
+}
+
+export type ShownValue = ValueView | MaskedValue;
+
 export interface KeyVersion {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
   readonly lease?: string;
-  readonly value: ValueView;
+  readonly value: ShownValue;
 }
 
 /** The response to GET /api/key?key=&revision=. */
@@ -152,13 +163,18 @@ export interface KeyView {
 
 /**
  * The body of PUT /api/key. The request fails with 409 "changed" if the key's modRevision differs
- * from `expected`.
+ * from `expected`. With `revision`, it writes the value that the key had at that revision.
  */
 export type PutKeyRequest = {
   readonly key: string;
   /** The modRevision that the caller last read, or 0 if the key must not exist yet. */
   readonly expected: number;
-} & ({ readonly text: string } | { readonly base64: string });
+} & PutContent;
+
+export type PutContent =
+  | { readonly text: string }
+  | { readonly base64: string }
+  | { readonly revision: number };
 
 /**
  * The body of DELETE /api/key. It deletes either one key, if its modRevision equals `expected`, or
@@ -209,6 +225,8 @@ export interface HistoryView {
 export interface ChangesEvent {
   readonly revision: number;
   readonly changes: readonly WatchedChange[];
+  /** Number of changes to the scheduler's keys that `hideScheduler=true` has left out. */
+  readonly hidden?: number;
 }
 
 export interface WatchedChange {
@@ -217,7 +235,77 @@ export interface WatchedChange {
   readonly modRevision: number;
   readonly version: number;
   /** The new value, truncated to a preview. */
-  readonly value?: ValueView;
+  readonly value?: ShownValue;
+}
+
+// Search, copy and rename.
+
+export type SearchScope = "all" | "keys" | "values";
+
+/** A match and the text around it. */
+export interface Excerpt {
+  readonly before: string;
+  readonly match: string;
+  readonly after: string;
+}
+
+export interface SearchMatch {
+  readonly key: string;
+  /** The whole key, split at the first match. */
+  readonly inKey?: Excerpt;
+  readonly inValue?: Excerpt;
+  /** A preview of the value, if it was read but has no match. */
+  readonly value?: ShownValue;
+}
+
+/** The response to GET /api/search?prefix=&text=&scope=&from=&limit=: one step of a search. */
+export interface SearchView {
+  readonly matches: readonly SearchMatch[];
+  /** Number of keys that this step has examined. */
+  readonly scanned: number;
+  /** Number of those keys whose values were not searched, because they are secrets. */
+  readonly skippedSecrets: number;
+  /** Number of keys under the prefix. Only the first step has it. */
+  readonly total?: number;
+  /** The `from` parameter for the next step. Absent once the search is complete. */
+  readonly next?: string;
+}
+
+/** The response to GET /api/copy?from=&to=&isPrefix=: what a copy or rename would do. */
+export interface CopyPreview {
+  readonly revision: number;
+  readonly count: number;
+  /** Number of source keys that have a lease. */
+  readonly leased: number;
+  /** Number of source keys that are secrets. */
+  readonly secrets: number;
+  /** Number of destination keys that already exist. `existingKeys` lists the first few. */
+  readonly existing: number;
+  readonly existingKeys: readonly string[];
+  /** Whether the keys fit in one transaction of a store with the default limits. */
+  readonly fitsOneTransaction: boolean;
+}
+
+/** The body of POST /api/copy, which copies or renames a key or the keys under a prefix. */
+export interface CopyRequest {
+  readonly from: string;
+  readonly to: string;
+  readonly isPrefix?: boolean;
+  /** Makes the copy a rename. */
+  readonly deleteSource?: boolean;
+  /** By default, each new key is attached to the lease of its source. */
+  readonly dropLeases?: boolean;
+  /** Without this, the request fails with 409 "not-atomic" if it needs several transactions. */
+  readonly allowBatches?: boolean;
+  /**
+   * Allows overwriting keys that were last written at or before this revision, which is normally
+   * that of the preview. Any other existing key makes the request fail with 409 "exists".
+   */
+  readonly overwriteUpTo?: number;
+}
+
+export interface CopyReply extends ChangeReply {
+  readonly transactions: number;
 }
 
 // Leases, locks and elections.

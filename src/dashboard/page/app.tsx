@@ -85,7 +85,7 @@ function Page({ route: { path, query } }: { readonly route: Route }) {
     case "cluster":
       return <ClusterPage />;
     case "keys":
-      return <KeysPage prefix={query.prefix ?? ""} selected={query.key} />;
+      return <KeysPage query={query} />;
     case "workers":
       if (name === undefined) return <WorkersPage />;
       return <WorkerPage key={name} name={name} query={query} />;

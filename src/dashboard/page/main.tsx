@@ -7,6 +7,7 @@ import "./styles/base.css";
 import "./styles/shell.css";
 import "./styles/components.css";
 import "./styles/pages.css";
+import "./styles/keys.css";
 import "./styles/scheduler.css";
 import { App } from "./app.tsx";
 

@@ -1,9 +1,17 @@
 // Writes and deletes keys, using compare-and-swap for single keys, and restores deleted keys from
 // history.
 
-import { type Client, compare, type KeyValue, op } from "../../client/index.ts";
+import {
+  type Client,
+  compare,
+  hasReason,
+  type KeyValue,
+  op,
+  type PortalError,
+} from "../../client/index.ts";
 import type { ChangeReply, PutKeyRequest, RestoreReply } from "../api.ts";
 import { keyText } from "../key-text.ts";
+import { maxUploadBytes } from "../limits.ts";
 import { RequestError } from "./request-error.ts";
 
 /** Maximum number of keys in one restore. Larger deletions should be restored from a backup. */
@@ -14,13 +22,14 @@ const maxRestoredKeys = 10_000;
  */
 const maxBatchKeys = 50;
 const maxBatchBytes = 512 * 1024;
+const defaultMaxRequestBytes = 1.5 * 1024 * 1024;
 
 export async function putKey(
   client: Client,
   key: Uint8Array,
   request: PutKeyRequest,
 ): Promise<ChangeReply> {
-  const value = "text" in request ? request.text : Buffer.from(request.base64, "base64");
+  const value = await valueToPut(client, key, request);
   // An existing key keeps its lease.
   const options = request.expected > 0 ? { ignoreLease: true } : {};
   const result = await client
@@ -28,9 +37,49 @@ export async function putKey(
     .when(compare.modRevision(key, "=", request.expected))
     .do(op.put(key, value, options))
     .otherwise(op.get(key, { keysOnly: true }))
-    .commit();
+    .commit()
+    .catch((error: unknown) => {
+      throw explainSizeError(error, Buffer.byteLength(value));
+    });
   if (!result.succeeded) throw conflictError(key, request.expected, result.results[0]);
   return { revision: result.revision, count: 1 };
+}
+
+async function valueToPut(client: Client, key: Uint8Array, request: PutKeyRequest) {
+  if ("text" in request) return request.text;
+  if ("revision" in request) return (await readExisting(client, key, request.revision)).value;
+  const value = Buffer.from(request.base64, "base64");
+  if (value.length <= maxUploadBytes) return value;
+  throw new RequestError(413, {
+    code: "too-large",
+    message: `The value has ${value.length} bytes, but the dashboard accepts at most ${maxUploadBytes}.`,
+    hint: "Write it with `portal put`.",
+  });
+}
+
+function explainSizeError(error: unknown, bytes: number): unknown {
+  // Far above the store's limit, its gRPC layer rejects the request with a generic status.
+  const isTooLarge =
+    hasReason(error, "requestTooLarge") ||
+    (hasReason(error, "resourceExhausted") && bytes > defaultMaxRequestBytes);
+  if (!isTooLarge) return error;
+  return new RequestError(400, {
+    code: (error as PortalError).reason,
+    message: `The store does not accept a value of ${bytes} bytes: the request is too large.`,
+    hint: "Raise `--max-request-bytes` on every member, or split the value. The default is 1.5 MiB.",
+  });
+}
+
+/** Reads a key at `revision`, where 0 is the current one. Throws a 404 error if it is missing. */
+export async function readExisting(
+  client: Client,
+  key: Uint8Array,
+  revision: number,
+): Promise<KeyValue> {
+  const kv = await client.get(key, { revision });
+  if (kv) return kv;
+  const state = revision === 0 ? "does not exist" : `did not exist at revision ${revision}`;
+  throw new RequestError(404, { code: "not-found", message: `${keyText(key)} ${state}.` });
 }
 
 export async function deleteKey(

@@ -5,6 +5,7 @@
 import { type Client, CompactedError, isCompacted } from "../../client/index.ts";
 import type { HistoryEntry, HistoryView } from "../api.ts";
 import { keyText } from "../key-text.ts";
+import type { Secrets } from "./secret-keys.ts";
 import { keyVersion } from "./values.ts";
 
 const pageSize = 20;
@@ -20,6 +21,7 @@ export async function readVersions(
   client: Client,
   key: Uint8Array,
   before: number,
+  secrets: Secrets,
 ): Promise<HistoryView> {
   const entries: HistoryEntry[] = [];
   let revision = before === 0 ? 0 : before - 1;
@@ -32,7 +34,7 @@ export async function readVersions(
       return { key: keyText(key), entries, compacted: true };
     }
     if (!kv) return { key: keyText(key), entries, compacted: false };
-    entries.push({ type: "put", ...keyVersion(kv, maxPreviewBytes) });
+    entries.push({ type: "put", ...keyVersion(kv, secrets, maxPreviewBytes) });
     if (kv.version === 1) return { key: keyText(key), entries, compacted: false };
     revision = kv.modRevision - 1;
   }
@@ -47,14 +49,18 @@ export async function readEarlier(
   client: Client,
   key: Uint8Array,
   before: number,
+  secrets: Secrets,
   signal: AbortSignal,
 ): Promise<HistoryView> {
   const until = before > 0 ? before - 1 : (await client.kv.count(key)).revision;
   let startRevision = 1;
   for (;;) {
     try {
-      const entries = await replay(client, key, { startRevision, until, signal });
-      return { key: keyText(key), entries: entries.reverse(), compacted: startRevision > 1 };
+      const found = await replay(client, key, { startRevision, until, secrets, signal });
+      const entries = found.slice(-pageSize).reverse();
+      const view = { key: keyText(key), entries };
+      if (found.length <= pageSize) return { ...view, compacted: startRevision > 1 };
+      return { ...view, before: entries.at(-1)!.modRevision, compacted: false };
     } catch (error) {
       if (!(error instanceof CompactedError) || error.compactRevision < startRevision) throw error;
       // Retry from the compaction revision, the oldest at which a watch can start.
@@ -67,11 +73,12 @@ export async function readEarlier(
 interface ReplayOptions {
   readonly startRevision: number;
   readonly until: number;
+  readonly secrets: Secrets;
   readonly signal: AbortSignal;
 }
 
 async function replay(client: Client, key: Uint8Array, options: ReplayOptions) {
-  const { until, signal, startRevision } = options;
+  const { until, secrets, signal, startRevision } = options;
   let entries: HistoryEntry[] = [];
   const watcher = client.watch(key, { startRevision, progressNotify: true, signal });
   // Keep requesting progress, because the server responds only once the watch has caught up.
@@ -82,11 +89,12 @@ async function replay(client: Client, key: Uint8Array, options: ReplayOptions) {
         if (event.revision > until) return entries;
         entries.push(
           event.type === "put"
-            ? { type: "put", ...keyVersion(event.kv, maxPreviewBytes) }
+            ? { type: "put", ...keyVersion(event.kv, secrets, maxPreviewBytes) }
             : { type: "delete", modRevision: event.revision },
         );
       }
-      if (entries.length > pageSize) entries = entries.slice(-pageSize);
+      // One entry beyond the page shows that there is a further page.
+      entries = entries.slice(-pageSize - 1);
       if (batch.revision >= until) return entries;
     }
     return entries;

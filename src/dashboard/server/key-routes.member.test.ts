@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { HistoryView, KeyView, LevelView } from "../api.ts";
+import type { ChangeReply, HistoryView, KeyView, LevelView } from "../api.ts";
 import { startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
 
 let dashboard: TestDashboard;
@@ -15,8 +15,7 @@ const url = (path: string, query: Record<string, string | number>) =>
   `${path}?${new URLSearchParams(Object.entries(query).map(([name, value]): [string, string] => [name, String(value)]))}`;
 const get = async <Body>(path: string, query: Record<string, string | number> = {}) => {
   const { status, body } = await dashboard.request("GET", url(path, query));
-  expect(body).toMatchObject({});
-  expect(status).toBe(200);
+  expect({ status, body }).toMatchObject({ status: 200 });
   return body as Body;
 };
 
@@ -121,6 +120,54 @@ test("shows a key's history and restores deleted keys", async () => {
   expect((await client.get(`${root}past/other`))?.text).toBe("newer");
   const life = await get<HistoryView>("/api/history", { key });
   expect(life).toMatchObject({ entries: [{ type: "put", version: 1 }], compacted: false });
+});
+
+test("pages through the history of a deleted key", async () => {
+  const key = `${root}long-past`;
+  for (let index = 0; index < 24; index++) await client.put(key, String(index));
+  await client.delete(key);
+  const first = await get<HistoryView>("/api/history", { key, earlier: "true" });
+  const rest = await get<HistoryView>("/api/history", {
+    key,
+    earlier: "true",
+    before: first.before!,
+  });
+  expect([first.entries.length, rest.entries.length, rest.before]).toEqual([20, 5, undefined]);
+  expect(rest.entries.at(-1)).toMatchObject({ value: { text: "0" } });
+});
+
+test("downloads a value as an attachment, and restores one that is too large to show", async () => {
+  const key = `${root}files/a"\\x0d\\x0a<b>\\xe2\\x80\\xaeü.html`;
+  const text = "<script>".repeat(150_000);
+  const put = async (body: object) =>
+    (await dashboard.request("PUT", "/api/key", { key, ...body })).body as ChangeReply;
+  const large = await put({ expected: 0, base64: Buffer.from(text).toString("base64") });
+  const small = await put({ expected: large.revision, text: "small" });
+  await put({ expected: small.revision, revision: large.revision });
+  const { body, headers } = await dashboard.request("GET", url("/api/key/download", { key }));
+  expect(body === text).toBe(true);
+  expect(headers).toMatchObject({
+    "content-type": "application/octet-stream",
+    "content-disposition": "attachment; filename*=UTF-8''a_b_%C3%BC.html",
+    "cache-control": "no-store",
+  });
+  expect(await get("/api/key/download", { key, revision: small.revision })).toBe("small");
+  const missing = await dashboard.request("GET", url("/api/key/download", { key: `${key}2` }));
+  expect(missing.status).toBe(404);
+});
+
+test("names the store's limit when it refuses a large value", async () => {
+  for (const bytes of [1_700_000, 3_000_000]) {
+    const body = {
+      key: `${root}huge`,
+      expected: 0,
+      base64: Buffer.alloc(bytes).toString("base64"),
+    };
+    expect(await dashboard.request("PUT", "/api/key", body)).toMatchObject({
+      status: 400,
+      body: { hint: expect.stringContaining("--max-request-bytes") },
+    });
+  }
 });
 
 test("streams changes as they happen", async () => {

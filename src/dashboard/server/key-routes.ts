@@ -1,8 +1,9 @@
-// Routes that list, read, write, delete, restore and watch keys.
+// Routes that list, read, download, write, delete, restore and watch keys.
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { z } from "zod";
-import { hasReason } from "../../client/index.ts";
+import { asBuffer } from "../../base/bytes.ts";
+import { type Client, hasReason } from "../../client/index.ts";
 import type {
   ChangeReply,
   DeleteKeyRequest,
@@ -13,42 +14,51 @@ import type {
   RestoreReply,
   RestoreRequest,
 } from "../api.ts";
+import { fileNameOf } from "../file-name.ts";
 import { keyText } from "../key-text.ts";
+import { maxUploadBytes } from "../limits.ts";
 import { readLevel } from "./browse-keys.ts";
-import { deleteKey, deletePrefix, putKey, restore } from "./change-keys.ts";
+import { deleteKey, deletePrefix, putKey, readExisting, restore } from "./change-keys.ts";
 import { EventStream } from "./event-stream.ts";
 import { readEarlier, readVersions } from "./key-history.ts";
 import { parseInput } from "./parse-input.ts";
 import { RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
+import { noSecrets, type Secrets } from "./secret-keys.ts";
 import { keyOf, keyVersion } from "./values.ts";
 import { watchKeys } from "./watch-keys.ts";
 
-const maxBodyBytes = 3 * 1024 * 1024;
+/** Leaves room for the largest upload in base64, and for its key. */
+const maxBodyBytes = 1.5 * maxUploadBytes;
 const maxStreams = 200;
 const historyTimeoutMs = 10_000;
 
 const key = z.string().max(64 * 1024);
 const revision = z.coerce.number().int().min(0);
+const flag = z.stringbool().default(false);
 const levelQuery = z.strictObject({
   prefix: key.default(""),
   from: key.optional(),
   limit: z.coerce.number().int().min(1).max(500).default(100),
 });
-const keyQuery = z.strictObject({ key, revision: revision.default(0) });
+const downloadQuery = z.strictObject({ key, revision: revision.default(0) });
+const keyQuery = downloadQuery.extend({ mask: flag });
 const historyQuery = z.strictObject({
   key,
   before: revision.default(0),
-  earlier: z.stringbool().default(false),
+  earlier: flag,
+  mask: flag,
 });
+const watchOptions = { from: revision.optional(), mask: flag, hideScheduler: flag };
 const watchQuery = z.union([
-  z.strictObject({ key, from: revision.optional() }),
-  z.strictObject({ prefix: key.default(""), from: revision.optional() }),
+  z.strictObject({ key, ...watchOptions }),
+  z.strictObject({ prefix: key.default(""), ...watchOptions }),
 ]);
 const expected = z.number().int().min(0);
 const putBody = z.union([
   z.strictObject({ key, expected, text: z.string() }),
   z.strictObject({ key, expected, base64: z.base64() }),
+  z.strictObject({ key, expected, revision: z.number().int().min(1) }),
 ]) satisfies z.ZodType<PutKeyRequest>;
 const deleteBody = z.union([
   z.strictObject({ key, expected }),
@@ -61,6 +71,11 @@ const restoreBody = z.union([
 ]) satisfies z.ZodType<RestoreRequest>;
 
 export async function keyRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
+  // Values may be secrets, so the browser must not keep them in its disk cache.
+  server.addHook("onRequest", async (_, reply) => {
+    reply.header("cache-control", "no-store");
+  });
+
   server.get("/api/keys", async (request): Promise<LevelView> => {
     const { prefix, from, limit } = parseInput(levelQuery, request.query);
     const client = await context.clientOf(request);
@@ -69,6 +84,20 @@ export async function keyRoutes(server: FastifyInstance, context: RouteContext):
   });
 
   server.get("/api/key", (request) => readKey(request, context));
+
+  server.get("/api/key/download", async (request, reply) => {
+    const query = parseInput(downloadQuery, request.query);
+    const kv = await readExisting(
+      await context.clientOf(request),
+      keyOf(query.key),
+      query.revision,
+    );
+    const name = encodeURIComponent(fileNameOf(keyText(kv.key)));
+    return reply
+      .type("application/octet-stream")
+      .header("content-disposition", `attachment; filename*=UTF-8''${name}`)
+      .send(asBuffer(kv.value));
+  });
 
   server.put("/api/key", { bodyLimit: maxBodyBytes }, async (request): Promise<ChangeReply> => {
     const body = parseInput(putBody, request.body);
@@ -89,13 +118,22 @@ export async function keyRoutes(server: FastifyInstance, context: RouteContext):
   });
 
   server.get("/api/history", async (request): Promise<HistoryView> => {
-    const { key, before, earlier } = parseInput(historyQuery, request.query);
+    const { key, before, earlier, mask } = parseInput(historyQuery, request.query);
     const client = await context.clientOf(request);
-    if (!earlier) return readVersions(client, keyOf(key), before);
-    return readEarlier(client, keyOf(key), before, AbortSignal.timeout(historyTimeoutMs));
+    const secrets = await secretsToMask(context, client, mask);
+    if (!earlier) return readVersions(client, keyOf(key), before, secrets);
+    return readEarlier(client, keyOf(key), before, secrets, AbortSignal.timeout(historyTimeoutMs));
   });
 
   watchRoute(server, context);
+}
+
+async function secretsToMask(
+  context: RouteContext,
+  client: Client,
+  mask: boolean,
+): Promise<Secrets> {
+  return mask ? context.secrets.read(client) : noSecrets;
 }
 
 async function readKey(request: FastifyRequest, context: RouteContext): Promise<KeyView> {
@@ -109,14 +147,15 @@ async function readKey(request: FastifyRequest, context: RouteContext): Promise<
   const [kv] = kvs;
   const view = { key: keyText(wanted), revision };
   if (!kv) return view;
-  if (kv.lease === 0n) return { ...view, current: keyVersion(kv) };
+  const current = keyVersion(kv, await secretsToMask(context, client, query.mask));
+  if (kv.lease === 0n) return { ...view, current };
   const lease = await client.leases.timeToLive(kv.lease).catch((error: unknown) => {
     if (hasReason(error, "permissionDenied")) return undefined;
     throw error;
   });
   return {
     ...view,
-    current: keyVersion(kv),
+    current,
     ...(lease && { leaseTtlSeconds: lease.ttlMs / 1000 }),
   };
 }
@@ -142,10 +181,15 @@ function watchRoute(server: FastifyInstance, context: RouteContext): void {
     const stream = new EventStream();
     open.add(stream);
     stream.closed.addEventListener("abort", () => open.delete(stream));
-    watchKeys(client, selector, query.from || undefined, stream)
+    const options = {
+      startRevision: query.from || undefined,
+      hideScheduler: query.hideScheduler,
+      readSecrets: () => secretsToMask(context, client, query.mask),
+    };
+    watchKeys(client, selector, options, stream)
       .catch((error) => request.log.error(error))
       .finally(() => stream.end());
-    reply.header("cache-control", "no-store").header("x-accel-buffering", "no");
+    reply.header("x-accel-buffering", "no");
     return reply.type("text/event-stream").send(stream.body);
   });
 }

@@ -6,11 +6,11 @@
 import { type Client, hasReason, type LeaseTimeToLive } from "../../client/index.ts";
 import type { Contender, LeasesView, LeaseView, LocksView, LockView } from "../api.ts";
 import { keyText } from "../key-text.ts";
+import { inParallel } from "./in-parallel.ts";
 import { leaseText, valueView } from "./values.ts";
 
 const maxLeases = 2_000;
 const maxKeysPerLease = 100;
-const maxConcurrency = 32;
 const maxPreviewBytes = 256;
 
 export async function readLeases(client: Client): Promise<LeasesView> {
@@ -91,15 +91,4 @@ async function timeToLive(client: Client, id: bigint): Promise<LeaseTimeToLive> 
     if (!hasReason(error, "permissionDenied")) throw error;
     return client.leases.timeToLive(id);
   }
-}
-
-async function inParallel<Item, Result>(
-  items: readonly Item[],
-  work: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let index = 0; index < items.length; index += maxConcurrency) {
-    results.push(...(await Promise.all(items.slice(index, index + maxConcurrency).map(work))));
-  }
-  return results;
 }

@@ -1,13 +1,14 @@
 // The dashboard as a Fastify plugin, which serves the page at / and its API under /api/. Every
-// request runs with the signed-in user's permissions. The only state is the page's files and a few
-// minutes of member metrics. The plugin also sets security headers on each response and rejects
-// cross-site changes.
+// request runs with the signed-in user's permissions. The only state is the page's files, a few
+// minutes of member metrics and the names of the workers' secrets. The plugin also sets security
+// headers on each response and rejects cross-site changes.
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/index.ts";
 import { HostGuard } from "../../scheduler/transfer/host-guard.ts";
 import { RequestTokens, rejectCrossSiteChange } from "../../scheduler/transfer/session.ts";
+import { bulkKeyRoutes } from "./bulk-key-routes.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
 import { clusterRoutes } from "./cluster-routes.ts";
 import { fetchText } from "./fetch-text.ts";
@@ -15,6 +16,7 @@ import { keyRoutes } from "./key-routes.ts";
 import { pageRoutes } from "./page-routes.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
+import { SecretKeys } from "./secret-keys.ts";
 import { sessionRoutes } from "./session-routes.ts";
 
 export interface DashboardOptions {
@@ -75,6 +77,7 @@ export async function dashboardPlugin(
     hasScheduler: options.hasScheduler ?? true,
     tool: options.tool,
     monitor,
+    secrets: new SecretKeys(),
     tokenOf,
     clientOf: async (request) => client.as(await tokenOf(request)),
   };
@@ -95,6 +98,7 @@ export async function dashboardPlugin(
   await server.register(sessionRoutes, context);
   await server.register(clusterRoutes, context);
   await server.register(keyRoutes, context);
+  await server.register(bulkKeyRoutes, context);
 }
 
 async function checkOriginAndHost(request: FastifyRequest, hostGuard: HostGuard): Promise<void> {

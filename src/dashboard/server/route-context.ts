@@ -4,6 +4,7 @@ import type { FastifyRequest } from "fastify";
 import type { Client } from "../../client/index.ts";
 import type { RequestTokens } from "../../scheduler/transfer/session.ts";
 import type { ClusterMonitor } from "./cluster-monitor.ts";
+import type { SecretKeys } from "./secret-keys.ts";
 
 export interface RouteContext {
   readonly client: Client;
@@ -11,6 +12,7 @@ export interface RouteContext {
   readonly hasScheduler: boolean;
   readonly tool: string | undefined;
   readonly monitor: ClusterMonitor;
+  readonly secrets: SecretKeys;
   tokenOf(request: FastifyRequest): Promise<string>;
   /** Returns a client that acts as the request's user. */
   clientOf(request: FastifyRequest): Promise<Client>;

@@ -2,40 +2,34 @@
 // text where possible and as base64 otherwise, up to a size limit.
 
 import type { KeyValue } from "../../client/index.ts";
-import type { KeyVersion, ValueView } from "../api.ts";
+import type { KeyVersion, ShownValue, ValueView } from "../api.ts";
 import { keyBytes } from "../key-text.ts";
+import { maxShownValueBytes } from "../limits.ts";
+import { viewOfValue } from "../value-view.ts";
 import { RequestError } from "./request-error.ts";
+import type { Secrets } from "./secret-keys.ts";
 
-/** Longer values are truncated and cannot be edited. */
-export const maxValueBytes = 1024 * 1024;
-
-/** Matches any control character except tab, CR and LF. */
-const controlCharacter = /[^\P{Cc}\t\r\n]/u;
-
-export function valueView(value: Uint8Array, maxBytes = maxValueBytes): ValueView {
-  const truncated = value.length > maxBytes;
-  const facts = { bytes: value.length, truncated };
-  const shown = truncated ? value.subarray(0, maxBytes) : value;
-  try {
-    // With `stream`, a character that the limit cuts in half is dropped instead of causing an
-    // error.
-    const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-    const text = decoder.decode(shown, { stream: truncated });
-    // Treat a value with NUL or other control characters as binary.
-    if (!controlCharacter.test(text)) return { ...facts, text };
-  } catch {
-    // The value is not valid UTF-8, so fall back to base64.
-  }
-  return { ...facts, base64: Buffer.from(shown).toString("base64") };
+export function valueView(value: Uint8Array, maxBytes: number): ValueView {
+  return viewOfValue(value, (bytes) => Buffer.from(bytes).toString("base64"), maxBytes);
 }
 
-export function keyVersion(kv: KeyValue, maxBytes = maxValueBytes): KeyVersion {
+/** Returns the value of `kv`, or only its size if the key is a secret. */
+export function shownValue(kv: KeyValue, maxBytes: number, secrets: Secrets): ShownValue {
+  if (secrets.has(kv.key)) return { bytes: kv.value.length, masked: true };
+  return valueView(kv.value, maxBytes);
+}
+
+export function keyVersion(
+  kv: KeyValue,
+  secrets: Secrets,
+  maxBytes = maxShownValueBytes,
+): KeyVersion {
   return {
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
     ...(kv.lease !== 0n && { lease: leaseText(kv.lease) }),
-    value: valueView(kv.value, maxBytes),
+    value: shownValue(kv, maxBytes, secrets),
   };
 }
 

@@ -5,8 +5,8 @@
 import { randomBytes } from "node:crypto";
 import Fastify, { type InjectOptions } from "fastify";
 import { patienceMs } from "../../base/testing/patience.ts";
-import { Client } from "../../client/index.ts";
-import { Portal } from "../../portal.ts";
+import { Client, op } from "../../client/index.ts";
+import { Portal, type PortalOptions } from "../../portal.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
 import { dashboardPlugin } from "../index.ts";
@@ -29,13 +29,19 @@ export interface TestDashboard extends AsyncDisposable {
     body?: object,
     headers?: Record<string, string>,
   ): Promise<{ status: number; body: unknown; headers: Record<string, unknown> }>;
+  /** Writes many keys quickly. The names are relative to `prefix`. */
+  putAll(entries: Readonly<Record<string, string | Uint8Array>>): Promise<void>;
+  /** Makes `key` the secret of a worker, which is deleted when the dashboard is disposed. */
+  useAsSecret(key: string): Promise<void>;
   /** Starts listening on a free loopback port and resolves to the URL. */
   listen(): Promise<string>;
 }
 
-export async function startTestDashboard(): Promise<TestDashboard> {
+export async function startTestDashboard(
+  flags: PortalOptions["flags"] = {},
+): Promise<TestDashboard> {
   const endpoints = process.env.PORTAL_TEST_ENDPOINTS?.split(",");
-  const portal = endpoints ? undefined : await Portal.start({ memory: true });
+  const portal = endpoints ? undefined : await Portal.start({ memory: true, flags });
   const client = new Client({
     endpoints: endpoints ?? portal?.endpoints ?? [],
     timeoutMs: patienceMs,
@@ -43,9 +49,30 @@ export async function startTestDashboard(): Promise<TestDashboard> {
   const server = Fastify({ forceCloseConnections: true });
   await server.register(transferRoutes, { client, store: new ClientStore(client.as("")) });
   await server.register(dashboardPlugin, { client });
-  return {
+  const prefix = `test-${randomBytes(6).toString("hex")}/`;
+  const name = `secrets-${prefix.slice(5, -1)}`;
+  const workerUrl = `/manage/workers/${name}`;
+  let hasWorker = false;
+  const dashboard: TestDashboard = {
     client,
-    prefix: `test-${randomBytes(6).toString("hex")}/`,
+    prefix,
+    async putAll(entries) {
+      const puts = Object.entries(entries).map(([name, value]) => op.put(prefix + name, value));
+      for (let index = 0; index < puts.length; index += 100) {
+        await client
+          .txn()
+          .do(...puts.slice(index, index + 100))
+          .commit();
+      }
+    },
+    async useAsSecret(key) {
+      const spec = { name, run: { command: ["true"] }, secrets: { PASSWORD: key } };
+      const { status, body } = await (hasWorker
+        ? dashboard.request("PUT", workerUrl, spec)
+        : dashboard.request("POST", "/manage/create", spec));
+      if (status >= 300) throw new Error(`Cannot store the worker: ${JSON.stringify(body)}`);
+      hasWorker = true;
+    },
     async request(method, url, body, headers = {}) {
       const options: InjectOptions = { method, url, headers: { host: "127.0.0.1", ...headers } };
       const reply = await server.inject({ ...options, ...(body && { payload: body }) });
@@ -59,9 +86,11 @@ export async function startTestDashboard(): Promise<TestDashboard> {
     },
     listen: () => server.listen({ host: "127.0.0.1", port: 0 }),
     async [Symbol.asyncDispose]() {
+      if (hasWorker) await dashboard.request("DELETE", workerUrl);
       await server.close();
       await client.close();
       await portal?.close();
     },
   };
+  return dashboard;
 }

@@ -17,9 +17,12 @@ interface CreateDialogProps {
    */
   readonly onCreate: (field: (name: string) => string) => Promise<void>;
   readonly onClose: () => void;
+  /** The label of the submit button. The default is "Create". */
+  readonly action?: string | undefined;
 }
 
-export function CreateDialog({ title, children, onCreate, onClose }: CreateDialogProps) {
+export function CreateDialog(props: CreateDialogProps) {
+  const { title, children, onCreate, onClose, action = "Create" } = props;
   const [failure, setFailure] = useState<RequestFailure>();
   const create = async (event: SubmitEvent) => {
     event.preventDefault();
@@ -42,7 +45,7 @@ export function CreateDialog({ title, children, onCreate, onClose }: CreateDialo
             Cancel
           </button>
           <button type="submit" class="primary">
-            Create
+            {action}
           </button>
         </div>
       </form>

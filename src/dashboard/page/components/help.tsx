@@ -9,6 +9,7 @@ const generalShortcuts: readonly Shortcut[] = [
   { keys: "j k", text: "Next or previous row" },
   { keys: "Enter", text: "Open the row" },
   { keys: "n", text: "New key or worker" },
+  { keys: "f", text: "Search keys and values" },
   { keys: "t", text: "Switch the theme" },
   { keys: "Esc", text: "Close or cancel" },
   { keys: "?", text: "Show this help" },

@@ -24,3 +24,12 @@ export function indentJson(json: string): string {
 export function compactJson(json: string): string {
   return (json.match(tokenPattern) ?? []).join("");
 }
+
+export function isValidJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}

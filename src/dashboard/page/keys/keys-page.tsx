@@ -1,60 +1,76 @@
-// The key browser. One level of keys is listed on the left, and the selected key is shown on the
-// right. When no key is selected, the right side shows live changes under the prefix. A phone shows
-// one side at a time.
+// The key browser. One level of keys or the results of a search are listed on the left, and the
+// selected key is shown on the right. When no key is selected, the right side shows live changes
+// under the prefix. A phone shows one side at a time.
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";
-import { goTo, linkTo } from "../lib/route.ts";
+import { goTo, type Route } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
+import { canonicalKey, linkToKeys, listingOf } from "./key-listing.ts";
 import { KeyPanel } from "./key-panel.tsx";
 import { LevelList } from "./level-list.tsx";
 import { LiveChanges } from "./live-changes.tsx";
 import { NewKey } from "./new-key.tsx";
 import { PrefixField } from "./prefix-field.tsx";
+import { SearchResults } from "./search-results.tsx";
+import { UploadDialog } from "./upload-dialog.tsx";
 
-interface KeysPageProps {
-  readonly prefix: string;
-  readonly selected: string | undefined;
-}
-
-export function KeysPage({ prefix, selected }: KeysPageProps) {
-  const [isNewOpen, setNewOpen] = useState(false);
+export function KeysPage({ query }: { readonly query: Route["query"] }) {
+  const listing = listingOf(query);
+  const { prefix } = listing;
+  const listLink = linkToKeys(listing);
+  const selected = query.key === undefined ? undefined : canonicalKey(query.key);
+  const [dialog, setDialog] = useState<"new" | "upload">();
   const { mayWriteSome } = usePermissions();
   const [changes, setChanges] = useState({ own: 0, others: 0 });
   useLayoutEffect(
     () =>
       listenForShortcuts({
-        n: () => setNewOpen(true),
-        Escape: () => selected !== undefined && goTo(linkTo(["keys"], { prefix })),
+        n: () => setDialog("new"),
+        f: () => document.querySelector<HTMLInputElement>("[data-find]")?.focus(),
+        Escape: () => selected !== undefined && goTo(listLink),
       }),
-    [prefix, selected],
+    [listLink, selected],
   );
   const changed = () => setChanges(({ own, others }) => ({ own: own + 1, others }));
   const seen = () => setChanges(({ own, others }) => ({ own, others: others + 1 }));
+  const close = () => setDialog(undefined);
   return (
     <>
       <Header title="Keys">
         {mayWriteSome && (
-          <button type="button" class="primary" onClick={() => setNewOpen(true)}>
-            <Icon name="plus" /> New key
-          </button>
+          <>
+            <button type="button" onClick={() => setDialog("upload")}>
+              <Icon name="upload" /> Upload
+            </button>
+            <button type="button" class="primary" onClick={() => setDialog("new")}>
+              <Icon name="plus" /> New key
+            </button>
+          </>
         )}
       </Header>
       <div class={`keys-page${selected === undefined ? "" : " has-key"}`}>
         <section class="card level" aria-label="Key list">
-          <PrefixField prefix={prefix} />
-          <LevelList prefix={prefix} selected={selected} changes={changes} onChanged={changed} />
+          <PrefixField listing={listing} />
+          {listing.search === "" ? (
+            <LevelList prefix={prefix} selected={selected} changes={changes} onChanged={changed} />
+          ) : (
+            <SearchResults key={listLink} listing={listing} selected={selected} />
+          )}
         </section>
         {selected === undefined ? (
-          <LiveChanges key={prefix} prefix={prefix} onChanged={seen} />
+          <LiveChanges key={prefix} listing={listing} onChanged={seen} />
         ) : (
-          <KeyPanel key={selected} name={selected} prefix={prefix} onChanged={changed} />
+          <KeyPanel key={selected} name={selected} listLink={listLink} onChanged={changed} />
         )}
       </div>
-      {isNewOpen && mayWriteSome && (
-        <NewKey prefix={prefix} onClose={() => setNewOpen(false)} onChanged={changed} />
+      {dialog === "new" && mayWriteSome && (
+        <NewKey prefix={prefix} onClose={close} onChanged={changed} />
+      )}
+      {dialog === "upload" && (
+        <UploadDialog target={{ prefix }} onClose={close} onChanged={changed} />
       )}
     </>
   );

@@ -13,6 +13,7 @@ import { linkTo } from "../lib/route.ts";
 import { attempt } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { CopyDialog } from "./copy-dialog.tsx";
 import { OwnPrefixes } from "./own-prefixes.tsx";
 import { offerRestore } from "./restore.ts";
 
@@ -35,8 +36,6 @@ export function LevelList(props: LevelListProps) {
     withQuery("/api/keys", { prefix: props.prefix, limit: pageSize }),
   );
   const [more, setMore] = useState<readonly LevelView[]>([]);
-  const { mayWrite } = usePermissions();
-  const [isDeleting, setDeleting] = useState(false);
   useEffect(() => {
     setMore([]);
     if (changes.own > 0) first.reload();
@@ -88,21 +87,43 @@ export function LevelList(props: LevelListProps) {
           Show more
         </button>
       )}
+      <LevelFooter prefix={prefix} count={level.count} onChanged={onChanged} />
+    </>
+  );
+}
+
+function LevelFooter(props: {
+  readonly prefix: string;
+  readonly count: number;
+  readonly onChanged: () => void;
+}) {
+  const { prefix, count, onChanged } = props;
+  const { mayWrite, mayWriteSome } = usePermissions();
+  const [dialog, setDialog] = useState<"copy" | "rename" | "delete">();
+  const close = () => setDialog(undefined);
+  return (
+    <>
       <footer class="level-foot">
-        <span>{formatNumberOf(level.count, "key")} in total</span>
-        {prefix !== "" && mayWrite(prefix) && (
-          <button type="button" class="link danger" onClick={() => setDeleting(true)}>
-            Delete all
+        <span>{formatNumberOf(count, "key")} in total</span>
+        {prefix !== "" && mayWriteSome && (
+          <button type="button" class="link" onClick={() => setDialog("copy")}>
+            Copy all
           </button>
         )}
+        {prefix !== "" && mayWrite(prefix) && (
+          <>
+            <button type="button" class="link" onClick={() => setDialog("rename")}>
+              Rename all
+            </button>
+            <button type="button" class="link danger" onClick={() => setDialog("delete")}>
+              Delete all
+            </button>
+          </>
+        )}
       </footer>
-      {isDeleting && (
-        <DeleteAll
-          prefix={prefix}
-          onChanged={onChanged}
-          count={level.count}
-          onClose={() => setDeleting(false)}
-        />
+      {dialog === "delete" && <DeleteAll {...props} onClose={close} />}
+      {(dialog === "copy" || dialog === "rename") && (
+        <CopyDialog action={dialog} from={prefix} isPrefix onChanged={onChanged} onClose={close} />
       )}
     </>
   );

@@ -1,8 +1,13 @@
-// The dialog that creates a key. It never overwrites an existing key.
+// The dialog that creates a key. It never overwrites an existing key, and it warns once about a value
+// that is broken JSON or YAML.
 
+import { useState } from "preact/hooks";
 import { CreateDialog } from "../components/create-dialog.tsx";
+import { RequestFailure } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
+import { canonicalKey } from "./key-listing.ts";
 import { putKey } from "./put-key.ts";
+import { detectSyntax, syntaxWarning } from "./syntax.ts";
 
 interface NewKeyProps {
   readonly prefix: string;
@@ -11,15 +16,22 @@ interface NewKeyProps {
 }
 
 export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
+  const [isWarned, setWarned] = useState(false);
   const create = async (field: (name: string) => string) => {
-    const key = field("key");
+    const key = canonicalKey(field("key"));
     // Form data may normalize line endings to CRLF, so convert them back to LF.
     const text = field("value").replaceAll("\r\n", "\n");
+    const message = isWarned ? undefined : await syntaxWarning(text, detectSyntax(key, text));
+    if (message !== undefined) {
+      setWarned(true);
+      throw new RequestFailure({ code: "invalid", message });
+    }
     await putKey({ key, value: { text }, seen: undefined, onChanged }, `Created ${key}`);
     goTo(linkTo(["keys"], { prefix, key }));
   };
+  const action = isWarned ? "Create anyway" : undefined;
   return (
-    <CreateDialog title="New key" onCreate={create} onClose={onClose}>
+    <CreateDialog title="New key" action={action} onCreate={create} onClose={onClose}>
       <label>
         Key
         <input
@@ -33,7 +45,7 @@ export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
       </label>
       <label>
         Value
-        <textarea name="value" rows={6} spellcheck={false} />
+        <textarea name="value" rows={6} spellcheck={false} onInput={() => setWarned(false)} />
       </label>
     </CreateDialog>
   );

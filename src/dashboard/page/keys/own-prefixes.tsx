@@ -2,10 +2,11 @@
 
 import { Empty } from "../components/empty.tsx";
 import { Icon } from "../components/icon.tsx";
-import { linkTo } from "../lib/route.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
+import { type KeyListing, linkToKeys, listingOf } from "./key-listing.ts";
 
-export function OwnPrefixes() {
+/** The links keep the search of `listing`, if there is one. */
+export function OwnPrefixes({ listing = listingOf({}) }: { readonly listing?: KeyListing }) {
   const { prefixes = [] } = usePermissions();
   if (prefixes.length === 0) return <Empty title="You do not have permission to read these keys" />;
   return (
@@ -14,7 +15,7 @@ export function OwnPrefixes() {
       <ul class="names">
         {prefixes.map((prefix) => (
           <li key={prefix}>
-            <a data-row href={linkTo(["keys"], { prefix })}>
+            <a data-row href={linkToKeys({ ...listing, prefix })}>
               <Icon name="folder" />
               <span class="name">{prefix}</span>
             </a>

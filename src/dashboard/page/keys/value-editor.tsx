@@ -1,108 +1,168 @@
-// The editor for a key's value. Saving fails if another client has changed the key since editing
-// began. JSON is indented for editing and saved in its original style, and the editor warns when it
-// is no longer valid.
+// The editor for a key's value. It shows what saving would change, and asks before it saves broken
+// JSON or YAML. Saving fails if another client has changed the key since editing began.
 
-import { useState } from "preact/hooks";
-import type { KeyVersion } from "../../api.ts";
+import { useRef, useState } from "preact/hooks";
+import type { KeyVersion, ValueView } from "../../api.ts";
+import { Choice } from "../components/choice.tsx";
 import { FailureNotice, Notice } from "../components/notice.tsx";
 import { RequestFailure } from "../lib/request.ts";
-import { fromEditedText, jsonSyntaxError, toEditableText } from "./edited-text.ts";
-import { putKey } from "./put-key.ts";
-import { jsonText } from "./value-text.ts";
+import { CodeEditor } from "./code-editor.tsx";
+import { contentOf, putKey } from "./put-key.ts";
+import { detectSyntax, type Syntax, syntaxLabels, syntaxWarning } from "./syntax.ts";
+import { useDraft, valueOfDraft } from "./use-draft.ts";
+import { ValueDiff } from "./value-diff.tsx";
+
+type VisibleVersion = KeyVersion & { readonly value: ValueView };
 
 interface ValueEditorProps {
   readonly name: string;
-  readonly current: KeyVersion;
+  readonly current: VisibleVersion;
   readonly onChanged: () => void;
   readonly onClose: () => void;
 }
 
-export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorProps) {
-  // The version that the edit is based on. It does not follow `current`, so a concurrent write
-  // causes a conflict instead of being overwritten.
-  const [seen, setSeen] = useState(current);
-  const [text, setText] = useState(() => toEditableText(current.value));
-  const [failure, setFailure] = useState<RequestFailure>();
-  const [isBusy, setBusy] = useState(false);
-  const wasJson = jsonText(seen.value) !== undefined;
-  const jsonProblem = wasJson ? jsonSyntaxError(text) : undefined;
-  const isBinary = !("text" in seen.value);
-  const hasConflict = current.modRevision !== seen.modRevision;
-  const save = async (event: Event) => {
+interface EditorFormProps extends ValueEditorProps {
+  /** The version from which the editor's text was loaded. */
+  readonly base: VisibleVersion;
+  readonly onReload: () => void;
+}
+
+export function ValueEditor(props: ValueEditorProps) {
+  const [base, setBase] = useState(props.current);
+  // A truncated value must never be loaded, because saving it would drop its end.
+  const reload = () => (props.current.value.truncated ? props.onClose() : setBase(props.current));
+  return <EditorForm key={base.modRevision} {...props} base={base} onReload={reload} />;
+}
+
+function EditorForm(props: EditorFormProps) {
+  const { name, current, base, onClose, onReload } = props;
+  const draft = useDraft(base.value);
+  const [initialText] = useState(draft.latest.current.text);
+  const [chosenSyntax, setChosenSyntax] = useState<Syntax>();
+  const isBinary = !("text" in base.value);
+  // The stored value decides first, so that breaking the start of a document does not hide the error.
+  const syntaxOf = (text: string): Syntax => {
+    if (isBinary) return "text";
+    const stored = detectSyntax(name, initialText);
+    return chosenSyntax ?? (stored === "text" ? detectSyntax(name, text) : stored);
+  };
+  const syntax = syntaxOf(draft.settled.text);
+  const saving = useSaving(props, draft.latest, syntaxOf);
+  const submit = (event: Event) => {
     event.preventDefault();
-    setBusy(true);
-    try {
-      const value = isBinary
-        ? { base64: fromHex(text) }
-        : { text: fromEditedText(text, seen.value) };
-      await putKey({ key: name, value, seen, onChanged }, `Saved ${name}`);
-      onClose();
-    } catch (error) {
-      if (!(error instanceof RequestFailure)) throw error;
-      setFailure(error);
-      setBusy(false);
-    }
+    void saving.save(saving.warning !== undefined);
   };
   return (
-    <form class="editor" onSubmit={save}>
-      <FailureNotice failure={failure} />
-      {hasConflict && (
-        <Notice tone="warn">
-          This key changed while you were editing it.{" "}
-          <button
-            type="button"
-            class="link"
-            onClick={() => {
-              setSeen(current);
-              setFailure(undefined);
-            }}
-          >
-            Keep my version
-          </button>{" "}
-          or{" "}
-          <button
-            type="button"
-            class="link"
-            onClick={() => {
-              setSeen(current);
-              setText(toEditableText(current.value));
-              setFailure(undefined);
-            }}
-          >
-            load the new value
-          </button>
-        </Notice>
+    <form class="editor" onSubmit={submit}>
+      {current.modRevision !== saving.seen.modRevision && (
+        <ConflictNotice onKeep={saving.acceptCurrent} onReload={onReload} />
       )}
-      <textarea
-        value={text}
-        aria-label={isBinary ? "Value, in hexadecimal" : "Value"}
-        rows={Math.min(24, Math.max(6, text.split("\n").length + 1))}
-        spellcheck={false}
-        autofocus
-        onInput={(event) => setText(event.currentTarget.value)}
-        onKeyDown={(event) => {
-          if (event.key === "Escape") onClose();
-          if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void save(event);
+      {!isBinary && (
+        <Choice
+          label="Syntax"
+          options={syntaxLabels}
+          value={syntax}
+          onChange={(chosen) => {
+            setChosenSyntax(chosen);
+            saving.clearWarning();
+          }}
+        />
+      )}
+      <CodeEditor
+        text={initialText}
+        label={isBinary ? "Value, in hexadecimal" : "Value"}
+        syntax={syntax}
+        onChange={(text, edits) => {
+          draft.update(text, edits);
+          saving.clearWarning();
         }}
+        onSave={() => void saving.save(false)}
+        onCancel={onClose}
       />
-      {jsonProblem && <p class="hint warn">The value is no longer valid JSON: {jsonProblem}</p>}
+      <FailureNotice failure={saving.failure} />
+      {saving.warning && <Notice tone="warn">{saving.warning}</Notice>}
       <div class="dialog-buttons">
         <button type="button" onClick={onClose}>
           Cancel
         </button>
-        <button type="submit" class="primary" disabled={isBusy || (isBinary && !isHex(text))}>
-          Save <kbd>Ctrl Enter</kbd>
+        <button type="submit" class="primary" disabled={saving.isBusy}>
+          {saving.warning ? "Save anyway" : "Save"} {!saving.warning && <kbd>Ctrl Enter</kbd>}
         </button>
       </div>
+      {/* The comparison is with the current value, because that is what saving replaces. */}
+      {draft.preview && (
+        <ValueDiff title="Unsaved changes" before={current.value} after={draft.preview} />
+      )}
     </form>
   );
 }
 
-function isHex(text: string): boolean {
-  return /^(?:\s*[0-9a-fA-F]{2})*\s*$/.test(text);
+function useSaving(
+  { name, current, base, onChanged, onClose }: EditorFormProps,
+  draft: ReturnType<typeof useDraft>["latest"],
+  syntaxOf: (text: string) => Syntax,
+) {
+  // The version that a save may replace. It does not follow `current`, so a concurrent write causes a
+  // conflict instead of being overwritten.
+  const [seen, setSeen] = useState(base);
+  const [failure, setFailure] = useState<RequestFailure>();
+  const [warning, setWarning] = useState<string>();
+  const [isBusy, setBusy] = useState(false);
+  const isSaving = useRef(false);
+  const write = async (ignoreSyntax: boolean) => {
+    const saved = draft.current;
+    const problem = ignoreSyntax
+      ? undefined
+      : await syntaxWarning(saved.text, syntaxOf(saved.text));
+    if (problem !== undefined) return setWarning(problem);
+    const value = valueOfDraft(saved, base.value);
+    if (!value) {
+      const message =
+        "The value is not valid hexadecimal. Write each byte as two digits, such as 0a.";
+      throw new RequestFailure({ code: "invalid", message });
+    }
+    await putKey({ key: name, value: contentOf(value, 0), seen, onChanged }, `Saved ${name}`);
+    onClose();
+  };
+  return {
+    seen,
+    failure,
+    warning,
+    isBusy,
+    clearWarning: () => setWarning(undefined),
+    acceptCurrent() {
+      setSeen(current);
+      setFailure(undefined);
+    },
+    async save(ignoreSyntax: boolean) {
+      if (isSaving.current) return;
+      isSaving.current = true;
+      setBusy(true);
+      setFailure(undefined);
+      try {
+        await write(ignoreSyntax);
+      } catch (error) {
+        if (!(error instanceof RequestFailure)) throw error;
+        setFailure(error);
+      } finally {
+        isSaving.current = false;
+        setBusy(false);
+      }
+    },
+  };
 }
 
-function fromHex(text: string): string {
-  const pairs = text.match(/[0-9a-fA-F]{2}/g) ?? [];
-  return btoa(pairs.map((pair) => String.fromCharCode(Number.parseInt(pair, 16))).join(""));
+function ConflictNotice(props: { readonly onKeep: () => void; readonly onReload: () => void }) {
+  return (
+    <Notice tone="warn">
+      This key changed while you were editing it.{" "}
+      <button type="button" class="link" onClick={props.onKeep}>
+        Keep my version
+      </button>{" "}
+      or{" "}
+      <button type="button" class="link" onClick={props.onReload}>
+        load the new value
+      </button>
+    </Notice>
+  );
 }

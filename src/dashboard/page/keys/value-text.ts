@@ -1,8 +1,9 @@
 // Formats a value for display as plain text, indented JSON or a hex dump.
 
-import type { ValueView } from "../../api.ts";
+import type { ShownValue, ValueView } from "../../api.ts";
 import { formatBytes } from "../lib/format.ts";
-import { indentJson } from "./json-layout.ts";
+import { visibleText } from "../lib/visible-text.ts";
+import { indentJson, isValidJson } from "./json-layout.ts";
 
 export type ValueFormat = "text" | "json" | "hex";
 
@@ -25,19 +26,15 @@ export function jsonText(value: ValueView): string | undefined {
   if (!("text" in value) || value.truncated || value.text.length > maxIndentedLength)
     return undefined;
   if (!/^\s*[[{]/.test(value.text)) return undefined;
-  try {
-    JSON.parse(value.text);
-    return indentJson(value.text);
-  } catch {
-    return undefined;
-  }
+  const json = value.text.replace(/^\ufeff/, "");
+  return isValidJson(json) ? indentJson(json) : undefined;
 }
 
 /** Returns a hex dump with 16 bytes per line: the offset, the bytes and their ASCII characters. */
-export function hexText(value: ValueView): string {
+export function hexText(value: ValueView, maxRows = maxHexRows): string {
   const bytes = bytesOf(value);
   const rows: string[] = [];
-  for (let at = 0; at < bytes.length && rows.length < maxHexRows; at += 16) {
+  for (let at = 0; at < bytes.length && rows.length < maxRows; at += 16) {
     const row = [...bytes.subarray(at, at + 16)];
     const hex = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
     const ascii = row.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : "."));
@@ -47,13 +44,24 @@ export function hexText(value: ValueView): string {
   return rows.join("\n");
 }
 
-export function valuePreview(value: ValueView): string {
+export function valuePreview(value: ShownValue): string {
+  if ("masked" in value) return "•••••••• (secret)";
   if (!("text" in value)) return `${formatBytes(value.bytes)} of binary data`;
   const line = value.text.replace(/\s+/g, " ").trim();
-  return line.length > maxPreviewLength ? `${line.slice(0, maxPreviewLength)}…` : line || "(empty)";
+  const start = visibleText(line.slice(0, maxPreviewLength));
+  return line.length > maxPreviewLength ? `${start}…` : start || "(empty)";
 }
 
-function bytesOf(value: ValueView): Uint8Array {
+export function toBase64(bytes: Uint8Array): string {
+  const parts: string[] = [];
+  // A call can take only a limited number of arguments.
+  for (let at = 0; at < bytes.length; at += 8192) {
+    parts.push(String.fromCharCode(...bytes.subarray(at, at + 8192)));
+  }
+  return btoa(parts.join(""));
+}
+
+export function bytesOf(value: ValueView): Uint8Array {
   if ("text" in value) return new TextEncoder().encode(value.text);
   return Uint8Array.from(atob(value.base64), (character) => character.charCodeAt(0));
 }

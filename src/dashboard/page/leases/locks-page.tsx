@@ -10,6 +10,7 @@ import { SearchField } from "../components/search-field.tsx";
 import { formatDuration, formatNumberOf } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { visibleText } from "../lib/visible-text.ts";
 import { LeasesNotice } from "./leases-notice.tsx";
 
 const intervalMs = 2_000;
@@ -82,7 +83,7 @@ function ContenderLine({ contender }: { readonly contender: Contender }) {
   return (
     <>
       <a data-row href={linkTo(["keys"], { key, prefix: key.slice(0, key.lastIndexOf("/") + 1) })}>
-        {value || `lease ${lease}`}
+        {visibleText(value) || `lease ${lease}`}
       </a>{" "}
       <span class="muted">· {formatDuration(ttlSeconds * 1000)} left</span>
     </>

@@ -27,9 +27,19 @@ export async function request<Reply>(
   body?: object,
   signal?: AbortSignal,
 ): Promise<Reply> {
+  const response = await requestRaw(method, url, body, signal);
+  return (response.status === 204 ? undefined : await response.json()) as Reply;
+}
+
+/** Like `request`, but leaves the body of a successful response unread. */
+export async function requestRaw(
+  method: Method,
+  url: string,
+  body?: object,
+  signal?: AbortSignal,
+): Promise<Response> {
   const response = await send(method, url, body, signal);
-  if (response.status === 204) return undefined as Reply;
-  if (response.ok) return (await response.json()) as Reply;
+  if (response.ok) return response;
   const reply = (await response.json().catch(() => undefined)) as ErrorReply | undefined;
   if (response.status === 401 && session.value && url !== "/api/session") {
     session.set({ ...session.value, state: "signed-out" });

@@ -20,7 +20,8 @@ export function listenForShortcuts(actions: Readonly<Record<string, () => void>>
   let [first, firstAt] = ["", 0];
   const onKey = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
-    if (isTyping(event.target) || document.querySelector("dialog[open]")) return;
+    // For the editor, `event.target` is only the host of its shadow tree.
+    if (isTyping(event.composedPath()[0]) || document.querySelector("dialog[open]")) return;
     const isSecond = first !== "" && event.timeStamp - firstAt < chordMs;
     const chord = isSecond ? `${first} ${event.key}` : event.key;
     first = "";
@@ -54,7 +55,7 @@ export function focusSearch(): void {
   field?.select();
 }
 
-function isTyping(target: EventTarget | null): boolean {
+function isTyping(target: EventTarget | undefined): boolean {
   return (
     target instanceof HTMLElement && target.matches("input, textarea, select, [contenteditable]")
   );

@@ -1,0 +1,34 @@
+import { expect, test } from "vitest";
+import { detectSyntax, syntaxWarning } from "./syntax.ts";
+
+test.each([
+  ["a.JSON", "", "json"],
+  ["a.yml", "{}", "yaml"],
+  ["a", '\ufeff{"a": ', "json"],
+  ["a", "[1, 2]", "json"],
+  ["a", "# comment\r\n\r\nserver:\r\n  port: 1", "yaml"],
+  ["a", "---\n- 1", "yaml"],
+  ["a", "[section]\nname=1", "text"],
+  ["a", "http://host:80", "text"],
+  ["a", "hello", "text"],
+])("detects the syntax of %s with %j", (key, text, syntax) => {
+  expect(detectSyntax(key, text)).toBe(syntax);
+});
+
+test.each([
+  ["json", '{\n"a": 1,\n}', /not valid JSON \(line 3\)/],
+  ["yaml", "a: 1\nb: [1,\n", /not valid YAML/],
+  ["yaml", "a: 1\n---\nb:\n\tc: 1", /line 4/],
+  ["yaml", "a:\n  b: 1\n  b: 2", /line 3.*"b" is repeated/],
+  ["yaml", "a: *other", /has no anchor/],
+] as const)("warns about the %s document %j", async (syntax, text, warning) => {
+  expect(await syntaxWarning(text, syntax)).toMatch(warning);
+});
+
+test.each([
+  ["json", '\ufeff{"a": 1}\r\n'],
+  ["yaml", ""],
+  ["yaml", "a: &x {b: 1}\nc:\n  <<: *x\n  d: !Ref e\n---\na: 2\n"],
+] as const)("accepts the %s document %j", async (syntax, text) => {
+  expect(await syntaxWarning(text, syntax)).toBeUndefined();
+});
