@@ -49,7 +49,7 @@ choose_heap_flags() {
 
 # Node runs bin/portal rather than portal.cjs, so that process listings show "bin/portal server".
 case $1 in
-  server | etcd | grpc-proxy)
+  server | statefulset | etcd | grpc-proxy)
     choose_heap_flags
     set -- node $heap_flags "${0%.sh}" "$@" ;;
   # Other commands get no V8 options, because any option makes Node recompile its built-in modules.

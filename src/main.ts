@@ -50,7 +50,10 @@ async function main(): Promise<void> {
   else if (command === "etcd") await serve("etcd", rest);
   else if (proxies.includes(command ?? "")) await serveProxy(command, rest);
   else if (command === "server") await serve("portal", rest);
-  else {
+  else if (command === "statefulset") {
+    const { runStatefulSet } = await import("./cli/statefulset/statefulset-command.ts");
+    finish(await runStatefulSet(rest, processIo()));
+  } else {
     const { runCli } = await import("./cli/cli.ts");
     await runCli(process.argv.slice(2), tool);
   }

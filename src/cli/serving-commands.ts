@@ -4,10 +4,11 @@
 import type { Command } from "commander";
 import { CommandError, ExitCode } from "./exit-code.ts";
 
-export const servingCommands = ["server", "grpc-proxy", "gateway"] as const;
+export const servingCommands = ["server", "statefulset", "grpc-proxy", "gateway"] as const;
 
 const summaries: Readonly<Record<(typeof servingCommands)[number], string>> = {
   server: "Run a cluster member",
+  statefulset: "Run a member as a pod of a Kubernetes StatefulSet",
   "grpc-proxy": "Run a gRPC proxy that coalesces watches and caches reads",
   gateway: "Run a TCP proxy that forwards connections to cluster members",
 };

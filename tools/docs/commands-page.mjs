@@ -3,10 +3,15 @@ import { Cli } from "../../dist/src/cli/commands/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { gatewayFlags } from "../../dist/src/cli/server/gateway-command.js";
 import { grpcProxyFlags } from "../../dist/src/cli/server/grpc-proxy-flags.js";
+import { statefulSetFlags } from "../../dist/src/cli/statefulset/statefulset-command.js";
 import { code, prose, sentence, table } from "./markdown.mjs";
 
-/** The proxies parse their own command lines, so the tree has only placeholders for them. */
-const proxyFlags = { "portal grpc-proxy": grpcProxyFlags, "portal gateway": gatewayFlags };
+/** These commands parse their own command lines, so the tree has only placeholders for them. */
+const ownFlags = {
+  "portal grpc-proxy": grpcProxyFlags,
+  "portal gateway": gatewayFlags,
+  "portal statefulset": statefulSetFlags,
+};
 
 export async function blocks() {
   const program = await mainCommand(new Cli({ env: {}, stdout: {}, stderr: {} }, []));
@@ -31,7 +36,7 @@ function section(command, parents) {
   return [
     `${"#".repeat(words.length)} ${path}`,
     [...usage, descriptionOf(command, path), ...aliases].join("\n"),
-    ...(path in proxyFlags ? flagTable(proxyFlags[path]) : optionTable(command)),
+    ...(path in ownFlags ? flagTable(ownFlags[path]) : optionTable(command)),
     ...children.flatMap((child) => section(child, words)),
   ];
 }
@@ -39,7 +44,7 @@ function section(command, parents) {
 function descriptionOf(command, path) {
   const [summary, description] = [command.summary(), command.description()];
   if (path === "portal server") return `${sentence(summary)} See [Server flags](flags.md).`;
-  const text = path in proxyFlags ? summary : description || summary;
+  const text = path in ownFlags ? summary : description || summary;
   return text.split("\n\n").map(sentence).join(" ");
 }
 

@@ -15,6 +15,7 @@ import type { ServerConfig } from "../config/server-config.ts";
 import { PeerTls } from "../config/tls/peer-tls.ts";
 import { validityWarning } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
+import type { Replica } from "../member/replica-types.ts";
 import {
   PeerDialer,
   type PeerHttpHandler,
@@ -26,6 +27,7 @@ import {
   PeerTransport,
 } from "../peer/index.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
+import { type PeerReply, requestPeer } from "../peer/peer-request.ts";
 import { bindTarget } from "./bind-target.ts";
 
 const startingResponse: PeerHttpReply = {
@@ -33,6 +35,17 @@ const startingResponse: PeerHttpReply = {
   headers: { "content-type": "text/plain; charset=utf-8" },
   body: "the member is starting\n",
 };
+
+/** Lets the program that runs a member exchange its own state over the peer connections. */
+export interface PeerExtension {
+  /** The path of an additional GET endpoint, which is served even before the member is open. */
+  readonly path: string;
+  answer(): Promise<PeerHttpReply>;
+  /** Called before the member contacts any peer. If it throws, the start fails with that error. */
+  readonly checkIdentity?: ((identity: TransportIdentity) => void) | undefined;
+  /** Called once the member is open, which can be long before it has a quorum. */
+  onOpened?(replica: Replica, network: PeerNetwork): void;
+}
 
 export class PeerNetwork {
   readonly #config: ServerConfig;
@@ -44,6 +57,7 @@ export class PeerNetwork {
   readonly #client: HttpPeerClient;
   #tls: PeerTls;
   #serverName: string | undefined;
+  #extension: PeerExtension | undefined;
   #transport: PeerTransport | undefined;
   #pages: PeerEndpoints | undefined;
   #certificates: FileReloader<PeerTls> | undefined;
@@ -74,6 +88,7 @@ export class PeerNetwork {
     disk: Disk,
     log: Logger,
     clock = systemClock,
+    extension?: PeerExtension,
   ): Promise<PeerNetwork> {
     const tls = await PeerTls.load(config);
     if (tls.generatedCertificate !== undefined) {
@@ -90,6 +105,7 @@ export class PeerNetwork {
     const warning = validityWarning(tls.server?.cert);
     if (warning !== undefined) log.named("api/server").warn(warning, { file: tls.files[0] });
     const network = new PeerNetwork(config, tls, disk, log, clock);
+    network.#extension = extension;
     try {
       for (const url of config.listenPeerUrls) await network.#listen(url);
       network.#watchCertificates();
@@ -130,6 +146,11 @@ export class PeerNetwork {
     this.#pages = new PeerEndpoints(source);
   }
 
+  /** Sends a GET request to a peer URL. Rejects if there is no reply in time. */
+  get(url: string, path: string, timeoutMs: number): Promise<PeerReply> {
+    return requestPeer(this.#dialer, url, { method: "GET", path, timeoutMs });
+  }
+
   /** Closes the listeners and the dialer. The member owns the transport and closes it. */
   async close(): Promise<void> {
     this.#certificates?.close();
@@ -137,8 +158,11 @@ export class PeerNetwork {
     this.#dialer.close();
   }
 
-  readonly #httpHandler: PeerHttpHandler = (request) =>
-    this.#pages?.answer(request) ?? startingResponse;
+  readonly #httpHandler: PeerHttpHandler = (request) => {
+    if (request.method === "GET" && request.path === this.#extension?.path)
+      return this.#extension.answer();
+    return this.#pages?.answer(request) ?? startingResponse;
+  };
 
   async #listen(url: ListenUrl): Promise<void> {
     const { target, secure } = url;
@@ -170,6 +194,7 @@ export class PeerNetwork {
   }
 
   #createTransport({ memberId, clusterId }: TransportIdentity): PeerTransport {
+    this.#extension?.checkIdentity?.({ memberId, clusterId });
     const { peerUrls } = this.#config.member;
     const localAddress = this.#config.peerLocalAddress;
     const identity = { memberId, clusterId, peerUrls, serverVersion };

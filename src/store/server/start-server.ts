@@ -33,7 +33,7 @@ import { readTokenKeys } from "./member-auth.ts";
 import { MemberRemovedError } from "./member-removed-error.ts";
 import { memberServices } from "./member-services.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
-import { PeerNetwork } from "./peer-network.ts";
+import { type PeerExtension, PeerNetwork } from "./peer-network.ts";
 import { probeClientAddresses } from "./probe-client-addresses.ts";
 
 export interface RunningServer {
@@ -66,6 +66,7 @@ export interface StartOptions {
   readonly signal?: AbortSignal;
   /** Additional gRPC interceptors, which run before the member's own guards. */
   readonly interceptors?: readonly ServerInterceptor[];
+  readonly peerExtension?: PeerExtension;
   readonly clock?: Clock;
 }
 
@@ -146,6 +147,7 @@ export async function startServer(
       versions: services.versions,
       isDowngrading: () => replica.downgrade.enabled,
     });
+    if (components.network) options.peerExtension?.onOpened?.(replica, components.network);
     const metrics = components.network?.metrics;
     if (metrics !== undefined) {
       const { memberId } = replica;
@@ -219,16 +221,17 @@ async function openPeerNetwork(
   disk: Disk,
   log: Logger,
   clock: Clock,
-  { memory, embedded }: StartOptions,
+  { memory, embedded, peerExtension }: StartOptions,
 ): Promise<PeerNetwork | undefined> {
   const needsPeers =
+    peerExtension !== undefined ||
     config.requiresPeerListener ||
     config.srvDiscovery !== undefined ||
     config.member.initialCluster.length > 1 ||
     config.member.clusterState === "existing";
   if (!needsPeers && (memory || embedded)) return undefined;
   try {
-    return await PeerNetwork.open(config, disk, log, clock);
+    return await PeerNetwork.open(config, disk, log, clock, peerExtension);
   } catch (error) {
     if (needsPeers || (error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
     const urls = config.listenPeerUrls.map((one) => one.url).join(", ");

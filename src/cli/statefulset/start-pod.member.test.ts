@@ -1,0 +1,204 @@
+import { rename, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { freePorts } from "../../../test/support/free-ports.mjs";
+import { Client } from "../../client/client.ts";
+import { TestSet } from "./testing/test-set.ts";
+
+const ports = await freePorts(TestSet.portsNeeded);
+let set: TestSet;
+beforeEach(async () => {
+  set = await TestSet.create(ports);
+});
+afterEach(() => set.close());
+
+const range = (count: number) => Array.from({ length: count }, (_, ordinal) => ordinal);
+
+/** Waits until each of the first `count` pods knows exactly those pods as voters. */
+async function settled(count: number): Promise<Record<string, bigint>> {
+  for (const ordinal of range(count)) {
+    const names = async () => Object.keys(await set.votersAt(ordinal)).sort();
+    await expect.poll(names).toEqual(range(count).map((one) => `db-${one}`));
+  }
+  return set.votersAt(0);
+}
+
+async function call<Result>(
+  ordinal: number,
+  work: (client: Client) => Promise<Result>,
+  password?: string,
+): Promise<Result> {
+  const auth = password === undefined ? {} : { auth: { name: "root", password } };
+  const client = new Client({ endpoints: [set.clientUrlOf(ordinal)], ...auth });
+  return work(client).finally(() => client.close());
+}
+
+/** Starts a cluster and writes a key. Resolves to the voters. */
+async function install(count: number): Promise<Record<string, bigint>> {
+  set.api.count = count;
+  await set.start(...range(count));
+  const voters = await settled(count);
+  await expect.poll(() => call(0, (client) => client.put("key", "value"))).toBeDefined();
+  for (const ordinal of range(count)) await hasKey(ordinal);
+  return voters;
+}
+
+async function hasKey(ordinal: number, password?: string): Promise<void> {
+  const read = () => call(ordinal, async (client) => (await client.get("key"))?.text, password);
+  await expect.poll(read).toBe("value");
+}
+
+async function logs(ordinal: number, text: string): Promise<void> {
+  await expect.poll(() => set.logOf(ordinal)).toContain(text);
+}
+
+describe("the pods of a StatefulSet", () => {
+  it("grow, shrink while a pod is down, and take back the old volumes", async () => {
+    const three = await install(3);
+    set.api.count = 5;
+    await set.start(3, 4);
+    const five = await settled(5);
+    await set.stop(1);
+    set.api.count = 3;
+    await set.stop(3, 4);
+    await hasKey(0);
+    await set.start(1);
+    expect(await settled(3)).toEqual(three);
+
+    set.api.count = 5;
+    await set.start(3, 4);
+    const again = await settled(5);
+    expect(again).toMatchObject(three);
+    expect(again["db-3"]).not.toBe(five["db-3"]);
+    await hasKey(4);
+  });
+
+  it("grow from one member and shrink back, even if all pods stop at once", async () => {
+    const one = await install(1);
+    set.api.count = 3;
+    await set.start(1, 2);
+    await settled(3);
+    set.api.count = 1;
+    await set.stop(0, 1, 2);
+    await set.start(0);
+    expect(await settled(1)).toEqual(one);
+    await hasKey(0);
+  });
+
+  it("keep their members through a pause and an outage of the API server", async () => {
+    const voters = await install(3);
+    set.api.count = 0;
+    await set.stop(0, 1, 2);
+    set.api.isDown = true;
+    await set.start(0, 1, 2);
+    expect(await settled(3)).toEqual(voters);
+    await hasKey(2);
+  });
+
+  it("replace the volume of pod 0, which waits while the others are unreachable", async () => {
+    const voters = await install(3);
+    const { clusterId } = set.api.record;
+    await set.stop(1, 2);
+    await set.loseVolumes(0);
+    const started = set.start(0);
+    await logs(0, "exists, but no pod leads it");
+    await Promise.all([started, set.start(1, 2)]);
+    await hasKey(0);
+    expect(await settled(3)).toEqual({ ...voters, "db-0": expect.any(BigInt) });
+    expect((await settled(3))["db-0"]).not.toBe(voters["db-0"]);
+    expect(set.api.record.clusterId).toBe(clusterId);
+  });
+
+  it("wait for the operator after losing two of three volumes", async () => {
+    await install(3);
+    await set.stop(2);
+    await set.loseVolumes(0, 1);
+    void set.start(2);
+    const started = set.start(0, 1);
+    await logs(0, "(db-1 is empty, db-2 has data)");
+    await set.stop(2);
+    set.api.edit({ recoverFrom: "db-2" });
+    await Promise.all([set.start(2), started]);
+    await settled(3);
+    await hasKey(0);
+    expect(set.api.record.recoverFrom).toBeUndefined();
+  });
+
+  it("do not found over the volumes of an uninstalled release", async () => {
+    await install(3);
+    const { clusterId } = set.api.record;
+    await set.stop(1, 2);
+    await set.loseVolumes(0);
+    set.api.edit({ clusterId: undefined });
+    const started = set.start(0);
+    await logs(0, "only when every pod is empty");
+    await Promise.all([started, set.start(1, 2)]);
+    await hasKey(0);
+    expect(set.api.record.clusterId).toBe(clusterId);
+  });
+
+  it("found once, even if the reply from the API server is lost", async () => {
+    set.api.losesNextReply = true;
+    await install(1);
+    await set.stop(0);
+    await rm(join(set.volumeOf(0), "member"), { recursive: true });
+    void set.start(0);
+    await logs(0, "exists, but no pod leads it");
+  });
+
+  it("refuse a volume of another cluster, and leave its data alone", async () => {
+    await install(1);
+    const { clusterId } = set.api.record;
+    await set.stop(0);
+    set.api.edit({ clusterId: 1n });
+    await expect(set.start(0)).rejects.toThrow("but this StatefulSet runs cluster 1");
+
+    set.api.isDown = true;
+    const [server] = await set.start(0);
+    set.api.isDown = false;
+    await expect(server?.failure).rejects.toThrow("but this StatefulSet runs cluster 1");
+    await set.stop(0);
+
+    set.api.edit({ clusterId });
+    await set.start(0);
+    await hasKey(0);
+  });
+
+  it("enable authentication, and keep the password of root equal to the file", async () => {
+    await install(1);
+    await set.stop(0);
+    const file = join(set.folder, "password");
+    const setPassword = async (password: string) => {
+      await writeFile(`${file}.new`, password);
+      await rename(`${file}.new`, file);
+    };
+    await setPassword("first");
+    set.rootPasswordFile = file;
+    await set.start(0);
+    await logs(0, "enabled authentication");
+    await expect(call(0, (client) => client.get("key"))).rejects.toThrow("user name is empty");
+
+    await set.stop(0);
+    set.api.count = 2;
+    await set.start(0, 1);
+    await settled(2);
+    await hasKey(1, "first");
+    const log = () => set.logOf(0) + set.logOf(1);
+    expect(log()).not.toMatch(/enabled authentication|changed the password/);
+
+    await setPassword("second\n");
+    await expect.poll(log).toContain("contains a line break");
+    await setPassword("second");
+    await hasKey(1, "second");
+    expect(log()).not.toContain("second");
+  });
+
+  it("do not found a cluster with an unusable password", async () => {
+    set.api.count = 1;
+    set.rootPasswordFile = join(set.folder, "password");
+    await writeFile(set.rootPasswordFile, "");
+    void set.start(0);
+    await logs(0, "is empty");
+    expect(set.api.record.clusterId).toBeUndefined();
+  });
+});

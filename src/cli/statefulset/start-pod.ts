@@ -1,0 +1,280 @@
+// Starts the member of a StatefulSet's pod. A volume with a member is restarted. Otherwise the pod
+// reports its vacant volume on the peer port until it may found the cluster or the leader has added
+// it. Data is deleted only after the leader of the same cluster has added the pod under a new id.
+// docs/internals/membership.md explains the design.
+
+import { markHandled } from "../../base/async/mark-handled.ts";
+import { errorText } from "../../base/error-text.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
+import type { ServerConfig } from "../../store/config/server-config.ts";
+import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
+import { clusterIdOf, memberIdOf } from "../../store/member/membership/identity.ts";
+import type { TransportIdentity } from "../../store/member/open-member.ts";
+import type { Replica } from "../../store/member/replica-types.ts";
+import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
+import { type PeerExtension, PeerNetwork } from "../../store/server/peer-network.ts";
+import { type RunningServer, startServer } from "../../store/server/start-server.ts";
+import type { ControlPlane } from "./kubernetes-api.ts";
+import { nextStart, type Start } from "./next-start.ts";
+import { maxPods, ordinalsOf } from "./pod-names.ts";
+import {
+  type PodState,
+  podStatePath,
+  podStateReply,
+  probePods,
+  type VacantVolume,
+} from "./pod-state.ts";
+import { PodVolume } from "./pod-volume.ts";
+import {
+  ForeignVolumeError,
+  isUnclaimed,
+  Reconciler,
+  type ReconcilerOptions,
+} from "./reconciler.ts";
+import { RootUser, readRootPassword } from "./root-user.ts";
+import { StatusLog } from "./status-log.ts";
+
+export interface PodOptions extends ReconcilerOptions {
+  readonly config: ServerConfig;
+  /** The file with the password of root, or "" to leave authentication alone. */
+  readonly rootPasswordFile: string;
+}
+
+export interface PodDependencies {
+  readonly controlPlane: ControlPlane;
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Aborts the start. */
+  readonly signal: AbortSignal;
+}
+
+/** How to open the member, and a check of its ids before it contacts any peer. */
+interface Launch {
+  readonly member: Partial<ServerConfig["member"]>;
+  readonly checkIdentity?: (identity: TransportIdentity) => void;
+}
+
+/** Resolves when the member serves, which can take any length of time. */
+export function startPod(
+  options: PodOptions,
+  dependencies: PodDependencies,
+): Promise<RunningServer> {
+  return new PodStart(options, dependencies).run();
+}
+
+class PodStart {
+  readonly #options: PodOptions;
+  readonly #dependencies: PodDependencies;
+  readonly #volume: PodVolume;
+  readonly #log: Logger;
+  readonly #peerUrls: readonly string[];
+
+  constructor(options: PodOptions, dependencies: PodDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+    this.#volume = new PodVolume(options.config.dataDir, dependencies.disk);
+    this.#log = dependencies.log.named("cli/statefulset");
+    this.#peerUrls = options.config.member.peerUrls;
+  }
+
+  async run(): Promise<RunningServer> {
+    const { clock, signal } = this.#dependencies;
+    let launch = (await this.#volume.hasMemberFolder())
+      ? await this.#restart()
+      : await this.#awaitAdmission("empty");
+    for (;;) {
+      try {
+        return await this.#launch(launch);
+      } catch (error) {
+        // A member bootstraps only if its log has no entry, so that error proves the volume empty.
+        const isEmpty = error instanceof BootstrapError;
+        if (!isEmpty && !(error instanceof MemberRemovedError)) throw error;
+        this.#log.info("the volume holds no current member", { reason: errorText(error) });
+        await delay(clock, this.#options.intervalMs / 4, signal);
+        launch = await this.#awaitAdmission(isEmpty ? "empty" : "removed");
+      }
+    }
+  }
+
+  async #restart(): Promise<Launch> {
+    const { controlPlane } = this.#dependencies;
+    const { name } = this.#options.config.member;
+    // An outage of the API server must not keep a member down. The reconciler repeats the check.
+    const record = await controlPlane.readRecord().catch((error: unknown) => {
+      this.#log.warn("starting without the cluster record", { reason: errorText(error) });
+      return undefined;
+    });
+    const forceNewCluster = record?.recoverFrom === name;
+    if (record && forceNewCluster) {
+      // The request is cleared first, because a second forced start would remove the new members.
+      await controlPlane.writeRecord({ ...record, recoverFrom: undefined });
+      this.#log.warn("continuing the cluster from this member alone, as recoverFrom requests");
+    }
+    const recordedId = record?.clusterId;
+    return {
+      // With no peer to ask, a member whose log is empty fails to bootstrap instead of founding.
+      member: { clusterState: "existing", forceNewCluster },
+      checkIdentity: ({ clusterId }) => {
+        if (recordedId !== undefined && recordedId !== clusterId)
+          throw new ForeignVolumeError(clusterId, recordedId);
+      },
+    };
+  }
+
+  async #awaitAdmission(volume: VacantVolume): Promise<Launch> {
+    const { config, intervalMs } = this.#options;
+    const { disk, clock, log, signal } = this.#dependencies;
+    const status = new StatusLog("waiting to become a member", this.#log);
+    const extension = this.#reporting(() => ({ kind: volume }));
+    const network = await PeerNetwork.open(config, disk, log, clock, extension);
+    try {
+      for (;;) {
+        signal.throwIfAborted();
+        try {
+          const launch = await this.#tryAdmission(volume, network, status);
+          if (launch === undefined) {
+            await delay(clock, intervalMs / 2, signal);
+            continue;
+          }
+          await this.#volume.discardMember();
+          return launch;
+        } catch (error) {
+          status.report(errorText(error));
+          await delay(clock, intervalMs, signal);
+        }
+      }
+    } finally {
+      await network.close();
+    }
+  }
+
+  async #tryAdmission(
+    volume: VacantVolume,
+    network: PeerNetwork,
+    status: StatusLog,
+  ): Promise<Launch | undefined> {
+    const { names, rootPasswordFile } = this.#options;
+    const { controlPlane } = this.#dependencies;
+    const replicas = await controlPlane.replicas();
+    const record = await controlPlane.readRecord();
+    const pendingToken = await this.#volume.foundingToken();
+    const pendingId = pendingToken === undefined ? undefined : this.#clusterIdOf(pendingToken);
+    // During a scale-down, the leader can be a pod beyond the replicas.
+    const ordinals = ordinalsOf(record.clusterId === undefined ? replicas : maxPods);
+    const pods = await probePods(ordinals, names, network);
+    const view = { names, volume, replicas, recordedId: record.clusterId, pendingId, pods };
+    const start = nextStart(view);
+    if (start.kind === "join") return this.#join(start);
+    if (start.kind === "wait") {
+      status.report(start.reason);
+      return undefined;
+    }
+    // A cluster that is meant to have users must not come up without them.
+    if (rootPasswordFile !== "") await readRootPassword(rootPasswordFile);
+    const isResuming = record.clusterId !== undefined && pendingToken !== undefined;
+    const clusterToken = isResuming ? pendingToken : await this.#volume.beginFounding();
+    const clusterId = this.#clusterIdOf(clusterToken);
+    await controlPlane.writeRecord({ ...record, clusterId });
+    this.#log.info("founding the cluster", { "cluster-id": clusterId.toString(16) });
+    return { member: { clusterState: "new", clusterToken } };
+  }
+
+  #join({ clusterId, memberId, roster }: Extract<Start, { kind: "join" }>): Launch {
+    const { name } = this.#options.config.member;
+    this.#log.info("joining as a learner", { "member-id": memberId.toString(16) });
+    const initialCluster = roster.map(({ memberId: id, peerUrls }) => ({
+      name: id === memberId ? name : id.toString(16),
+      peerUrls,
+    }));
+    return {
+      member: { clusterState: "existing", initialCluster },
+      // The bootstrap takes its id from any peer, and a lagging one may still list the lost member.
+      checkIdentity: (identity) => {
+        if (identity.clusterId !== clusterId || identity.memberId !== memberId)
+          throw new BootstrapError("a peer reported an outdated membership");
+      },
+    };
+  }
+
+  async #launch({ member, checkIdentity }: Launch): Promise<RunningServer> {
+    const { config } = this.#options;
+    const { log, signal } = this.#dependencies;
+    let opened: { readonly replica: Replica; readonly network: PeerNetwork } | undefined;
+    const peerExtension: PeerExtension = {
+      ...this.#reporting(() => (opened ? stateOf(opened.replica) : { kind: "starting" })),
+      checkIdentity,
+      onOpened: (replica, network) => {
+        opened = { replica, network };
+      },
+    };
+    // A learner whose pod is down must not use up the only place for learners.
+    const settings = { ...config.member, maxLearners: maxPods, ...member };
+    const server = await startServer({ ...config, member: settings }, log, {
+      signal,
+      peerExtension,
+    });
+    try {
+      await this.#volume.endFounding();
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
+    const { replica, network } = opened as NonNullable<typeof opened>;
+    return this.#supervise(server, replica, network);
+  }
+
+  #supervise(server: RunningServer, replica: Replica, network: PeerNetwork): RunningServer {
+    const { config, rootPasswordFile: passwordFile } = this.#options;
+    const { controlPlane, clock } = this.#dependencies;
+    const log = this.#log;
+    const rootUser =
+      passwordFile === ""
+        ? undefined
+        : new RootUser({ passwordFile, bcryptCost: config.auth.bcryptCost }, { replica, log });
+    const dependencies = { replica, network, controlPlane, rootUser, clock, log };
+    const reconciler = new Reconciler(this.#options, dependencies);
+    const failure = Promise.race([server.failure, reconciler.failure]);
+    const stopped = new AbortController();
+    markHandled(failure.finally(() => stopped.abort()));
+    const close = async () => {
+      await reconciler.awaitScaleDown(stopped.signal);
+      await reconciler.close();
+      await server.close();
+    };
+    return { ...server, failure, close };
+  }
+
+  #reporting(state: () => PodState | Promise<PodState>): PeerExtension {
+    const { names } = this.#options;
+    const answer = async () => podStateReply(names.peerUrlOf(names.own), await state());
+    return { path: podStatePath, answer };
+  }
+
+  #clusterIdOf(token: string): bigint {
+    return clusterIdOf([memberIdOf(this.#peerUrls, token)]);
+  }
+}
+
+async function stateOf(replica: Replica): Promise<PodState> {
+  const state = {
+    kind: "member",
+    clusterId: replica.clusterId,
+    memberId: replica.memberId,
+  } as const;
+  if (replica.raftStatus().role !== "leader") return state;
+  try {
+    await replica.readIndexAsync();
+  } catch {
+    return state;
+  }
+  const roster = replica.members().map((member) => ({
+    memberId: member.ID,
+    peerUrls: member.peerURLs,
+    isUnclaimed: isUnclaimed(member, replica),
+  }));
+  return { ...state, roster };
+}

@@ -1,0 +1,114 @@
+// `statefulset start`: runs a member like `portal server`, and lets the pods of a Kubernetes
+// StatefulSet manage the cluster's membership themselves.
+
+import { systemDisk } from "../../io/disk/disk.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
+import { duration, type SettingsOf, text } from "../../store/config/flags/flag.ts";
+import type { ServerConfig } from "../../store/config/server-config.ts";
+import { describeFlags, parseProxyFlags } from "../server/proxy-flags.ts";
+import {
+  runServer,
+  type ServerExit,
+  type ServerIo,
+  type StartServer,
+} from "../server/server-command.ts";
+import { KubernetesApi } from "./kubernetes-api.ts";
+import { podNamesOf } from "./pod-names.ts";
+import { startPod } from "./start-pod.ts";
+
+const intervalMs = 2000;
+
+export const statefulSetFlags = {
+  configMap: text(
+    "cluster-record",
+    "",
+    "Name of the ConfigMap in which the pods record the cluster's id. Required.",
+  ),
+  rootPasswordFile: text(
+    "root-password-file",
+    "",
+    "File with the password of root. If set, the leader creates root, keeps its password equal to the file, and enables authentication.",
+  ),
+  leaveTimeoutMs: duration(
+    "leave-timeout",
+    45_000,
+    "How long a pod keeps running after SIGTERM while a scale-down removes members. Keep it below the pod's grace period.",
+  ),
+  accountDir: text(
+    "service-account-dir",
+    "/var/run/secrets/kubernetes.io/serviceaccount",
+    "Directory with the service account's token, ca.crt and namespace.",
+  ),
+};
+
+const help = `Runs a member as a pod of a Kubernetes StatefulSet. The pods found one cluster, follow the
+StatefulSet's replicas, and replace a member that has lost its volume.
+
+Usage:
+  portal statefulset start [flags] -- [flags of portal server]
+
+Flags:
+${describeFlags(statefulSetFlags)}
+
+--name must be the pod's name, and --initial-advertise-peer-urls its URL in the headless service.
+`;
+
+export async function runStatefulSet(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
+  const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
+  let start: StartServer;
+  try {
+    const flags = parseProxyFlags(statefulSetFlags, argv.slice(0, end));
+    if (flags === "help") {
+      io.stdout.write(help);
+      return { exitCode: 0 };
+    }
+    start = podStarter(flags, io.environment);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    io.stderr.write(`portal statefulset: ${error.message}\n${error.hint && `${error.hint}\n`}`);
+    return { exitCode: 1 };
+  }
+  return runServer("portal", argv.slice(end + 1), start, io);
+}
+
+function podStarter(
+  flags: SettingsOf<typeof statefulSetFlags>,
+  { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port }: ServerIo["environment"],
+): StartServer {
+  if (flags.configMap === "") {
+    throw new ConfigError("--cluster-record is required", {
+      hint: "Create an empty ConfigMap that the pods may get and patch, and pass its name.",
+    });
+  }
+  if (!host) {
+    throw new ConfigError("KUBERNETES_SERVICE_HOST is not set, so this is not a Kubernetes pod", {
+      hint: "Outside Kubernetes, use `portal server`.",
+    });
+  }
+  return async (config, log, { signal }) => {
+    refuseBootstrapSettings(config);
+    const names = podNamesOf(config.member.name, config.member.peerUrls);
+    const { statefulSet } = names;
+    const api = { ...flags, host, port: Number(port || 443), statefulSet };
+    return startPod(
+      { ...flags, config, names, intervalMs },
+      { controlPlane: new KubernetesApi(api), disk: systemDisk, clock: systemClock, log, signal },
+    );
+  };
+}
+
+/** Throws for settings that would bypass the pods' own decisions or their view of the volume. */
+function refuseBootstrapSettings({ member, discovery }: ServerConfig): void {
+  const refused = Object.entries({
+    "--initial-cluster": member.initialCluster.some(({ name }) => name !== member.name),
+    "--discovery-*": discovery !== undefined,
+    "--force-new-cluster": member.forceNewCluster,
+    "--strict-reconfig-check=false": !member.strictReconfigCheck,
+    "--wal-dir": member.walDir !== undefined,
+  }).find(([, isSet]) => isSet);
+  if (refused === undefined) return;
+  throw new ConfigError(`${refused[0]} cannot be used with \`portal statefulset\``, {
+    hint: "Remove it. The pods manage the membership, and keep each member in one directory.",
+  });
+}
