@@ -1,0 +1,86 @@
+{{- if .Values.monitoring.enabled -}}
+{{- $name := include "portal.name" . -}}
+{{- $labels := merge (dict) .Values.monitoring.labels (include "portal.labels" (list . "member") | fromYaml) -}}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ quote $name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ toJson $labels }}
+spec:
+  # Only the headless Services have a port named metrics. Each Service's name is its job label.
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: portal
+      app.kubernetes.io/instance: {{ quote .Release.Name }}
+  endpoints:
+    - port: metrics
+      interval: {{ quote .Values.monitoring.interval }}
+{{- if .Values.monitoring.alerts }}
+{{- $members := printf "{namespace=%q, job=\"%s-headless\"}" .Release.Namespace $name }}
+{{- $backup := printf "{namespace=%q, job=\"%s-backup\"}" .Release.Namespace $name }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ quote $name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ toJson $labels }}
+spec:
+  groups:
+    - name: portal
+      rules:
+        - alert: PortalNoLeader
+          expr: max by (namespace, job) (etcd_server_has_leader{{ $members }}) == 0 or absent(etcd_server_has_leader{{ $members }})
+          for: 2m
+          labels: { severity: critical }
+          annotations:
+            summary: No member of {{ $name }} has a leader, so the cluster cannot serve requests.
+        - alert: PortalMemberDown
+          expr: sum by (namespace, job) (etcd_server_has_leader{{ $members }} * (1 - etcd_server_is_learner{{ $members }})) < {{ int .Values.replicas }}
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: Fewer than {{ int .Values.replicas }} voting members of {{ $name }} are running and have a leader.
+        - alert: PortalFrequentElections
+          expr: increase(etcd_server_leader_changes_seen_total{{ $members }}[15m]) > 3
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: The leader of {{ $name }} changes often. Check for slow disks and CPU throttling.
+        - alert: PortalFailedProposals
+          expr: rate(etcd_server_proposals_failed_total{{ $members }}[5m]) > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: Writes to {{ $name }} keep failing. Check the quorum and the disk space.
+        - alert: PortalSlowWal
+          expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{{ $members }}[5m])) > 0.1
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: A member of {{ $name }} needs more than 100 ms to sync its WAL. Check its volume.
+        - alert: PortalSlowPeerNetwork
+          expr: histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{{ $members }}[5m])) > 0.15
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: Round trips between members of {{ $name }} take more than 150 ms.
+        - alert: PortalQuotaNearlyFull
+          expr: etcd_mvcc_db_total_size_in_use_in_bytes{{ $members }} / etcd_server_quota_backend_bytes{{ $members }} > 0.8
+          for: 10m
+          labels: { severity: critical }
+          annotations:
+            summary: A member of {{ $name }} uses more than 80% of its quota. Compact the history or raise the quota.
+        {{- if and .Values.backup.enabled (not .Values.restore.enabled) }}
+        {{- $every := .Values.backup.every }}
+        {{- $seconds := mul (regexFind "^[0-9]+" $every) (get (dict "s" 1 "m" 60 "h" 3600) (regexFind ".$" $every)) }}
+        - alert: PortalBackupStale
+          expr: portal_backup_age_seconds{{ $backup }} > {{ mul 2 $seconds }} or absent(portal_backup_age_seconds{{ $backup }})
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: Backups of {{ $name }} are failing or not running. Read the backup pod's log.
+        {{- end }}
+{{- end }}
+{{- end }}
