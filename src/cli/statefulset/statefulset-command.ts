@@ -99,10 +99,11 @@ function podStarter(
 }
 
 /** Throws for settings that would bypass the pods' own decisions or their view of the volume. */
-function refuseBootstrapSettings({ member, discovery }: ServerConfig): void {
+function refuseBootstrapSettings({ member, discovery, srvDiscovery }: ServerConfig): void {
   const refused = Object.entries({
     "--initial-cluster": member.initialCluster.some(({ name }) => name !== member.name),
-    "--discovery-*": discovery !== undefined,
+    "--discovery-endpoints": discovery !== undefined,
+    "--discovery-srv": srvDiscovery !== undefined,
     "--force-new-cluster": member.forceNewCluster,
     "--strict-reconfig-check=false": !member.strictReconfigCheck,
     "--wal-dir": member.walDir !== undefined,
