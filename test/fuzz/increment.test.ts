@@ -32,6 +32,7 @@ const full = {
   revision: 1,
   compactRevision: 0,
   authRevision: 1,
+  memberIds: [],
   sha256,
   time,
   sizeBytes: 1,

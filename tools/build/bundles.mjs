@@ -137,10 +137,25 @@ export function bundleProgram(options = {}) {
   const starts = { main: "src/main.ts", cli: "src/cli/cli.ts", client: "src/client/client.ts" };
   const names = "program/[name].cjs";
   return bundle(
-    { input: { main: "src/main.ts" }, ...options },
+    { input: { main: "src/main.ts" }, ...options, plugins: [awsAsModules, options.plugins] },
     { ...commonJs, entryFileNames: names, chunkFileNames: names, codeSplitting: groupedBy(starts) },
   );
 }
+
+/**
+ * Resolves the AWS SDK's packages to their ES modules. Node's entry points are CommonJS, from which
+ * the hundred S3 operations that backups do not use cannot be dropped.
+ */
+const awsAsModules = {
+  name: "aws-as-modules",
+  resolveId: {
+    filter: { id: /^@(aws-sdk|smithy)\// },
+    async handler(name, importer) {
+      const { id } = await this.resolve(name, importer);
+      return this.resolve(id.replace("dist-cjs", "dist-es"), importer);
+    },
+  },
+};
 
 function asProperty([name, code]) {
   return `${JSON.stringify(name)}: ${asTemplate(code)}`;

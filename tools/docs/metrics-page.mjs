@@ -1,4 +1,5 @@
 // Generates docs/reference/metrics.md from the metrics that the components register.
+import { backupMetrics } from "../../dist/src/cli/backup/backup-metrics.js";
 import { code, sentence, table } from "./markdown.mjs";
 import { libraryFamilies, serverFamilies } from "./metric-families.mjs";
 
@@ -36,6 +37,13 @@ export async function blocks() {
     "## gRPC proxy",
     `The proxy relays a member's metrics at \`/metrics\` and serves its own at \`/proxy/metrics\`. Those are the metrics below, and the\nproxy's own ${[...sharedPrefixes].join(", ")} counters and gauges.`,
     familyTable(ownOfProxy),
+    "## Backups",
+    "[`portal backup --every`](../operate/backup.md#monitor-backups) serves these metrics at the address in `--listen-metrics`.",
+    familyTable(
+      backupMetrics(() => ({}))
+        .families()
+        .map((family) => ({ ...family, labels: [] })),
+    ),
     "## Service toolkit",
     "The `metrics()` middleware of [`portal-kv/micro`](../services/README.md) adds these metrics to a prom-client registry.",
     familyTable(micro),

@@ -132,6 +132,8 @@ export const packageOwners = {
   commander: ["cli", "store/config"],
   "cli-table3": ["cli"],
   picocolors: ["cli"],
+  "@aws-sdk/client-s3": ["cli"],
+  "@smithy/core": ["cli"],
   zod: ["scheduler", "dashboard", "micro"],
   croner: ["scheduler"],
   tar: ["io"],

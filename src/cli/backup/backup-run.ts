@@ -1,51 +1,42 @@
-// Implements `portal backup`: decides between a full backup and an increment, takes it, and prints
-// the result.
+// Implements `portal backup` and `portal backup full`: checks the flags, and takes one backup or
+// keeps taking them.
 
-import { basename, join } from "node:path";
-import { StatusError } from "../../base/status.ts";
-import type { Client } from "../../client/client.ts";
-import { isDirectory } from "../../io/disk/directory-access.ts";
+import { orAborted } from "../../base/async/or-aborted.ts";
+import { type HostPort, parseAddress } from "../../base/text/address.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { fetchSnapshot } from "../commands/snapshot/snapshot-save.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { badArguments, CommandError } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { goJson } from "../output/go-json.ts";
-import { ProgressBar } from "../progress-bar.ts";
 import { parseDurationMs } from "../text/duration.ts";
-import { humanBytes } from "../text/human-bytes.ts";
-import { type Chain, chainsOf, endRevision, latestChain, readBackups } from "./chain.ts";
-import { type FullBackup, lastChanges, readFullBackup } from "./full-backup.ts";
+import { withBackupErrors } from "./backup-errors.ts";
+import { backupMetrics, serveMetrics } from "./backup-metrics.ts";
+import { BackupSeries, type SeriesOptions } from "./backup-series.ts";
+import { readBackup } from "./read-backups.ts";
+import { isS3Url } from "./s3/s3-url.ts";
 import {
-  BackupError,
-  HistoryCompactedError,
-  isIncrement,
-  readIncrement,
-} from "./increment-reader.ts";
-import {
-  fullName,
-  type IncrementRequest,
-  incrementName,
-  type TakenIncrement,
-  takeIncrement,
-} from "./take-increment.ts";
+  baseOf,
+  type Destination,
+  printUnchanged,
+  saveFull,
+  saveIncrement,
+} from "./save-backup.ts";
+import { localStorage } from "./storage.ts";
+import { type StorageFlags, Storages, withStorages } from "./storages.ts";
+import type { IncrementBase } from "./take-increment.ts";
 
-export interface BackupFlags {
+export interface BackupFlags extends StorageFlags {
   readonly since?: string;
   readonly every?: string;
+  readonly fullEvery?: string;
+  readonly keep?: string;
+  readonly keepFor?: string;
+  readonly listenMetrics?: string;
 }
 
-/** The backup or revision that an increment continues from. */
-type IncrementBase = Pick<IncrementRequest, "since" | "previous" | "clusterId" | "samples">;
-
-interface RoundOptions {
-  readonly quiet?: boolean;
-  /** The base of the next increment, if the previous round determined it. */
-  readonly from?: IncrementBase;
-}
+/** Retention deletes whole chains, so it needs new chains to be started. */
+const defaultFullEveryMs = 24 * 60 * 60 * 1_000;
 
 export async function backUp(
   run: CommandRun,
@@ -55,237 +46,172 @@ export async function backUp(
   const [target] = args;
   if (target === undefined || args.length > 1) {
     throw badArguments(
-      "backup needs a directory, or --since and a file",
+      "backup needs a directory or an S3 URL, or --since and a file",
       "e.g. portal backup ./backups",
     );
   }
   requireOneEndpoint(run);
-  if (flags.since === undefined) return backUpFolder(run, target, flags);
-  if (flags.every !== undefined)
-    throw badArguments("--every requires a directory and cannot be combined with --since");
-  const from = await withBackupErrors(() => resolveSince(flags.since as string));
-  const folder = await isFolderLike(target);
-  const path = (last: number) => (folder ? incrementName(target, from.since, last) : target);
-  await increment(run, { ...from, path });
+  if (flags.since !== undefined) return backUpSince(run, flags.since, target, flags);
+  const options = seriesOptions(target, flags);
+  const everyMs = durationOf("--every", flags.every);
+  if (everyMs !== undefined) return keepBackingUp(run, options, everyMs, flags);
+  if (flags.listenMetrics !== undefined) throw badArguments("--listen-metrics requires --every");
+  await withStorages([target], flags, async (storages) =>
+    (await openSeries(run, storages, options)).update(),
+  );
 }
 
-export async function backUpFull(run: CommandRun, args: readonly string[]): Promise<void> {
+export async function backUpFull(
+  run: CommandRun,
+  args: readonly string[],
+  flags: StorageFlags,
+): Promise<void> {
   const [target] = args;
   if (target === undefined || args.length > 1) {
     throw badArguments("backup full needs an output file or directory");
   }
   requireOneEndpoint(run);
-  await full(run, target);
-}
-
-/** Updates a directory of backups once, or periodically with --every. */
-async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags): Promise<void> {
-  if (!(await isFolderLike(folder))) {
-    throw badArguments(
-      `${folder} is not a directory`,
-      "to write to a file, use `portal backup full <file>`, or --since <backup> <file> for an increment",
-    );
-  }
-  await systemDisk.makeFolder(folder);
-  const everyMs = flags.every === undefined ? undefined : parseDurationMs(flags.every);
-  if (flags.every !== undefined && (everyMs === undefined || everyMs < 1_000)) {
-    throw badArguments(`--every: "${flags.every}" is not a duration of at least 1s`);
-  }
-  if (everyMs === undefined) {
-    await updateBackup(run, folder);
-    return;
-  }
-  using interruption = onInterrupt();
-  const { signal } = interruption;
-  let from: IncrementBase | undefined;
-  for (let rounds = 0; !signal.aborted; rounds++) {
-    try {
-      // Passing the previous round's result avoids rereading the backups.
-      from = await updateBackup(run, folder, { quiet: rounds > 0, ...(from && { from }) });
-    } catch (error) {
-      // A failure in the first round is probably a usage error. Later failures may be a temporary
-      // outage.
-      if (rounds === 0 || !(error instanceof CommandError)) throw error;
-      run.cli.note(`${new Date().toISOString()} backup failed: ${error.message}; retrying`);
-    }
-    await delay(systemClock, everyMs, signal);
-  }
-}
-
-/**
- * Adds a backup while holding the directory lock, because concurrent backups would write the same
- * files.
- */
-async function updateBackup(
-  run: CommandRun,
-  folder: string,
-  options: RoundOptions = {},
-): Promise<IncrementBase | undefined> {
-  const lock = await lockDirectory(folder).catch((error) => {
-    if (!(error instanceof StatusError)) throw error;
-    throw new CommandError(ExitCode.error, `another backup to ${folder} is in progress`);
-  });
-  try {
-    return await addToFolder(run, folder, options);
-  } finally {
-    await lock.release();
-  }
-}
-
-/**
- * Adds a backup to the directory. Resolves to the base of the next increment, or to undefined if
- * the next round must scan the directory for it.
- */
-async function addToFolder(
-  run: CommandRun,
-  folder: string,
-  { quiet = false, from: known }: RoundOptions,
-): Promise<IncrementBase | undefined> {
-  const from = (await ifStillExists(folder, known)) ?? (await latestBaseIn(run, folder));
-  if (from === undefined) {
-    await full(run, folder);
-    return undefined;
-  }
-  const path = (last: number) => incrementName(folder, from.since, last);
-  try {
-    const taken = await increment(run, { ...from, path }, quiet);
-    return taken === undefined ? from : baseOfIncrement(taken);
-  } catch (error) {
-    const { cause } = error as Error;
-    if (!(cause instanceof HistoryCompactedError)) throw error;
-    run.cli.note(`${cause.message}; starting a new chain with a full backup`);
-    await full(run, folder);
-    return undefined;
-  }
-}
-
-/**
- * Returns `from` if its file still exists. The directory may have been cleared since the previous
- * round.
- */
-async function ifStillExists(
-  folder: string,
-  from: IncrementBase | undefined,
-): Promise<IncrementBase | undefined> {
-  const file = from?.previous?.file;
-  const exists = file !== undefined && (await systemDisk.exists(join(folder, file)));
-  return exists ? from : undefined;
-}
-
-async function latestBaseIn(run: CommandRun, folder: string): Promise<IncrementBase | undefined> {
-  const backups = await readBackups(systemDisk, [folder], { verify: false });
-  for (const { error } of backups.damaged) run.cli.note(`warning: ${error.message}`);
-  const chain = latestChain(chainsOf(backups));
-  return chain && withBackupErrors(() => baseOfChain(chain));
-}
-
-function baseOfIncrement({ path, sha256, end, clusterId }: TakenIncrement): IncrementBase {
-  return {
-    since: end.revision,
-    clusterId,
-    previous: { kind: "increment", file: basename(path), sha256, time: end.time },
-  };
-}
-
-async function full(run: CommandRun, target: string): Promise<void> {
-  const folder = await isFolderLike(target);
-  if (folder) await systemDisk.makeFolder(target);
-  const path = folder ? fullName(target, 0) : target;
-  const made = await run
-    .withClient((client) => fetchSnapshot(run, client, path))
-    .then(() => withBackupErrors(() => readFullBackup(systemDisk, path, { verify: false })));
-  const named = folder ? fullName(target, made.revision) : path;
-  if (named !== path) await systemDisk.rename(path, named);
-  await printFull(run, { ...made, path: named });
-}
-
-/** Takes an increment and prints the result. Resolves to undefined if nothing has changed. */
-async function increment(
-  run: CommandRun,
-  request: IncrementRequest,
-  quiet = false,
-): Promise<TakenIncrement | undefined> {
-  const taken = await run.withClient((client: Client) =>
+  await withStorages([target], flags, (storages) =>
     withBackupErrors(async () => {
-      using bar = new ProgressBar(run.cli, "changes", { sharesTerminal: false });
-      return takeIncrement(client, {
-        ...request,
-        onProgress: (done, total) => bar.update(done, total),
-      });
+      const to = await destinationOf(storages, target, "full-backup.tmp");
+      await run.withClient((client) => saveFull(run, client, to));
     }),
   );
-  if (taken !== undefined) await printIncrement(run, taken);
-  else if (!quiet) await printUnchanged(run, request.since);
-  return taken;
 }
 
-async function printUnchanged(run: CommandRun, since: number): Promise<void> {
-  if (run.globals.writeOut === "json") {
-    return run.cli.print(`${goJson({ kind: "none", revision: since })}\n`);
+async function backUpSince(
+  run: CommandRun,
+  since: string,
+  target: string,
+  flags: BackupFlags,
+): Promise<void> {
+  const { every, fullEvery, keep, keepFor, listenMetrics } = flags;
+  const others = { every, "full-every": fullEvery, keep, "keep-for": keepFor };
+  for (const [name, value] of Object.entries({ ...others, "listen-metrics": listenMetrics })) {
+    if (value === undefined) continue;
+    throw badArguments(`--${name} requires a directory and cannot be combined with --since`);
   }
-  await run.cli.print(`Nothing has changed since revision ${since}: no increment is needed\n`);
+  await withStorages([since, target], flags, (storages) =>
+    withBackupErrors(async () => {
+      const base = await resolveSince(storages, since);
+      const to = await destinationOf(storages, target, `since-${base.since}.tmp`);
+      const taken = await run.withClient((client) => saveIncrement(run, client, base, to));
+      if (taken === undefined) await printUnchanged(run, base.since);
+    }),
+  );
+}
+
+/** Runs a round every `everyMs` until the command is interrupted. */
+async function keepBackingUp(
+  run: CommandRun,
+  options: SeriesOptions,
+  everyMs: number,
+  flags: BackupFlags,
+): Promise<void> {
+  const address = metricsAddress(flags.listenMetrics);
+  const storages = new Storages(flags);
+  const series = await openSeries(run, storages, options);
+  using interruption = onInterrupt();
+  const { signal } = interruption;
+  let failures = 0;
+  const registry = backupMetrics(() => ({ last: series.last, failures }));
+  // A scrape waits for this, so that a restart does not look like a missing backup. If it fails,
+  // the first round reports the same error.
+  let loading: Promise<void> | undefined;
+  const loaded = () => (loading ??= series.loadLast().catch(() => {}));
+  using server =
+    address && (await serveMetrics(address, () => loaded().then(() => registry.expose())));
+  if (server) run.cli.note(`Serving metrics at ${server.url}`);
+  try {
+    for (let rounds = 0; !signal.aborted; rounds++) {
+      try {
+        const round = server ? loaded().then(() => series.update()) : series.update();
+        // A round on S3 may spend minutes on retries, so a signal does not wait for it.
+        await (isS3Url(options.folder) ? orAborted(round, signal) : round);
+      } catch (error) {
+        if (signal.aborted) break;
+        // A failure in the first round is probably a usage error, and a later one an outage. If
+        // earlier backups exist and their age is monitored, exiting would only hide the metric.
+        const isMonitored = server !== undefined && series.last !== undefined;
+        if ((rounds === 0 && !isMonitored) || !(error instanceof CommandError)) throw error;
+        failures += 1;
+        run.cli.note(`${new Date().toISOString()} backup failed: ${error.message}; retrying`);
+      }
+      await delay(systemClock, everyMs, signal);
+    }
+  } finally {
+    await storages.close();
+  }
+}
+
+async function openSeries(
+  run: CommandRun,
+  storages: Storages,
+  options: SeriesOptions,
+): Promise<BackupSeries> {
+  const storage = await storages.of(options.folder);
+  if (await storage.isFolder(options.folder)) return new BackupSeries(options, { run, storage });
+  throw badArguments(
+    `${options.folder} is not a directory`,
+    "to write to a file, use `portal backup full <file>`, or --since <backup> <file> for an increment",
+  );
+}
+
+async function destinationOf(
+  storages: Storages,
+  path: string,
+  temporaryName: string,
+): Promise<Destination> {
+  const storage = await storages.of(path);
+  if (!(await storage.isFolder(path))) return { storage, path };
+  if (storage === localStorage) await systemDisk.makeFolder(path);
+  return { storage, path, temporaryName };
 }
 
 /** Resolves the value of --since, which is a backup file or a revision. */
-async function resolveSince(text: string): Promise<IncrementBase> {
-  const exists = await systemDisk.exists(text);
-  if (!exists && /^\d+$/.test(text)) return { since: Number(text) };
-  if (!exists) {
+async function resolveSince(storages: Storages, text: string): Promise<IncrementBase> {
+  const storage = await storages.of(text);
+  if (storage === localStorage && !(await systemDisk.exists(text))) {
+    if (/^\d+$/.test(text)) return { since: Number(text) };
     throw badArguments(`--since: ${text} is neither a backup file nor a revision`);
   }
-  if (await isIncrement(systemDisk, text)) {
-    const facts = await readIncrement(systemDisk, text);
-    const { end, sha256, header } = facts;
-    return {
-      since: end.revision,
-      clusterId: header.clusterId,
-      previous: { kind: "increment", file: basename(text), sha256, time: end.time },
-    };
-  }
-  const full = await readFullBackup(systemDisk, text, { verify: true });
-  return baseOfChain({ full, increments: [] });
+  const backup = await readBackup({ storage, path: text }, { verify: true });
+  if ("error" in backup) throw backup.error;
+  return baseOf(storage, backup);
 }
 
-async function baseOfChain({ full, increments }: Chain): Promise<IncrementBase> {
-  const last = increments.at(-1);
-  const since = endRevision({ full, increments });
-  if (last !== undefined) {
-    const { path, sha256, end, header } = last;
-    return {
-      since,
-      clusterId: header.clusterId,
-      previous: { kind: "increment", file: basename(path), sha256, time: end.time },
-    };
-  }
-  const { path, sha256, time, revision } = full;
-  return {
-    since,
-    previous: { kind: "full", file: basename(path), sha256, time },
-    samples: await lastChanges(systemDisk, path, revision),
-  };
-}
-
-async function printFull(run: CommandRun, { path, revision, sizeBytes, sha256 }: FullBackup) {
-  if (run.globals.writeOut === "json") {
-    return run.cli.print(`${goJson({ kind: "full", file: path, revision, sizeBytes, sha256 })}\n`);
-  }
-  await run.cli.print(
-    `Full backup ${path}: the store at revision ${revision}, ${humanBytes(sizeBytes)}\n`,
-  );
-}
-
-async function printIncrement(run: CommandRun, taken: TakenIncrement): Promise<void> {
-  const { path, since, sha256, end, sizeBytes } = taken;
-  if (run.globals.writeOut === "json") {
-    const { revision, changes } = end;
-    return run.cli.print(
-      `${goJson({ kind: "increment", file: path, since, revision, changes, sizeBytes, sha256 })}\n`,
+function seriesOptions(folder: string, flags: BackupFlags): SeriesOptions {
+  if (flags.keep !== undefined && !/^0*[1-9]\d{0,8}$/.test(flags.keep)) {
+    throw badArguments(
+      `--keep: "${flags.keep}" is not a number of at least 1`,
+      "--keep counts full backups, and --keep-for takes a duration",
     );
   }
-  const changes = `${end.changes} ${end.changes === 1 ? "change" : "changes"}`;
-  await run.cli.print(
-    `Increment ${path}: revisions ${since + 1} to ${end.revision}, ${changes}, ${humanBytes(sizeBytes)}\n`,
-  );
+  const keep = flags.keep === undefined ? undefined : Number(flags.keep);
+  if (/^[\d.]+$/.test(flags.keepFor ?? "")) {
+    // Reading "30" as seconds would delete the backups of a user who meant days.
+    throw badArguments(`--keep-for: "${flags.keepFor}" has no unit`, "write it like 36h or 30d");
+  }
+  const keepForMs = durationOf("--keep-for", flags.keepFor);
+  const hasRetention = keep !== undefined || keepForMs !== undefined;
+  const fullEveryMs =
+    durationOf("--full-every", flags.fullEvery) ?? (hasRetention ? defaultFullEveryMs : undefined);
+  return { folder, keep, keepForMs, fullEveryMs };
+}
+
+/** Parses a duration, which may also be a whole number of days. */
+function durationOf(flag: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const ms = parseDurationMs(text.replace(/^(\d+)d$/, (_, days) => `${24 * days}h`));
+  if (ms !== undefined && ms >= 1_000) return ms;
+  throw badArguments(`${flag}: "${text}" is not a duration of at least 1s`);
+}
+
+function metricsAddress(text: string | undefined): HostPort | undefined {
+  if (text === undefined) return undefined;
+  const address = parseAddress(text.replace(/^http:\/\//, ""));
+  if (typeof address !== "string") return address;
+  throw badArguments(`--listen-metrics: ${address}`, "write it like 127.0.0.1:2382");
 }
 
 function requireOneEndpoint(run: CommandRun): void {
@@ -295,29 +221,4 @@ function requireOneEndpoint(run: CommandRun): void {
     `a backup needs exactly one endpoint, but got [${endpoints.join(" ")}]`,
     "members may be at different revisions; choose one with --endpoints",
   );
-}
-
-async function isFolderLike(path: string): Promise<boolean> {
-  if (await isDirectory(path)) return true;
-  if (path.endsWith("/")) return true;
-  // A path that does not exist and has no extension names a directory to create.
-  return !(await systemDisk.exists(path)) && !/\.\w+$/.test(basename(path));
-}
-
-/** Runs `act`, and converts a BackupError or a system error into a CommandError. */
-export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
-  try {
-    return await act();
-  } catch (error) {
-    if (error instanceof BackupError) {
-      const commandError = new CommandError(ExitCode.error, error.message, error.hint);
-      commandError.cause = error;
-      throw commandError;
-    }
-    const isExpected = error instanceof CommandError || error instanceof StatusError;
-    if (!isExpected && error instanceof Error && "code" in error) {
-      throw new CommandError(ExitCode.error, `cannot write the backup: ${error.message}`);
-    }
-    throw error;
-  }
 }

@@ -130,6 +130,7 @@ describe("chains", () => {
     revision,
     compactRevision,
     authRevision: 1,
+    memberIds: [],
     sha256,
     time: `2026-01-01T00:00:0${revision % 10}.000Z`,
     sizeBytes: 1,

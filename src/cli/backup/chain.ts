@@ -2,19 +2,19 @@
 // continues from the previous backup. An increment identifies its predecessor by SHA-256, so
 // backups from different servers or histories are never mixed.
 
-import { join } from "node:path";
-import { isDirectory } from "../../io/disk/directory-access.ts";
-import type { Disk } from "../../io/disk/disk.ts";
-import { type FullBackup, readFullBackup } from "./full-backup.ts";
-import { BackupError, type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
-
-export const fullSuffix = ".db";
-export const incrementSuffix = ".inc";
+import { parseBackupName } from "./backup-names.ts";
+import type { FullBackup } from "./full-backup.ts";
+import type { BackupError, IncrementInfo } from "./increment-reader.ts";
 
 export interface Backups {
   readonly fulls: readonly FullBackup[];
   readonly increments: readonly IncrementInfo[];
-  readonly damaged: readonly { readonly path: string; readonly error: BackupError }[];
+  readonly damaged: readonly DamagedBackup[];
+}
+
+export interface DamagedBackup {
+  readonly path: string;
+  readonly error: BackupError;
 }
 
 export interface Chain {
@@ -28,44 +28,10 @@ export interface RestorePoint {
   readonly revision: number;
 }
 
-/**
- * Reads the backups at `paths`, which are files or directories. Increments are always verified in
- * full, and full backups only if `verify` is set. Files that cannot be used are listed in
- * `damaged`.
- */
-export async function readBackups(
-  disk: Disk,
-  paths: readonly string[],
-  options: { readonly verify: boolean },
-): Promise<Backups> {
-  const fulls: FullBackup[] = [];
-  const increments: IncrementInfo[] = [];
-  const damaged: { path: string; error: BackupError }[] = [];
-  for (const path of await filesOf(disk, paths)) {
-    try {
-      if (await isIncrement(disk, path)) increments.push(await readIncrement(disk, path));
-      else fulls.push(await readFullBackup(disk, path, options));
-    } catch (error) {
-      if (!(error instanceof BackupError)) throw error;
-      damaged.push({ path, error });
-    }
-  }
-  return { fulls, increments, damaged };
-}
-
-async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> {
-  const files: string[] = [];
-  for (const path of paths) {
-    if (!(await isDirectory(path))) {
-      files.push(path);
-      continue;
-    }
-    const names = (await disk.list(path)).filter(
-      (name) => name.endsWith(fullSuffix) || name.endsWith(incrementSuffix),
-    );
-    files.push(...names.map((name) => join(path, name)));
-  }
-  return files;
+/** Identifies a cluster. Only increments record its ID, and only full backups its members. */
+export interface ClusterIdentity {
+  readonly id: string | undefined;
+  readonly memberIds: readonly string[];
 }
 
 /**
@@ -108,6 +74,48 @@ interface Branch {
   readonly lastRevision: number;
 }
 
+/** Returns the increments that follow from `fulls` on any branch. */
+export function descendantsOf(fulls: readonly FullBackup[], backups: Backups): IncrementInfo[] {
+  const hashes = new Set(fulls.map(({ sha256 }) => sha256));
+  const revisions = new Set(fulls.map(({ revision }) => revision));
+  return backups.increments
+    .toSorted((a, b) => a.header.since - b.header.since)
+    .filter(({ header: { previous, since }, end, sha256 }) => {
+      const follows = revisions.has(since) && (!previous || hashes.has(previous.sha256));
+      if (!follows || end.revision <= since) return false;
+      hashes.add(sha256);
+      revisions.add(end.revision);
+      return true;
+    });
+}
+
+/**
+ * Returns the increments that lead back to no full backup. The shorter branch of a fork, which two
+ * concurrent commands can create, is redundant but is not orphaned.
+ */
+export function orphansOf(backups: Backups): IncrementInfo[] {
+  const reachable = new Set(descendantsOf(backups.fulls, backups));
+  return backups.increments.filter((increment) => !reachable.has(increment));
+}
+
+export function identityOf({ full, increments }: Chain): ClusterIdentity {
+  return { id: increments.at(-1)?.header.clusterId, memberIds: full.memberIds };
+}
+
+export function isSameCluster(a: ClusterIdentity, b: ClusterIdentity): boolean {
+  if (a.id !== undefined && b.id !== undefined) return a.id === b.id;
+  return a.memberIds.some((id) => b.memberIds.includes(id));
+}
+
+/** Prefers the time that the first increment recorded, because copying a file changes its time. */
+export function startTime({ full, increments }: Chain): number {
+  return Date.parse(increments[0]?.header.previous?.time ?? full.time);
+}
+
+export function endTime({ full, increments }: Chain): number {
+  return Date.parse(increments.at(-1)?.end.time ?? full.time);
+}
+
 function lastRevisionOf(increments: readonly IncrementInfo[]): number {
   return increments.at(-1)?.end.revision ?? 0;
 }
@@ -127,11 +135,24 @@ export function restorePoints({ full, increments }: Chain): RestorePoint[] {
 
 /** Returns the chain that reaches the highest revision. */
 export function latestChain(chains: readonly Chain[]): Chain | undefined {
-  let latest: Chain | undefined;
-  for (const chain of chains) {
-    if (latest === undefined || endRevision(chain) >= endRevision(latest)) latest = chain;
-  }
-  return latest;
+  return chains.toSorted((a, b) => endRevision(b) - endRevision(a) || byPreference(a, b))[0];
+}
+
+/**
+ * Orders chains by their full backups: generated names first, then the latest. Two full backups of
+ * one revision can differ in their users and roles.
+ */
+function byPreference({ full: a }: Chain, { full: b }: Chain): number {
+  const isNamed = ({ path }: FullBackup) => Number(parseBackupName(path) === undefined);
+  return isNamed(a) - isNamed(b) || byRecency(a, b);
+}
+
+function byRecency(a: FullBackup, b: FullBackup): number {
+  return (
+    b.revision - a.revision ||
+    b.authRevision - a.authRevision ||
+    Date.parse(b.time) - Date.parse(a.time)
+  );
 }
 
 /** Returns a chain that can restore `revision`, with as few increments as possible. */
@@ -142,8 +163,8 @@ export function chainFor(chains: readonly Chain[], revision: number): Chain | un
       Math.max(1, chain.full.compactRevision) <= revision && endRevision(chain) >= revision,
   );
   const before = candidates.filter(({ full }) => full.revision <= revision);
-  const byRevision = (a: Chain, b: Chain) => b.full.revision - a.full.revision;
-  const [chosen] = before.length > 0 ? before.sort(byRevision) : candidates;
+  const [chosen] =
+    before.length > 0 ? before.sort((a, b) => byRecency(a.full, b.full)) : candidates;
   if (chosen === undefined) return undefined;
   const increments = chosen.increments.filter(({ header }) => header.since < revision);
   return { full: chosen.full, increments };

@@ -2,10 +2,10 @@
 // chain of increments needs its revision, its compaction revision and its hash, and a sample of its
 // latest changes to identify the server.
 
-import { stat } from "node:fs/promises";
 import { readUint64 } from "../../base/bytes.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import { withFile } from "../../io/disk/with-file.ts";
 import { endsWithHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
 import {
@@ -28,6 +28,8 @@ export interface FullBackup {
   /** The revision before which history is compacted, or 0 if there was no compaction. */
   readonly compactRevision: number;
   readonly authRevision: number;
+  /** The IDs of the cluster's members, in hexadecimal. */
+  readonly memberIds: readonly string[];
   /** SHA-256 of the database, as stored at the end of the file. */
   readonly sha256: string;
   /** Modification time of the file, in ISO 8601 format. */
@@ -43,7 +45,8 @@ export interface Sample {
 }
 
 const sampleRevisions = 100;
-const maxSamples = 8;
+export const maxSamples = 8;
+const maxMembers = 1_000;
 
 /**
  * Reads a full backup's metadata. With `verify`, it also hashes the whole file. Rejects with a
@@ -75,15 +78,15 @@ export async function readFullBackup(
       0,
     );
     const authRevision = await file.get(Bucket.auth, Buffer.from("authRevision"));
-    const { mtime, size } = await stat(path);
     return {
       path,
       revision: Math.max(rows, compactRevision, 1),
       compactRevision,
       authRevision: authRevision?.length === 8 ? readUint64(authRevision, 0) : 0,
       sha256,
-      time: mtime.toISOString(),
-      sizeBytes: size,
+      memberIds: await readMemberIds(file),
+      time: new Date(Math.round((await disk.modifiedAt?.(path)) ?? 0)).toISOString(),
+      sizeBytes: await withFile(disk, path, "read", (opened) => opened.size()),
     };
   });
 }
@@ -150,6 +153,15 @@ export async function withDatabase<Result>(
   } finally {
     await file?.close();
   }
+}
+
+async function readMemberIds(file: BboltFile): Promise<string[]> {
+  const ids: string[] = [];
+  for await (const batch of file.scan(Bucket.members)) {
+    for (let i = 0; i < batch.count; i++) ids.push(batch.key(i).toString("latin1"));
+    if (ids.length > maxMembers) break;
+  }
+  return ids;
 }
 
 async function readRevisionRow(file: BboltFile, name: string): Promise<number> {

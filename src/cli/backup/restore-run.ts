@@ -1,7 +1,9 @@
 // Implements `portal restore`: selects the backups that hold the requested revision and merges
 // them. The result becomes a member's data directory, or a snapshot that etcd's tools can restore.
 
-import { join } from "node:path";
+import { utimes } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { forEachConcurrently } from "../../base/async/for-each-concurrently.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import {
@@ -9,33 +11,33 @@ import {
   restoreFile,
   restoreOptions,
 } from "../commands/snapshot/snapshot-restore.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { badArguments } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
-import { withBackupErrors } from "./backup-run.ts";
+import { withBackupErrors } from "./backup-errors.ts";
 import {
-  type Backups,
-  type Chain,
-  chainFor,
-  chainsOf,
-  endRevision,
-  latestChain,
-  readBackups,
-  restorePoints,
-} from "./chain.ts";
-import { type MergedBackup, mergeBackups, unknownLeaseTtlSeconds } from "./merge-backups.ts";
+  type MergedBackup,
+  type MergeRequest,
+  mergeBackups,
+  unknownLeaseTtlSeconds,
+} from "./merge-backups.ts";
 
-export interface ChainRestoreFlags extends RestoreFlags {
-  readonly to?: string;
+import { readBackups } from "./read-backups.ts";
+import {
+  chooseTarget,
+  type RestoreTarget,
+  type TargetFlags,
+  timeOfTarget,
+} from "./restore-target.ts";
+import { isS3Url } from "./s3/s3-url.ts";
+import { diskWithCopies } from "./storage.ts";
+import { type StorageFlags, type Storages, withStorages } from "./storages.ts";
+
+export interface ChainRestoreFlags extends RestoreFlags, TargetFlags, StorageFlags {
   readonly snapshot?: string;
 }
 
-interface RestoreTarget {
-  readonly chain: Chain;
-  readonly revision: number;
-  /** The time of the selected backup. It is set only if --to was a time. */
-  readonly time?: string;
-}
+const maxConcurrentDownloads = 4;
 
 export async function restoreBackups(
   run: CommandRun,
@@ -57,105 +59,75 @@ export async function restoreBackups(
       "pass them when you restore that snapshot",
     );
   }
+  if (isS3Url(flags.snapshot ?? flags.dataDir ?? "")) {
+    throw badArguments("--snapshot and --data-dir must be local paths");
+  }
+  // The place of the output is known to be writable, and is meant for data of this size.
+  const tempDir = flags.tempDir ?? (flags.snapshot && dirname(flags.snapshot));
+  await withStorages(args, { tempDir }, (storages) => restore(run, storages, args, flags));
+}
+
+async function restore(
+  run: CommandRun,
+  storages: Storages,
+  paths: readonly string[],
+  flags: ChainRestoreFlags,
+): Promise<void> {
   const target = await withBackupErrors(async () => {
-    const backups = await readBackups(systemDisk, args, { verify: false });
+    const backups = await readBackups(await storages.list(paths));
     for (const { error } of backups.damaged) run.cli.note(`warning: ${error.message}`);
-    if (flags.to === undefined) requireCompleteChain(backups);
-    return chooseTarget(backups, flags.to);
+    return chooseTarget(backups, flags, (message) => run.cli.note(`warning: ${message}`));
   });
   const { snapshot } = flags;
+  const inScratch = () => storages.scratch.newPath();
   if (snapshot !== undefined) {
     if (await systemDisk.exists(snapshot)) throw badArguments(`${snapshot} already exists`);
-    const merged = await merge(run, target, snapshot);
+    const merged = await withProgress(run, (onProgress) =>
+      merge(storages, { ...target, path: snapshot, onProgress }, inScratch),
+    );
+    // A full backup's time is its file's. In a backup directory, this one must not count as new.
+    const time = new Date(timeOfTarget(target));
+    await utimes(snapshot, time, time).catch((error: Error) =>
+      run.cli.note(`warning: keep ${snapshot} outside the backup directory: ${error.message}`),
+    );
     return printResult(run, target, merged, { snapshot });
   }
   const options = restoreOptions(flags);
   let merged: MergedBackup | undefined;
   const member = await restoreFile(run, options, async (scratchFolder) => {
     const path = join(scratchFolder, "snapshot");
-    merged = await withBackupErrors(() => mergeBackups(systemDisk, { ...target, path }));
+    let copies = 0;
+    const inDataDir = async () => join(scratchFolder, `backup-${++copies}`);
+    merged = await merge(storages, { ...target, path }, flags.tempDir ? inScratch : inDataDir);
     return path;
   });
   await printResult(run, target, merged as MergedBackup, { dataDir: options.dataDir, ...member });
 }
 
-/**
- * Throws if a backup is damaged or orphaned. Without --to the user expects the latest state, so the
- * restore must not silently stop earlier.
- */
-function requireCompleteChain(backups: Backups): void {
-  const chains = chainsOf(backups);
-  const used = new Set(chains.flatMap(({ increments }) => increments));
-  const lost = backups.increments.filter((increment) => !used.has(increment)).length;
-  const problems = lost + backups.damaged.length;
-  const latest = latestChain(chains);
-  if (problems === 0 || latest === undefined) return;
-  throw new CommandError(
-    ExitCode.error,
-    `${problems === 1 ? "a backup is" : `${problems} backups are`} damaged or missing a predecessor`,
-    `run \`portal backup verify\` for details, or pass --to ${endRevision(latest)} to restore the intact backups`,
-  );
-}
-
-function chooseTarget(backups: Backups, to: string | undefined): RestoreTarget {
-  const chains = chainsOf(backups);
-  const latest = latestChain(chains);
-  if (latest === undefined) {
-    throw new CommandError(
-      ExitCode.error,
-      "no full backup found",
-      "increments need the full backup that starts their chain; for a stopped member's data directory, use `portal snapshot restore`",
-    );
-  }
-  if (to === undefined) return targetAt(chains, endRevision(latest));
-  if (/^\d+$/.test(to)) return targetAt(chains, Number(to));
-  const wanted = Date.parse(to);
-  if (Number.isNaN(wanted)) {
-    throw badArguments(
-      `--to: "${to}" is neither a revision nor a time`,
-      "write a time like 2026-11-21T10:30:00Z",
-    );
-  }
-  return targetAtTime(chains, wanted);
-}
-
-function targetAt(chains: readonly Chain[], revision: number): RestoreTarget {
-  const chain = chainFor(chains, revision);
-  if (chain !== undefined) return { chain, revision };
-  const ranges = chains.map(
-    (each) => `${Math.max(1, each.full.compactRevision)} to ${endRevision(each)}`,
-  );
-  throw new CommandError(
-    ExitCode.error,
-    `no backup has revision ${revision}`,
-    `the backups cover revisions ${ranges.join(", and ")}`,
-  );
-}
-
-/** Selects the latest backup that was taken at or before `timeMs`. */
-function targetAtTime(chains: readonly Chain[], timeMs: number): RestoreTarget {
-  const points = chains.flatMap((chain) => restorePoints(chain));
-  points.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
-  const point = points.filter(({ time }) => Date.parse(time) <= timeMs).at(-1);
-  if (point !== undefined) return { ...targetAt(chains, point.revision), time: point.time };
-  throw new CommandError(
-    ExitCode.error,
-    `the backups begin after ${new Date(timeMs).toISOString()}`,
-    `the earliest backup was taken at ${points[0]?.time}`,
-  );
-}
-
-async function merge(run: CommandRun, target: RestoreTarget, path: string): Promise<MergedBackup> {
+/** Merges a chain. Backups that are not local are first downloaded to the paths that `copy` gives. */
+function merge(
+  storages: Storages,
+  request: MergeRequest,
+  copy: () => Promise<string>,
+): Promise<MergedBackup> {
   return withBackupErrors(async () => {
-    using bar = new ProgressBar(run.cli, "changes", { sharesTerminal: false });
-    const { chain, revision } = target;
-    return mergeBackups(systemDisk, {
-      chain,
-      revision,
-      path,
-      onProgress: (changes) => bar.update(changes, 0),
+    const { full, increments } = request.chain;
+    const copies = new Map<string, string>();
+    await forEachConcurrently([full, ...increments], maxConcurrentDownloads, async ({ path }) => {
+      copies.set(path, await (await storages.of(path)).fetch(path, copy));
     });
+    const merged = await mergeBackups(diskWithCopies(copies), request);
+    for (const [path, local] of copies) if (local !== path) await systemDisk.remove(local);
+    return merged;
   });
+}
+
+async function withProgress(
+  run: CommandRun,
+  work: (onProgress: (changes: number) => void) => Promise<MergedBackup>,
+): Promise<MergedBackup> {
+  using bar = new ProgressBar(run.cli, "changes", { sharesTerminal: false });
+  return await work((changes) => bar.update(changes, 0));
 }
 
 type RestoreOutput =

@@ -2,7 +2,7 @@
 // backup's revision to the current one. It fails if the previous backup came from another server,
 // or if the needed history has been compacted.
 
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import type { Client } from "../../client/client.ts";
 import { CompactedError } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
@@ -12,15 +12,19 @@ import type { BackupLease, IncrementEnd, Predecessor } from "./increment-format.
 import { BackupError, HistoryCompactedError } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 
-export interface IncrementRequest {
+/** The backup or revision that an increment continues from. */
+export interface IncrementBase {
   readonly since: number;
   readonly previous?: Predecessor;
   /** The predecessor's cluster ID. Only increments record it. */
   readonly clusterId?: string;
   /** The latest changes in the predecessor, used to check that it came from the same server. */
   readonly samples?: readonly Sample[];
-  /** Returns the output path for an increment that ends at `lastRevision`. */
-  readonly path: (lastRevision: number) => string;
+}
+
+export interface IncrementRequest extends IncrementBase {
+  readonly path: string;
+  readonly nowMs: () => number;
   readonly onProgress?: (revision: number, lastRevision: number) => void;
 }
 
@@ -31,6 +35,11 @@ export interface TakenIncrement {
   readonly sha256: string;
   readonly end: IncrementEnd;
   readonly sizeBytes: number;
+}
+
+/** The server's history does not continue the previous backup. */
+export class OtherStoreError extends BackupError {
+  override readonly name = "OtherStoreError";
 }
 
 const leaseLookupConcurrency = 32;
@@ -46,18 +55,12 @@ export async function takeIncrement(
   request: IncrementRequest,
   disk: Disk = systemDisk,
 ): Promise<TakenIncrement | undefined> {
-  const { since } = request;
-  // A linearizable read returns the cluster's current revision.
-  const { header } = await client.kv.count(allKeys);
-  const time = new Date().toISOString();
-  const last = header.revision;
-  const clusterId = header.clusterId.toString(16);
-  await checkSameStore(client, request, last, clusterId);
+  const { since, path, previous } = request;
+  const { last, clusterId } = await checkSameStore(client, request);
+  const time = new Date(request.nowMs()).toISOString();
   if (last === since) return undefined;
   const { authRevision } = await client.auth.status();
   const leases = await activeLeases(client);
-  const path = request.path(last);
-  const { previous } = request;
   await disk.makeFolder(dirname(path));
   const writer = await IncrementWriter.create(disk, path, {
     format: 1,
@@ -129,33 +132,37 @@ class ReconnectTimeout {
   }
 }
 
-async function checkSameStore(
+/** Resolves to the server's revision and cluster ID. Rejects with an OtherStoreError. */
+export async function checkSameStore(
   client: Client,
-  { since, clusterId, samples, previous }: IncrementRequest,
-  last: number,
-  foundClusterId: string,
-): Promise<void> {
+  { since, clusterId, samples, previous }: IncrementBase,
+): Promise<{ readonly last: number; readonly clusterId: string }> {
+  // A linearizable read returns the cluster's current revision.
+  const { header } = await client.kv.count("\0");
+  const last = header.revision;
+  const foundClusterId = header.clusterId.toString(16);
   const before = previous ? `the backup ${previous.file}` : `revision ${since}`;
   if (clusterId !== undefined && clusterId !== foundClusterId) {
-    throw new BackupError(
+    throw new OtherStoreError(
       `the server does not match ${before}: its cluster ID is ${foundClusterId}, not ${clusterId}`,
       `check --endpoints, or ${fullBackupHint}`,
     );
   }
   if (last < since) {
-    throw new BackupError(
+    throw new OtherStoreError(
       `the server is at revision ${last}, but ${before} ends at revision ${since}: it is a different server or was restored`,
       `check --endpoints, or ${fullBackupHint}`,
     );
   }
   for (const sample of samples ?? []) {
     if (!(await matchesSample(client, sample, since))) {
-      throw new BackupError(
+      throw new OtherStoreError(
         `the server does not match ${before}: key ${JSON.stringify(sample.key.toString())} differs at revision ${since}`,
         `check --endpoints, or ${fullBackupHint}`,
       );
     }
   }
+  return { last, clusterId: foundClusterId };
 }
 
 async function matchesSample(client: Client, sample: Sample, since: number): Promise<boolean> {
@@ -197,19 +204,4 @@ function toBackupError(error: unknown, since: number): unknown {
     return new BackupError(`the server's history has a gap: ${error.message}`, fullBackupHint);
   }
   return error;
-}
-
-/**
- * Returns the path for a full backup. Revisions are zero-padded so that the names sort by revision.
- */
-export function fullName(folder: string, revision: number): string {
-  return join(folder, `full-${digits(revision)}.db`);
-}
-
-export function incrementName(folder: string, since: number, last: number): string {
-  return join(folder, `inc-${digits(since)}-${digits(last)}.inc`);
-}
-
-function digits(revision: number): string {
-  return String(revision).padStart(12, "0");
 }

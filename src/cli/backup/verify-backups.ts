@@ -8,19 +8,32 @@ import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
 import { humanBytes } from "../text/human-bytes.ts";
-import { type Backups, type Chain, chainsOf, endRevision, readBackups } from "./chain.ts";
+import { withBackupErrors } from "./backup-errors.ts";
+import { type Backups, type Chain, chainsOf, endRevision, orphansOf } from "./chain.ts";
 import { checkDatabase } from "./check-database.ts";
-import type { FullBackup } from "./full-backup.ts";
+import { type FullBackup, readFullBackup } from "./full-backup.ts";
 import { BackupError } from "./increment-reader.ts";
+import { readBackups } from "./read-backups.ts";
+import { diskWithCopies } from "./storage.ts";
+import { type StorageFlags, type Storages, withStorages } from "./storages.ts";
 
-export async function verifyBackups(run: CommandRun, args: readonly string[]): Promise<void> {
+export async function verifyBackups(
+  run: CommandRun,
+  args: readonly string[],
+  flags: StorageFlags,
+): Promise<void> {
   if (args.length === 0) {
     throw badArguments("backup verify needs a backup directory or backup files");
   }
-  const backups = await withSpinner(run.cli, "reading", readAndCheck(args));
+  await withStorages(args, flags, async (storages) => {
+    const reading = withBackupErrors(() => readAndCheck(storages, args));
+    await report(run, await withSpinner(run.cli, "reading", reading));
+  });
+}
+
+async function report(run: CommandRun, backups: Backups): Promise<void> {
   const chains = chainsOf(backups);
-  const inChains = new Set(chains.flatMap(({ increments }) => increments));
-  const orphans = backups.increments.filter((increment) => !inChains.has(increment));
+  const orphans = orphansOf(backups);
   if (run.globals.writeOut === "json") {
     await run.cli.print(`${goJson(asJson(chains, orphans, backups))}\n`);
   } else {
@@ -43,13 +56,13 @@ export async function verifyBackups(run: CommandRun, args: readonly string[]): P
   if (chains.length === 0) throw new CommandError(ExitCode.error, "no full backup found");
 }
 
-async function readAndCheck(paths: readonly string[]): Promise<Backups> {
-  const backups = await readBackups(systemDisk, paths, { verify: true });
+async function readAndCheck(storages: Storages, paths: readonly string[]): Promise<Backups> {
+  const backups = await readBackups(await storages.list(paths));
   const fulls: FullBackup[] = [];
   const damaged = [...backups.damaged];
   for (const full of backups.fulls) {
     try {
-      await checkDatabase(systemDisk, full.path);
+      await checkFull(storages, full.path);
       fulls.push(full);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
@@ -57,6 +70,18 @@ async function readAndCheck(paths: readonly string[]): Promise<Backups> {
     }
   }
   return { ...backups, fulls, damaged };
+}
+
+/** Checks a local copy, because the check reads the pages several times and out of order. */
+async function checkFull(storages: Storages, path: string): Promise<void> {
+  const local = await (await storages.of(path)).fetch(path, () => storages.scratch.newPath());
+  try {
+    const disk = diskWithCopies(new Map([[path, local]]));
+    await readFullBackup(disk, path, { verify: true });
+    await checkDatabase(disk, path);
+  } finally {
+    if (local !== path) await systemDisk.remove(local);
+  }
 }
 
 async function printChain(run: CommandRun, chain: Chain): Promise<void> {

@@ -11,7 +11,7 @@ export function restoreCommand(cli: Cli, program: Command): Command {
     cli,
     program,
     {
-      usage: "restore <dir|file...>",
+      usage: "restore <dir|s3-url|file...>",
       summary: "Create a data directory from backups, at any revision",
       details: [
         "Finds and verifies the full backup and the increments that lead to the requested revision. Then creates the data",
@@ -20,6 +20,7 @@ export function restoreCommand(cli: Cli, program: Command): Command {
       ].join(" "),
       examples: [
         "portal restore ./backups --data-dir ./restored",
+        "portal restore s3://bucket/prefix --data-dir ./restored",
         "portal restore ./backups --to 4711 --data-dir ./restored",
         "portal restore ./backups --to 2026-11-21T10:30:00Z --data-dir ./restored",
         "portal restore monday.db tuesday.inc --snapshot tuesday.db",
@@ -32,6 +33,14 @@ export function restoreCommand(cli: Cli, program: Command): Command {
       "--to <revision|time>",
       "revision or time to restore (default: the end of the latest backup)",
     )
-    .option("--snapshot <file>", "write a snapshot file instead of a data directory");
+    .option("--snapshot <file>", "write a snapshot file instead of a data directory")
+    .option(
+      "--chain <full-backup>",
+      "use only this full backup and its increments, if several clusters share the directory",
+    )
+    .option(
+      "--temp-dir <dir>",
+      "directory for downloads from S3 (default: the data directory, or beside the snapshot)",
+    );
   return addRestoreFlags(command);
 }

@@ -9,7 +9,7 @@ import { endsWithHash, verifyFileHash } from "../../../store/member/snapshot/fil
 import { snapshotFormatOf } from "../../../store/member/snapshot/snapshot-format.ts";
 import { BboltFile, type Entries } from "../../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import { withBackupErrors } from "../../backup/backup-run.ts";
+import { withBackupErrors } from "../../backup/backup-errors.ts";
 import { checkArchive } from "../../backup/check-archive.ts";
 import {
   type DirectoryFlags,

@@ -3,7 +3,7 @@
 
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { isArchive } from "../../../store/storage/lsm/archive.ts";
-import { withBackupErrors } from "../../backup/backup-run.ts";
+import { withBackupErrors } from "../../backup/backup-errors.ts";
 import { checkArchive } from "../../backup/check-archive.ts";
 import {
   checkDatabase,

@@ -1,0 +1,43 @@
+// The names that `portal backup` gives to the files in a directory or under an S3 prefix. Retention
+// deletes only files with these names.
+
+/** What a generated name says about its file. */
+export interface BackupName {
+  readonly kind: "full" | "increment";
+  /** The revision that an increment follows, or the revision of a full backup. */
+  readonly since: number;
+  readonly revision: number;
+}
+
+const namePattern =
+  /(?:^|[/\\])(?:full-(\d{12,16})(?:-\d+)?\.db|inc-(\d{12,16})-(\d{12,16})(?:-\d+)?\.inc)$/;
+
+/** Revisions are zero-padded so that the names sort by revision. */
+export function fullName(revision: number): string {
+  return `full-${digits(revision)}.db`;
+}
+
+export function incrementName(since: number, last: number): string {
+  return `inc-${digits(since)}-${digits(last)}.inc`;
+}
+
+/** Returns the name for the `copy`th different backup that covers the same revisions. */
+export function numberedName(name: string, copy: number): string {
+  return copy === 1 ? name : name.replace(/\.\w+$/, `-${copy}$&`);
+}
+
+/** Parses the last component of `path`. Returns undefined for a name that a user chose. */
+export function parseBackupName(path: string): BackupName | undefined {
+  const [, full, since, last] = namePattern.exec(path) ?? [];
+  if (full !== undefined) return { kind: "full", since: Number(full), revision: Number(full) };
+  if (since === undefined) return undefined;
+  return { kind: "increment", since: Number(since), revision: Number(last) };
+}
+
+export function hasBackupSuffix(path: string): boolean {
+  return path.endsWith(".db") || path.endsWith(".inc");
+}
+
+function digits(revision: number): string {
+  return String(revision).padStart(12, "0");
+}

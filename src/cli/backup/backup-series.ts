@@ -1,0 +1,227 @@
+// Keeps the backups in one folder up to date. Each round extends the server's chain or starts a new
+// one, and then applies the retention rule. A round derives everything from the folder's listing, so
+// it does not matter whether earlier rounds ran in this process, in another one, or were killed.
+
+import { errorText } from "../../base/error-text.ts";
+import type { Client } from "../../client/client.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { goJson } from "../output/go-json.ts";
+import { withBackupErrors } from "./backup-errors.ts";
+import type { LastBackup } from "./backup-metrics.ts";
+import { Catalog } from "./catalog.ts";
+import {
+  type Chain,
+  type ClusterIdentity,
+  chainsOf,
+  endRevision,
+  endTime,
+  identityOf,
+  isSameCluster,
+  latestChain,
+  startTime,
+} from "./chain.ts";
+import { BackupError, HistoryCompactedError } from "./increment-reader.ts";
+import { mayHaveExpired, planRetention, type RetentionRule } from "./retention.ts";
+import {
+  baseOf,
+  type Destination,
+  printUnchanged,
+  saveFull,
+  saveIncrement,
+} from "./save-backup.ts";
+import type { Storage } from "./storage.ts";
+import { checkSameStore, type IncrementBase, OtherStoreError } from "./take-increment.ts";
+
+export interface SeriesOptions extends RetentionRule {
+  readonly folder: string;
+  /** The age at which a chain is followed by a new one. */
+  readonly fullEveryMs: number | undefined;
+}
+
+/** A chain that the server's history continues. */
+interface Continuation {
+  readonly chain: Chain;
+  readonly base: IncrementBase;
+}
+
+/** The chain that holds the store's present state after a round. */
+interface CurrentChain {
+  readonly full: Chain["full"];
+  readonly revision: number;
+}
+
+export class BackupSeries {
+  readonly #options: SeriesOptions;
+  readonly #run: CommandRun;
+  readonly #storage: Storage;
+  readonly #catalog: Catalog;
+  readonly #destination: Destination;
+  #base: IncrementBase | undefined;
+  #last: LastBackup | undefined;
+  #hasSucceeded = false;
+  #mayHaveUploads = true;
+
+  constructor(options: SeriesOptions, { run, storage }: { run: CommandRun; storage: Storage }) {
+    this.#options = options;
+    this.#run = run;
+    this.#storage = storage;
+    this.#catalog = new Catalog(storage, options.folder, (message) => this.#warn(message));
+    this.#destination = { storage, path: options.folder, temporaryName: "next-backup.tmp" };
+  }
+
+  /** The last good backup. A round that finds the store unchanged renews its time. */
+  get last(): LastBackup | undefined {
+    return this.#last;
+  }
+
+  /** Sets `last` from the stored backups, without contacting the server. */
+  loadLast(): Promise<void> {
+    return withBackupErrors(async () => {
+      await this.#catalog.refresh();
+      const chain = await this.#latestChain();
+      const offsetMs = this.#storage.nowMs() - Date.now();
+      this.#last = chain && { timeMs: endTime(chain) - offsetMs, revision: endRevision(chain) };
+    });
+  }
+
+  /** Runs one round. Rejects with a CommandError. */
+  update(): Promise<void> {
+    return withBackupErrors(async () => {
+      const lock = await this.#storage.lock(this.#options.folder);
+      try {
+        await this.#catalog.refresh();
+        await this.#run.withClient((client) => this.#round(client));
+      } catch (error) {
+        this.#mayHaveUploads = true;
+        throw error;
+      } finally {
+        await lock.release();
+      }
+    });
+  }
+
+  async #round(client: Client): Promise<void> {
+    const timeMs = Date.now();
+    const current = await this.#backUp(client);
+    this.#last = { timeMs, revision: current.revision };
+    this.#hasSucceeded = true;
+    if (this.#mayHaveUploads) await this.#abortUploads(current);
+    await this.#applyRetention(client, current);
+  }
+
+  async #backUp(client: Client): Promise<CurrentChain> {
+    const from = await this.#continuation(client);
+    if (from !== undefined && !(await this.#isFullDue(client, from.chain))) {
+      try {
+        const taken = await saveIncrement(this.#run, client, from.base, this.#destination);
+        if (!taken && !this.#hasSucceeded) await printUnchanged(this.#run, from.base.since);
+        return { full: from.chain.full, revision: taken?.end.revision ?? from.base.since };
+      } catch (error) {
+        if (!(error instanceof HistoryCompactedError)) throw error;
+        this.#run.cli.note(`${error.message}; starting a new chain with a full backup`);
+      }
+    }
+    const full = await saveFull(this.#run, client, this.#destination);
+    this.#mayHaveUploads = true;
+    return { full, revision: full.revision };
+  }
+
+  async #latestChain(): Promise<Chain | undefined> {
+    return latestChain(chainsOf(await this.#catalog.recent()));
+  }
+
+  /**
+   * Finds the chain to extend. That is the one with the highest revision, unless `portal backup
+   * full` has started a chain for a restored or different cluster. Rejects with an OtherStoreError
+   * if the folder has no chain for this server.
+   */
+  async #continuation(client: Client): Promise<Continuation | undefined> {
+    const latest = await this.#latestChain();
+    if (latest === undefined) return undefined;
+    try {
+      return await this.#continue(client, latest);
+    } catch (error) {
+      if (!(error instanceof OtherStoreError)) throw error;
+      const cluster = await identify(client);
+      const [newest] = chainsOf(await this.#catalog.all())
+        .filter((chain) => isSameCluster(identityOf(chain), cluster))
+        .sort((a, b) => startTime(b) - startTime(a) || a.full.revision - b.full.revision);
+      if (!this.#hasSucceeded) this.#last = undefined;
+      if (newest === undefined) throw error;
+      return this.#continue(client, newest);
+    }
+  }
+
+  async #continue(client: Client, chain: Chain): Promise<Continuation> {
+    const end = chain.increments.at(-1) ?? chain.full;
+    if (this.#base?.previous?.sha256 !== end.sha256) {
+      this.#base = await baseOf(this.#storage, end).catch(async (error) => {
+        // The file was damaged after it was first read. The next round does without it.
+        if (error instanceof BackupError) await this.#catalog.verify(end.path);
+        throw error;
+      });
+    }
+    const base = this.#base as IncrementBase;
+    await checkSameStore(client, base);
+    return { chain, base };
+  }
+
+  /** An unchanged store gets no new full backup, so copies of it never displace older backups. */
+  async #isFullDue(client: Client, chain: Chain): Promise<boolean> {
+    const { fullEveryMs } = this.#options;
+    if (fullEveryMs === undefined) return false;
+    if (this.#storage.nowMs() - startTime(chain) < fullEveryMs) return false;
+    const { header, authRevision } = await client.auth.status();
+    return header.revision > chain.full.revision || authRevision > chain.full.authRevision;
+  }
+
+  /**
+   * Aborts the uploads that killed commands left. An upload that is still in flight is aborted only
+   * if a stored backup has made it redundant, and its command then starts it again.
+   */
+  async #abortUploads({ full, revision }: CurrentChain): Promise<void> {
+    this.#mayHaveUploads = false;
+    await this.#storage
+      .abortUploads(
+        this.#options.folder,
+        (name) => name.revision <= (name.kind === "full" ? full.revision : revision),
+      )
+      .catch((error) => this.#warn(errorText(error)));
+  }
+
+  async #applyRetention(client: Client, current: CurrentChain): Promise<void> {
+    const rule = this.#options;
+    if (rule.keep === undefined && rule.keepForMs === undefined) return;
+    const catalog = this.#catalog;
+    const { path } = current.full;
+    if (!(await catalog.recent()).fulls.some((full) => full.path === path)) await catalog.refresh();
+    const nowMs = this.#storage.nowMs();
+    if (!mayHaveExpired((await catalog.recent()).fulls, rule, nowMs)) return;
+    const context = { cluster: await identify(client), current: path, nowMs };
+    await catalog.refresh();
+    const { expired, newest } = planRetention(await catalog.all(), rule, context);
+    if (expired.length === 0 || newest === undefined) return;
+    if (!(await catalog.verify(newest.path))) {
+      throw new BackupError(
+        `no old backups were deleted, because ${newest.path} is damaged`,
+        "delete that file and its increments",
+      );
+    }
+    for (const backup of expired) await this.#storage.remove(backup.path);
+    const files = expired.map((backup) => backup.path);
+    await this.#run.cli.print(
+      this.#run.globals.writeOut === "json"
+        ? `${goJson({ kind: "deleted", files })}\n`
+        : `Deleted ${files.length} expired ${files.length === 1 ? "backup" : "backups"}\n`,
+    );
+  }
+
+  #warn(message: string): void {
+    this.#run.cli.note(`warning: ${message}`);
+  }
+}
+
+async function identify(client: Client): Promise<ClusterIdentity> {
+  const { header, members } = await client.cluster.memberList();
+  return { id: header.clusterId.toString(16), memberIds: members.map(({ id }) => id.toString(16)) };
+}

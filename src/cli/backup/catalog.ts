@@ -1,0 +1,72 @@
+// Remembers what the backups in one folder contain, so that a command that keeps running reads each
+// file once. It lists the folder in every round, because other commands may write there too.
+
+import { parseBackupName } from "./backup-names.ts";
+import type { Backups, DamagedBackup } from "./chain.ts";
+import { type Backup, readBackup, readBackups } from "./read-backups.ts";
+import type { Storage, StoredFile } from "./storage.ts";
+
+export class Catalog {
+  readonly #storage: Storage;
+  readonly #folder: string;
+  readonly #warn: (message: string) => void;
+  #files: readonly StoredFile[] = [];
+  #known = new Map<string, Backup | DamagedBackup>();
+
+  constructor(storage: Storage, folder: string, warn: (message: string) => void) {
+    this.#storage = storage;
+    this.#folder = folder;
+    this.#warn = warn;
+  }
+
+  /** Lists the folder, and forgets the files that were deleted or replaced. */
+  async refresh(): Promise<void> {
+    const listed = await this.#storage.list(this.#folder);
+    // A directory that does not exist yet is listed as a file.
+    this.#files = listed.filter(({ path }) => path !== this.#folder);
+    const keys = new Set(this.#files.map(keyOf));
+    this.#known = new Map([...this.#known].filter(([key]) => keys.has(key)));
+  }
+
+  all(): Promise<Backups> {
+    return this.#read(this.#files);
+  }
+
+  /** Like `all`, but omits the increments that precede the full backup with the highest revision. */
+  async recent(): Promise<Backups> {
+    const nameOf = ({ path }: StoredFile) => parseBackupName(path);
+    const { fulls } = await this.#read(this.#files.filter((file) => nameOf(file)?.kind === "full"));
+    const revision = fulls.reduce((highest, full) => Math.max(highest, full.revision), 0);
+    return this.#read(
+      this.#files.filter((file) => {
+        const name = nameOf(file);
+        return name?.kind !== "increment" || name.since >= revision;
+      }),
+    );
+  }
+
+  /** Reads a whole backup again. If it is damaged, it counts as damaged from now on. */
+  async verify(path: string): Promise<boolean> {
+    const file = this.#files.find((listed) => listed.path === path) as StoredFile;
+    return !("error" in this.#remember(file, await readBackup(file, { verify: true })));
+  }
+
+  #read(files: readonly StoredFile[]): Promise<Backups> {
+    return readBackups(
+      files,
+      async (file) => this.#known.get(keyOf(file)) ?? this.#remember(file, await readBackup(file)),
+    );
+  }
+
+  #remember(file: StoredFile, result: Backup | DamagedBackup): Backup | DamagedBackup {
+    if ("error" in result && !file.mayBeForeign) this.#warn(result.error.message);
+    // Only a restore needs the leases, of which each increment may list thousands.
+    const kept = "leases" in result ? { ...result, leases: [] } : result;
+    this.#known.set(keyOf(file), kept);
+    return kept;
+  }
+}
+
+function keyOf({ path, version }: StoredFile): string {
+  return version === undefined ? path : `${path}\n${version}`;
+}

@@ -1,0 +1,52 @@
+// Reads the metadata of stored backups, and sorts them into full backups, increments and damaged files.
+
+import { forEachConcurrently } from "../../base/async/for-each-concurrently.ts";
+import type { Backups, DamagedBackup } from "./chain.ts";
+import { type FullBackup, readFullBackup } from "./full-backup.ts";
+import { BackupError, type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
+import type { StoredFile } from "./storage.ts";
+
+export type Backup = FullBackup | IncrementInfo;
+
+const maxConcurrentReads = 8;
+
+/**
+ * Reads each file with `read`. Files that cannot be used are listed in `damaged`, unless they may
+ * belong to another program.
+ */
+export async function readBackups(
+  files: readonly StoredFile[],
+  read: (file: StoredFile) => Promise<Backup | DamagedBackup> = readBackup,
+): Promise<Backups> {
+  const results: (Backup | DamagedBackup | undefined)[] = files.map(() => undefined);
+  await forEachConcurrently(files, maxConcurrentReads, async (file, index) => {
+    const result = await read(file);
+    if (!("error" in result && file.mayBeForeign)) results[index] = result;
+  });
+  const all = results.filter((result) => result !== undefined);
+  return {
+    fulls: all.filter((result) => "compactRevision" in result),
+    increments: all.filter((result) => "header" in result),
+    damaged: all.filter((result) => "error" in result),
+  };
+}
+
+/**
+ * An increment is always verified in full, and a full backup only if `verify` is set. Rejects only
+ * if the storage fails.
+ */
+export async function readBackup(
+  { storage, path }: StoredFile,
+  options = { verify: false },
+): Promise<Backup | DamagedBackup> {
+  try {
+    return await storage.read<Backup>(path, async (disk) =>
+      (await isIncrement(disk, path))
+        ? readIncrement(disk, path)
+        : readFullBackup(disk, path, options),
+    );
+  } catch (error) {
+    if (!(error instanceof BackupError)) throw error;
+    return { path, error };
+  }
+}

@@ -1,0 +1,304 @@
+// The requests that backups send to one S3 bucket. Each request is retried with backoff, follows the
+// bucket to its region, and fails with an S3Error. Memory is bounded by the size of a range or part.
+
+import { createHash } from "node:crypto";
+import type { Readable } from "node:stream";
+import {
+  AbortMultipartUploadCommand,
+  CompleteMultipartUploadCommand,
+  CreateMultipartUploadCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  ListMultipartUploadsCommand,
+  ListObjectsV2Command,
+  PutObjectCommand,
+  type S3Client,
+  UploadPartCommand,
+} from "@aws-sdk/client-s3";
+import { type BackoffRule, backoffDelayMs } from "../../../base/async/backoff.ts";
+import { systemClock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
+import { CommandError, ExitCode } from "../../exit-code.ts";
+import { connectS3, type S3Connection } from "./s3-client.ts";
+import { credentialsError, isTransient, regionIn, S3Error, type SdkError } from "./s3-failure.ts";
+
+export interface BucketOptions {
+  readonly stallTimeoutMs?: number;
+  readonly backoff?: BackoffRule;
+}
+
+export interface ObjectRange {
+  readonly bytes: Buffer;
+  /** The size of the whole object. */
+  readonly sizeBytes: number;
+  readonly modifiedMs: number | undefined;
+}
+
+export interface Upload {
+  readonly key: string;
+  readonly id: string;
+  readonly startedMs?: number | undefined;
+}
+
+type Send<Result> = (client: S3Client, options: { abortSignal: AbortSignal }) => Promise<Result>;
+
+const maxAttempts = 6;
+/** A stall costs a whole timeout, so it counts as several attempts. */
+const attemptsPerStall = 2;
+const defaultBackoff: BackoffRule = { initialMs: 250, maxMs: 4_000, jitter: "half" };
+const defaultStallTimeoutMs = 20_000;
+/** Limit on the time to abort an upload, which may delay the exit after a signal. */
+const abortTimeoutMs = 5_000;
+/** The server's clock is known only to the second, so a smaller difference is ignored. */
+const minClockOffsetMs = 10_000;
+
+export class S3Bucket {
+  readonly #name: string;
+  readonly #options: BucketOptions;
+  readonly #signal: AbortSignal;
+  #connection: Promise<S3Connection> | undefined;
+  #region: string | undefined;
+  #clockOffsetMs = 0;
+  #hasConditionalWrites = true;
+
+  /** `signal` cancels all requests except those that abort an upload. */
+  constructor(name: string, options: BucketOptions, signal: AbortSignal) {
+    this.#name = name;
+    this.#options = options;
+    this.#signal = signal;
+  }
+
+  /** How far the server's clock is ahead of this machine's. */
+  get clockOffsetMs(): number {
+    return Math.abs(this.#clockOffsetMs) < minClockOffsetMs ? 0 : this.#clockOffsetMs;
+  }
+
+  /** Yields the objects whose keys start with `prefix` and have no further slash. */
+  async *list(prefix: string): AsyncGenerator<{ key: string; version: string }> {
+    const input = { Bucket: this.#name, Prefix: prefix, Delimiter: "/" };
+    const pages = new PageTokens(this.#url(prefix));
+    for (let token: string | undefined; ; ) {
+      const page = await this.#send("list", prefix, (client, options) =>
+        client.send(new ListObjectsV2Command({ ...input, ContinuationToken: token }), options),
+      );
+      // Any other server that answers 200 would otherwise look like an empty bucket.
+      if (page.IsTruncated === undefined && page.Name === undefined) throw pages.invalid();
+      for (const { Key, ETag, Size } of page.Contents ?? []) {
+        if (Key?.startsWith(prefix)) yield { key: Key, version: `${ETag} ${Size}` };
+      }
+      if (!page.IsTruncated) return;
+      token = pages.next(page.NextContinuationToken);
+    }
+  }
+
+  /** Reads up to `length` bytes at `start`. Resolves to undefined if the object does not exist. */
+  async read(key: string, start: number, length: number): Promise<ObjectRange | undefined> {
+    const input = { Bucket: this.#name, Key: key, Range: `bytes=${start}-${start + length - 1}` };
+    try {
+      return await this.#send("read", key, async (client, options) => {
+        const response = await client.send(new GetObjectCommand(input), options);
+        const { ContentRange, ContentLength = 0, LastModified } = response;
+        const body = response.Body as Readable;
+        if (ContentLength > length || (start > 0 && ContentRange === undefined)) {
+          body.destroy();
+          const message = `cannot read ${this.#url(key)}: the server does not support ranges`;
+          throw new CommandError(ExitCode.error, message);
+        }
+        const sizeBytes = Number(ContentRange?.split("/")[1] ?? ContentLength);
+        const bytes = await readBody(body, Math.min(length, sizeBytes - start));
+        return { bytes, sizeBytes, modifiedMs: LastModified?.getTime() };
+      });
+    } catch (error) {
+      if (!(error instanceof S3Error)) throw error;
+      if (error.status === 404 && error.reason !== "NoSuchBucket") return undefined;
+      // An empty object has no satisfiable range.
+      if (error.status !== 416 || start > 0) throw error;
+      return { bytes: Buffer.alloc(0), sizeBytes: 0, modifiedMs: undefined };
+    }
+  }
+
+  /** Resolves to false if the object exists and `replaces` is false. */
+  put(key: string, bytes: Buffer, replaces: boolean): Promise<boolean> {
+    const input = { Bucket: this.#name, Key: key, Body: bytes, ContentMD5: md5(bytes) };
+    return this.#create(key, replaces, (IfNoneMatch) => (client, options) => {
+      return client.send(new PutObjectCommand({ ...input, IfNoneMatch }), options);
+    });
+  }
+
+  async remove(key: string): Promise<void> {
+    await this.#send("delete", key, (client, options) =>
+      client.send(new DeleteObjectCommand({ Bucket: this.#name, Key: key }), options),
+    );
+  }
+
+  async startUpload(key: string): Promise<Upload> {
+    const { UploadId } = await this.#send("write", key, (client, options) =>
+      client.send(new CreateMultipartUploadCommand({ Bucket: this.#name, Key: key }), options),
+    );
+    return { key, id: UploadId as string };
+  }
+
+  /** Resolves to the part's ETag. Parts are numbered from 1. */
+  async putPart(upload: Upload, number: number, bytes: Buffer): Promise<string> {
+    const input = { ...this.#about(upload), PartNumber: number, ContentMD5: md5(bytes) };
+    const { ETag } = await this.#send("write", upload.key, (client, options) =>
+      client.send(new UploadPartCommand({ ...input, Body: bytes }), options),
+    );
+    return ETag as string;
+  }
+
+  /** Makes the object visible. Resolves to false if it exists and `replaces` is false. */
+  finishUpload(upload: Upload, tags: readonly string[], replaces: boolean): Promise<boolean> {
+    const Parts = tags.map((ETag, index) => ({ ETag, PartNumber: index + 1 }));
+    const input = { ...this.#about(upload), MultipartUpload: { Parts } };
+    return this.#create(upload.key, replaces, (IfNoneMatch) => (client, options) => {
+      return client.send(new CompleteMultipartUploadCommand({ ...input, IfNoneMatch }), options);
+    });
+  }
+
+  async abortUpload(upload: Upload): Promise<void> {
+    const send: Send<unknown> = (client, options) =>
+      client.send(new AbortMultipartUploadCommand(this.#about(upload)), options);
+    const signal = AbortSignal.timeout(abortTimeoutMs);
+    await this.#send("abort the upload of", upload.key, send, signal).catch((error) => {
+      if (!(error instanceof S3Error && error.status === 404)) throw error;
+    });
+  }
+
+  /** Yields the unfinished uploads whose keys start with `prefix`. */
+  async *uploads(prefix: string): AsyncGenerator<Upload> {
+    const pages = new PageTokens(this.#url(prefix));
+    for (let markers = {}; ; ) {
+      const input = { Bucket: this.#name, Prefix: prefix, ...markers };
+      const page = await this.#send("list the uploads in", prefix, (client, options) =>
+        client.send(new ListMultipartUploadsCommand(input), options),
+      );
+      for (const { Key, UploadId, Initiated } of page.Uploads ?? []) {
+        if (Key?.startsWith(prefix) && UploadId)
+          yield { key: Key, id: UploadId, startedMs: Initiated?.getTime() };
+      }
+      if (!page.IsTruncated) return;
+      pages.next(`${page.NextKeyMarker} ${page.NextUploadIdMarker}`);
+      markers = { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker };
+    }
+  }
+
+  async close(): Promise<void> {
+    (await this.#connection?.catch(() => undefined))?.client.destroy();
+  }
+
+  /** Sends a write that is conditional unless `replaces` is set or the server lacks conditions. */
+  async #create(
+    key: string,
+    replaces: boolean,
+    request: (ifNoneMatch: string | undefined) => Send<unknown>,
+  ): Promise<boolean> {
+    const isConditional = !replaces && this.#hasConditionalWrites;
+    try {
+      await this.#send("write", key, request(isConditional ? "*" : undefined));
+      return true;
+    } catch (error) {
+      if (!isConditional || !(error instanceof S3Error)) throw error;
+      if (error.status === 412) return false;
+      if (error.status !== 501 && error.reason !== "NotImplemented") throw error;
+      this.#hasConditionalWrites = false;
+      return this.#create(key, replaces, request);
+    }
+  }
+
+  async #send<Result>(
+    verb: string,
+    key: string,
+    send: Send<Result>,
+    signal = this.#signal,
+  ): Promise<Result> {
+    const { backoff = defaultBackoff } = this.#options;
+    for (let attempt = 1; ; attempt++) {
+      signal.throwIfAborted();
+      const { client, region, server, secrets } = await this.#connect();
+      try {
+        return await send(client, { abortSignal: signal });
+      } catch (caught) {
+        signal.throwIfAborted();
+        if (caught instanceof CommandError) throw caught;
+        const error = caught as SdkError;
+        const hasMoved = (regionIn(error) ?? region) !== region;
+        if (hasMoved) this.#region = regionIn(error);
+        if (error.name === "TimeoutError" && !error.code) attempt += attemptsPerStall - 1;
+        const isFinal = attempt >= maxAttempts || !(hasMoved || isTransient(error));
+        const failure = new S3Error(`${verb} ${this.#url(key)}`, error, server, secrets);
+        // A new client rereads the shared files, in which the credentials may have been replaced.
+        const isRefused = isFinal && [400, 401, 403].includes(failure.status ?? 0);
+        if (hasMoved || isRefused) this.#connection = undefined;
+        if (isFinal) throw failure;
+        if (!hasMoved) await delay(systemClock, backoffDelayMs(backoff, attempt - 1), signal);
+      } finally {
+        this.#clockOffsetMs = client.config.systemClockOffset;
+      }
+    }
+  }
+
+  /** Resolves to a connection that has credentials, and to the strings that must never be shown. */
+  async #connect(): Promise<S3Connection & { readonly secrets: readonly string[] }> {
+    const { stallTimeoutMs = defaultStallTimeoutMs } = this.#options;
+    this.#connection ??= connectS3({ stallTimeoutMs, region: this.#region });
+    try {
+      const connection = await this.#connection;
+      const { accessKeyId, secretAccessKey, sessionToken } =
+        await connection.client.config.credentials();
+      const secrets = [sessionToken, secretAccessKey, accessKeyId].flatMap((one) => one || []);
+      return { ...connection, secrets };
+    } catch (error) {
+      this.#connection = undefined;
+      throw error instanceof CommandError ? error : credentialsError(error as SdkError);
+    }
+  }
+
+  #about({ key, id }: Upload) {
+    return { Bucket: this.#name, Key: key, UploadId: id };
+  }
+
+  #url(key: string): string {
+    return `s3://${this.#name}/${key}`;
+  }
+}
+
+/** Rejects a listing that would never end or would silently be incomplete. */
+class PageTokens {
+  readonly #url: string;
+  readonly #seen = new Set<string>();
+
+  constructor(url: string) {
+    this.#url = url;
+  }
+
+  next(token: string | undefined): string {
+    if (!token || this.#seen.has(token)) throw this.invalid();
+    this.#seen.add(token);
+    return token;
+  }
+
+  invalid(): CommandError {
+    return new CommandError(
+      ExitCode.error,
+      `cannot list ${this.#url}: the response is not a valid S3 listing`,
+      "check that AWS_ENDPOINT_URL names the server's S3 API",
+    );
+  }
+}
+
+async function readBody(body: Readable, length: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafe(length);
+  let received = 0;
+  for await (const chunk of body as AsyncIterable<Buffer>) {
+    chunk.copy(bytes, received);
+    received += chunk.length;
+    if (received > length) break;
+  }
+  if (received === length) return bytes;
+  throw Object.assign(new Error("the response has the wrong length"), { code: "ECONNRESET" });
+}
+
+function md5(bytes: Buffer): string {
+  return createHash("md5").update(bytes).digest("base64");
+}

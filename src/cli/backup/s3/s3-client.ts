@@ -1,0 +1,169 @@
+// Creates a client of the AWS SDK from the usual variables and files. The SDK finds credentials in
+// profiles, web identity tokens, containers and EC2 instances. This module adds what the AWS command
+// line does and the SDK does not: AWS_CA_BUNDLE, AWS_DEFAULT_REGION, and keys in the environment that
+// take precedence over AWS_PROFILE.
+//
+// The SDK reads `process.env`, so this module does too, instead of the command's `io.env`.
+
+import { join } from "node:path";
+import { S3Client } from "@aws-sdk/client-s3";
+import { externalDataInterceptor, getHomeDir, parseKnownFiles } from "@smithy/core/config";
+import { errorText } from "../../../base/error-text.ts";
+import { decodeTextFile, parseTextFile } from "../../../base/text/decode-text-file.ts";
+import { systemDisk } from "../../../io/disk/disk.ts";
+import { readSmallFile } from "../../../io/disk/text-file.ts";
+import { normalizeTlsOptions } from "../../../io/net/tls-trust.ts";
+import { CommandError, ExitCode } from "../../exit-code.ts";
+
+export interface S3Connection {
+  readonly client: S3Client;
+  readonly region: string;
+  /** The server, for messages. */
+  readonly server: string;
+}
+
+export interface S3ClientOptions {
+  /** Longest time without progress while connecting, sending or receiving. */
+  readonly stallTimeoutMs: number;
+  /** The bucket's region as the server reported it. It overrides the configuration. */
+  readonly region: string | undefined;
+}
+
+type Profile = Readonly<Record<string, string | undefined>>;
+
+/** Rejects with a CommandError if the configuration is invalid. It sends no request. */
+export async function connectS3(options: S3ClientOptions): Promise<S3Connection> {
+  const credentials = keysInEnvironment();
+  const { profile, services } = await readProfile(credentials !== undefined);
+  const endpoint = endpointOf(profile, services);
+  const region =
+    options.region ??
+    variable("AWS_REGION") ??
+    variable("AWS_DEFAULT_REGION") ??
+    profile.region ??
+    "us-east-1";
+  // An instance's role is valid only at AWS, and asking for it elsewhere delays the error about
+  // missing credentials. Users of a VPC endpoint can set the variable to "false".
+  if (endpoint !== undefined) process.env.AWS_EC2_METADATA_DISABLED ||= "true";
+  // Users cannot act on the SDK's notice about its future releases, because it is bundled.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = "true";
+  const ca = await readCaBundle(variable("AWS_CA_BUNDLE") ?? profile.ca_bundle);
+  const client = new S3Client({
+    region,
+    ...(credentials && { credentials }),
+    ...(endpoint && {
+      endpoint: endpoint.href,
+      forcePathStyle: profile["s3.addressing_style"] !== "virtual",
+    }),
+    defaultsMode: "standard",
+    // S3Bucket retries, because the SDK's retries do not cover the body of a download.
+    maxAttempts: 1,
+    // Many compatible servers lack the newer checksums. Uploads carry SHA-256 and MD5 instead.
+    requestChecksumCalculation: "WHEN_REQUIRED",
+    responseChecksumValidation: "WHEN_REQUIRED",
+    expectContinueHeader: false,
+    requestHandler: {
+      connectionTimeout: options.stallTimeoutMs,
+      socketTimeout: options.stallTimeoutMs,
+      ...(ca && { httpsAgent: normalizeTlsOptions({ ca }) }),
+    },
+  });
+  return { client, region, server: endpoint?.origin ?? `Amazon S3 in ${region}` };
+}
+
+/** Trims the value, because a Kubernetes secret that was made from a file ends in a newline. */
+function variable(name: string): string | undefined {
+  return process.env[name]?.trim() || undefined;
+}
+
+function keysInEnvironment() {
+  const accessKeyId = variable("AWS_ACCESS_KEY_ID");
+  const secretAccessKey = variable("AWS_SECRET_ACCESS_KEY");
+  const sessionToken = variable("AWS_SESSION_TOKEN");
+  if (accessKeyId === undefined && secretAccessKey === undefined) return undefined;
+  if (accessKeyId === undefined || secretAccessKey === undefined) {
+    const missing = accessKeyId === undefined ? "AWS_ACCESS_KEY_ID" : "AWS_SECRET_ACCESS_KEY";
+    throw invalid(`${missing} is not set`, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+  }
+  return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
+}
+
+async function readProfile(hasKeys: boolean): Promise<{ profile: Profile; services: Profile }> {
+  const files = [
+    await loadSharedFile(process.env.AWS_SHARED_CREDENTIALS_FILE, "credentials", hasKeys),
+    await loadSharedFile(process.env.AWS_CONFIG_FILE, "config", hasKeys),
+  ];
+  const sections = await parseKnownFiles({});
+  const name = process.env.AWS_PROFILE || undefined;
+  const profile = sections[name ?? "default"];
+  // Going on without the profile's endpoint could send the backup to the wrong server.
+  if (name !== undefined && profile === undefined) {
+    throw invalid(`the profile ${name} is not in ${files.join(" or ")}`, "check AWS_PROFILE");
+  }
+  return { profile: profile ?? {}, services: sections[`services.${profile?.services}`] ?? {} };
+}
+
+/**
+ * Hands a shared file's text to the SDK, and resolves to its path. The SDK would read it only once,
+ * only as UTF-8, and would treat an unreadable file as empty.
+ */
+async function loadSharedFile(
+  configured: string | undefined,
+  name: string,
+  isOptional: boolean,
+): Promise<string> {
+  const given = configured || `~/.aws/${name}`;
+  const path = given.startsWith("~/") ? join(getHomeDir(), given.slice(2)) : given;
+  let text = "";
+  try {
+    const bytes = await readSmallFile(systemDisk, path);
+    // Comments are dropped here so that they may be in any encoding.
+    if (bytes) text = parseTextFile(bytes, path, (all) => all.replace(/(^|[ \t])[#;].*/gm, ""));
+  } catch (error) {
+    // A container's user often cannot enter the home directory that it inherits.
+    const isDenied = (error as NodeJS.ErrnoException).code === "EACCES";
+    if (!isDenied || (configured && !isOptional)) throw invalid(errorText(error));
+  }
+  externalDataInterceptor.interceptFile(path, text);
+  return path;
+}
+
+function endpointOf(profile: Profile, services: Profile): URL | undefined {
+  const ignores =
+    variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS") ?? profile.ignore_configured_endpoint_urls;
+  if (ignores?.toLowerCase() === "true") return undefined;
+  const [source, text] =
+    [
+      ["AWS_ENDPOINT_URL_S3", variable("AWS_ENDPOINT_URL_S3")],
+      ["AWS_ENDPOINT_URL", variable("AWS_ENDPOINT_URL")],
+      ["the profile's endpoint_url", services["s3.endpoint_url"] ?? profile.endpoint_url],
+    ].find(([, value]) => value !== undefined) ?? [];
+  if (text === undefined) return undefined;
+  // The messages do not quote the value, because it may contain a password.
+  if (/[@?]/.test(text)) {
+    throw invalid(
+      `${source} contains credentials or a query`,
+      "remove them, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    );
+  }
+  if (/^https?:\/\//i.test(text) && URL.canParse(text)) return new URL(text);
+  throw invalid(`${source} is not an HTTP URL`, "write it like https://s3.example.com:9000");
+}
+
+async function readCaBundle(path: string | undefined): Promise<string | undefined> {
+  if (path === undefined) return undefined;
+  const hint = "AWS_CA_BUNDLE or the profile's ca_bundle must name a PEM file of at most 1 MiB";
+  let text: string | undefined;
+  try {
+    const bytes = await readSmallFile(systemDisk, path);
+    text = bytes && decodeTextFile(bytes, path);
+  } catch (error) {
+    throw invalid(errorText(error), hint);
+  }
+  if (text?.includes("-----BEGIN ")) return text;
+  throw invalid(`${path} ${text === undefined ? "cannot be read" : "has no certificate"}`, hint);
+}
+
+function invalid(cause: string, hint?: string): CommandError {
+  return new CommandError(ExitCode.error, `cannot use S3: ${cause}`, hint);
+}

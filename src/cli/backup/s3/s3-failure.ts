@@ -1,0 +1,115 @@
+// Classifies the failures of S3 requests, and words them for users. Servers quote access keys and
+// tokens in their errors, so every message is redacted.
+
+import { CommandError, ExitCode } from "../../exit-code.ts";
+
+/** The fields of the errors that the SDK and Node's sockets raise. */
+export interface SdkError extends Error {
+  readonly code?: string;
+  readonly Region?: string;
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
+  readonly $response?: { readonly statusCode?: number; readonly headers?: Record<string, string> };
+}
+
+/** A request has failed for good. */
+export class S3Error extends CommandError {
+  /** S3's error code, such as "NoSuchKey". */
+  readonly reason: string;
+  readonly status: number | undefined;
+
+  constructor(action: string, error: SdkError, server: string, secrets: readonly string[]) {
+    const cause = redact(describe(error, server), secrets);
+    super(ExitCode.error, `cannot ${action}: ${cause}`, hintFor(error));
+    this.reason = error.name;
+    this.status = statusOf(error);
+  }
+}
+
+const maxCauseCharacters = 300;
+const transientReasons = new Set([
+  "BadDigest",
+  "ConditionalRequestConflict",
+  "IncompleteBody",
+  "InternalError",
+  "OperationAborted",
+  "RequestTimeout",
+  "SlowDown",
+  "TimeoutError",
+  "XAmzContentSHA256Mismatch",
+]);
+const certificateCode = /CERT|SELF_SIGNED|UNABLE_TO_/;
+
+export function isTransient(error: SdkError): boolean {
+  if (transientReasons.has(error.name) || error.$metadata?.clockSkewCorrected) return true;
+  const status = statusOf(error) ?? 0;
+  if (status >= 300) return status === 408 || status === 429 || (status >= 500 && status !== 501);
+  // The connection failed, or a successful response was cut off.
+  return status > 0 || /^E(?!RR_|PROTO|NOTFOUND)/.test(error.code ?? "");
+}
+
+/** Returns the bucket's region if a refusal names it. */
+export function regionIn(error: SdkError): string | undefined {
+  const region = error.Region ?? error.$response?.headers?.["x-amz-bucket-region"];
+  const isRefusal = [301, 307, 400].includes(statusOf(error) ?? 0);
+  return isRefusal && /^[\w-]{1,63}$/.test(region ?? "") ? region : undefined;
+}
+
+/** Explains why the SDK found no credentials. */
+export function credentialsError(error: SdkError): CommandError {
+  const hint =
+    "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN";
+  // The SDK appends a failed credential_process's command line and output, which may hold secrets.
+  const cause = error.message.replace(/Command failed.*/s, "the credential_process failed");
+  // Tokens and keys are long runs of these characters, and ordinary words are not.
+  const safe = redact(cause.replace(/(?<![\w/+=.-])(?!\/)[\w/+=.-]{40,}/g, "[redacted]"), []);
+  return new CommandError(ExitCode.error, `cannot get credentials for S3: ${safe}`, hint);
+}
+
+function statusOf(error: SdkError): number | undefined {
+  return error.$metadata?.httpStatusCode ?? error.$response?.statusCode;
+}
+
+function describe(error: SdkError, server: string): string {
+  const status = statusOf(error);
+  if (error.name === "TimeoutError" && !error.code) return `the connection to ${server} stalled`;
+  if (status === undefined || error.code !== undefined) {
+    return `the connection to ${server} failed: ${error.message || error.code}`;
+  }
+  const isS3Error = !/^(Error|Unknown|\d+)$/.test(error.name);
+  return `${server} responded with status ${status}${isS3Error ? `, ${error.name}: ${error.message}` : ""}`;
+}
+
+function redact(text: string, secrets: readonly string[]): string {
+  let safe = text;
+  for (const secret of secrets) {
+    safe = safe
+      .replaceAll(secret, "[redacted]")
+      .replaceAll(encodeURIComponent(secret), "[redacted]");
+  }
+  return safe.replace(/\p{Cc}+/gu, " ").slice(0, maxCauseCharacters);
+}
+
+function hintFor(error: SdkError): string | undefined {
+  if (certificateCode.test(error.code ?? "")) {
+    return "check the name in AWS_ENDPOINT_URL, and set AWS_CA_BUNDLE to the CA that signed the server's certificate";
+  }
+  switch (error.name) {
+    case "NoSuchBucket":
+      return "check the bucket's name, or create the bucket";
+    case "InvalidAccessKeyId":
+    case "SignatureDoesNotMatch":
+      return "check the access key, its secret and AWS_REGION";
+    case "ExpiredToken":
+    case "InvalidToken":
+      return "renew the session token";
+    case "AccessDenied":
+      return "the credentials need s3:ListBucket and s3:GetObject, s3:PutObject to back up, and s3:DeleteObject for retention";
+    case "RequestTimeTooSkewed":
+      return "correct this machine's clock";
+    case "AuthorizationHeaderMalformed":
+    case "PermanentRedirect":
+      return "set AWS_REGION to the bucket's region";
+    default:
+      return statusOf(error) === undefined ? "check AWS_ENDPOINT_URL and the network" : undefined;
+  }
+}

@@ -1,0 +1,173 @@
+// Keeps backups in S3-compatible storage. A backup is written to a local file, checked, and then
+// uploaded. S3 shows an object only once it is complete, so an upload that is cut off never looks
+// like a backup.
+//
+// S3 has no lock. Instead, a backup in a folder never replaces an object, and an increment names its
+// predecessor by hash. Two commands that write at once can therefore only fork a chain, and both
+// branches are valid.
+
+import { forEachConcurrently } from "../../../base/async/for-each-concurrently.ts";
+import { type Disk, type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
+import { readAt, withFile } from "../../../io/disk/with-file.ts";
+import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
+import { type BackupName, hasBackupSuffix, parseBackupName } from "../backup-names.ts";
+import { BackupError } from "../increment-reader.ts";
+import type { Scratch } from "../scratch.ts";
+import type { Storage, StoredFile } from "../storage.ts";
+import { withObjectDisk } from "./object-disk.ts";
+import { type BucketOptions, S3Bucket } from "./s3-bucket.ts";
+import { S3Error } from "./s3-failure.ts";
+import { hasControlCharacter, parseS3Url } from "./s3-url.ts";
+
+export interface S3StorageOptions extends BucketOptions {
+  /** The size of an upload's parts and of a download's ranges. S3 requires at least 5 MiB. */
+  readonly partBytes?: number;
+}
+
+const defaultPartBytes = 8 * 1024 * 1024;
+const maxParts = 10_000;
+const maxPartsInFlight = 3;
+const abandonedAfterMs = 24 * 60 * 60 * 1_000;
+
+export class S3Storage implements Storage {
+  readonly #options: S3StorageOptions;
+  readonly #scratch: Scratch;
+  readonly #buckets = new Map<string, S3Bucket>();
+  readonly #closing = new AbortController();
+  readonly #uploads = new Set<Promise<unknown>>();
+
+  constructor(options: S3StorageOptions, dependencies: { readonly scratch: Scratch }) {
+    this.#options = options;
+    this.#scratch = dependencies.scratch;
+  }
+
+  /** Only the suffix of a backup marks a file, so that a prefix may contain dots. */
+  async isFolder(path: string): Promise<boolean> {
+    return parseS3Url(path).key === "" || !hasBackupSuffix(path);
+  }
+
+  pathIn(folder: string, name: string): string {
+    const { bucket, key } = parseS3Url(folder);
+    return `s3://${bucket}/${prefixOf(key)}${name}`;
+  }
+
+  async list(path: string): Promise<StoredFile[]> {
+    if (!(await this.isFolder(path))) return [{ storage: this, path }];
+    const { bucket, key } = this.#locate(path);
+    const prefix = prefixOf(key);
+    const files: StoredFile[] = [];
+    for await (const { key, version } of bucket.list(prefix)) {
+      const name = key.slice(prefix.length);
+      if (!hasBackupSuffix(name) || name.includes("/") || hasControlCharacter(name)) continue;
+      const mayBeForeign = parseBackupName(name) === undefined;
+      files.push({ storage: this, path: this.pathIn(path, name), version, mayBeForeign });
+    }
+    return files;
+  }
+
+  read<Result>(path: string, use: (disk: Disk) => Promise<Result>): Promise<Result> {
+    const { bucket, key } = this.#locate(path);
+    return withObjectDisk((start, length) => bucket.read(key, start, length), use);
+  }
+
+  async fetch(path: string, copy: () => Promise<string>): Promise<string> {
+    const { bucket, key } = this.#locate(path);
+    const { partBytes = defaultPartBytes } = this.#options;
+    const local = await copy();
+    await withFile(systemDisk, local, "create-exclusive", async (file) => {
+      for (let at = 0, sizeBytes = 1; at < sizeBytes; at += partBytes) {
+        const range = await bucket.read(key, at, partBytes);
+        if (range === undefined)
+          throw new BackupError(`${path} was deleted while it was being read`);
+        await file.write(range.bytes, 0, range.bytes.length, at);
+        sizeBytes = range.sizeBytes;
+      }
+    });
+    return local;
+  }
+
+  stage(): Promise<string> {
+    return this.#scratch.newPath();
+  }
+
+  async publish(staged: string, path: string, replaces: boolean): Promise<boolean> {
+    const upload = () =>
+      withFile(systemDisk, staged, "read", (file) => this.#upload(file, path, replaces));
+    const uploading = upload().catch((error) => {
+      // Either the upload completed and the response was lost, or another command aborted it.
+      if (error instanceof S3Error && error.reason === "NoSuchUpload") return upload();
+      throw error;
+    });
+    this.#uploads.add(uploading);
+    return uploading.finally(() => this.#uploads.delete(uploading));
+  }
+
+  remove(path: string): Promise<void> {
+    const { bucket, key } = this.#locate(path);
+    return bucket.remove(key);
+  }
+
+  async lock(): Promise<DirectoryLock> {
+    return { release: async () => {} };
+  }
+
+  async abortUploads(folder: string, isObsolete: (name: BackupName) => boolean): Promise<void> {
+    const { bucket, key } = this.#locate(folder);
+    const prefix = prefixOf(key);
+    for await (const upload of bucket.uploads(prefix)) {
+      const name = upload.key.slice(prefix.length);
+      const parsed = /[/\\]/.test(name) ? undefined : parseBackupName(name);
+      const isOld = this.nowMs() - (upload.startedMs ?? Number.NaN) > abandonedAfterMs;
+      if (parsed !== undefined && (isOld || isObsolete(parsed))) await bucket.abortUpload(upload);
+    }
+  }
+
+  nowMs(): number {
+    const [bucket] = this.#buckets.values();
+    return Date.now() + (bucket?.clockOffsetMs ?? 0);
+  }
+
+  /** Cancels all requests, and waits until unfinished uploads have been aborted. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.allSettled(this.#uploads);
+    for (const bucket of this.#buckets.values()) await bucket.close();
+  }
+
+  async #upload(file: DiskFile, path: string, replaces: boolean): Promise<boolean> {
+    const { bucket, key } = this.#locate(path);
+    // Some servers ignore the condition of a write, and others check it only after the last part.
+    if (!replaces && (await bucket.read(key, 0, 1)) !== undefined) return false;
+    const sizeBytes = await file.size();
+    const { partBytes: minPartBytes = defaultPartBytes } = this.#options;
+    const partBytes = Math.max(minPartBytes, Math.ceil(sizeBytes / maxParts));
+    if (sizeBytes <= partBytes) return bucket.put(key, await readAt(file, 0, sizeBytes), replaces);
+    const upload = await bucket.startUpload(key);
+    let isFinished = false;
+    try {
+      const tags: string[] = Array.from({ length: Math.ceil(sizeBytes / partBytes) });
+      await forEachConcurrently([...tags.keys()], maxPartsInFlight, async (index) => {
+        const bytes = await readAt(file, index * partBytes, partBytes);
+        tags[index] = await bucket.putPart(upload, index + 1, bytes);
+      });
+      isFinished = await bucket.finishUpload(upload, tags, replaces);
+      return isFinished;
+    } finally {
+      // If this fails too, `abortUploads` removes the parts after a later backup.
+      if (!isFinished) await bucket.abortUpload(upload).catch(() => {});
+    }
+  }
+
+  #locate(path: string): { readonly bucket: S3Bucket; readonly key: string } {
+    const { bucket: name, key } = parseS3Url(path);
+    const bucket =
+      this.#buckets.get(name) ?? new S3Bucket(name, this.#options, this.#closing.signal);
+    this.#buckets.set(name, bucket);
+    return { bucket, key };
+  }
+}
+
+/** The slash keeps the folder "prod" apart from "prod-eu". */
+function prefixOf(key: string): string {
+  return key === "" ? "" : `${key}/`;
+}

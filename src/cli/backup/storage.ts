@@ -1,0 +1,93 @@
+// The places that hold backups: the local file system and S3. The backup commands use only this
+// interface, so both get the same chains, checks and retention. A path is a local path or an s3://
+// URL, and a folder is a directory or an S3 prefix.
+
+import { basename, dirname, join } from "node:path";
+import { StatusError } from "../../base/status.ts";
+import { isDirectory } from "../../io/disk/directory-access.ts";
+import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
+import { CommandError, ExitCode } from "../exit-code.ts";
+import { type BackupName, hasBackupSuffix } from "./backup-names.ts";
+
+export interface StoredFile {
+  readonly storage: Storage;
+  readonly path: string;
+  /** Changes if the file is replaced. It is absent if the listing does not provide it. */
+  readonly version?: string;
+  /** True if the file may belong to another program, so that it is no fault if it is not a backup. */
+  readonly mayBeForeign?: boolean;
+}
+
+export interface Storage {
+  /** Reports whether `path` is a folder, or names one that a backup should create. */
+  isFolder(path: string): Promise<boolean>;
+  pathIn(folder: string, name: string): string;
+  /** Returns the possible backups directly in a folder, or the file itself if `path` is not one. */
+  list(path: string): Promise<StoredFile[]>;
+  /** Calls `use` with a disk on which it can read `path`. */
+  read<Result>(path: string, use: (disk: Disk) => Promise<Result>): Promise<Result>;
+  /** Resolves to a local file with the contents of `path`. It writes `copy` if it needs one. */
+  fetch(path: string, copy: () => Promise<string>): Promise<string>;
+  /** Resolves to the local file in which to prepare `path`. */
+  stage(path: string): Promise<string>;
+  /**
+   * Atomically makes a staged file visible as `path`. Resolves to false if that file exists and
+   * `replaces` is false.
+   */
+  publish(staged: string, path: string, replaces: boolean): Promise<boolean>;
+  remove(path: string): Promise<void>;
+  /** Creates the folder, and excludes other writers where that is possible. */
+  lock(folder: string): Promise<DirectoryLock>;
+  /** Frees the space of the unfinished uploads that `isObsolete` selects, and of very old ones. */
+  abortUploads(folder: string, isObsolete: (name: BackupName) => boolean): Promise<void>;
+  /** The current time on the clock that dates the files. */
+  nowMs(): number;
+}
+
+export const localStorage: Storage = {
+  async isFolder(path) {
+    if ((await isDirectory(path)) || path.endsWith("/")) return true;
+    // A path that does not exist and has no extension names a directory to create.
+    return !(await systemDisk.exists(path)) && !/\.\w+$/.test(basename(path));
+  },
+  pathIn: (folder, name) => join(folder, name),
+  async list(path) {
+    if (!(await isDirectory(path))) return [{ storage: this, path }];
+    const names = (await systemDisk.list(path)).filter(hasBackupSuffix);
+    return names.map((name) => ({ storage: this, path: join(path, name) }));
+  },
+  read: (_, use) => use(systemDisk),
+  fetch: async (path) => path,
+  stage: async (path) => path,
+  async publish(staged, path, replaces) {
+    if (staged === path) return true;
+    if (!replaces && (await systemDisk.exists(path))) return false;
+    await systemDisk.rename(staged, path);
+    await systemDisk.syncFolder(dirname(path));
+    return true;
+  },
+  async remove(path) {
+    await systemDisk.remove(path);
+    // Retention relies on the order of its removals, also after a power failure.
+    await systemDisk.syncFolder(dirname(path));
+  },
+  async lock(folder) {
+    await systemDisk.makeFolder(folder);
+    return lockDirectory(folder).catch((error) => {
+      if (!(error instanceof StatusError)) throw error;
+      throw new CommandError(ExitCode.error, `another backup to ${folder} is in progress`);
+    });
+  },
+  abortUploads: async () => {},
+  nowMs: () => Date.now(),
+};
+
+/** Returns a disk that reads each path from its local copy, so that errors name the original. */
+export function diskWithCopies(copies: ReadonlyMap<string, string>): Disk {
+  return {
+    ...systemDisk,
+    open: (path, mode) => systemDisk.open(copies.get(path) ?? path, mode),
+    modifiedAt: async (path) => systemDisk.modifiedAt?.(copies.get(path) ?? path),
+  };
+}
