@@ -20,6 +20,12 @@ test("etcdctl runs portal's commands", async () => {
   expect((await run("etcdctl put")).exitCode).toBe(128);
 });
 
+test("etcdctl drops the flags that tune etcd's client, but not a command's arguments", () => {
+  const line = "--keepalive-time 1s put --max-recv-bytes=9 -- --keepalive-time 2s";
+  const argv = ["put", "--", "--keepalive-time", "2s"];
+  expect(translateEtcdTool("etcdctl", line.split(" "), {})).toEqual({ argv, env: {} });
+});
+
 test("etcdutl drops its lock timeout, and ignores etcdctl's variables", () => {
   const env = { ETCDCTL_WRITE_OUT: "json", TMPDIR: "/scratch" };
   const expected = { argv: ["snapshot", "status", "a.db"], env: { TMPDIR: "/scratch" } };

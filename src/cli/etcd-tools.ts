@@ -12,6 +12,15 @@ export type Translation =
   | { readonly argv: readonly string[]; readonly env: CliIo["env"] }
   | { readonly output: string };
 
+/**
+ * The flags that tune etcd's Go client and its wait for a bbolt file's lock. Portal's client has its
+ * own keepalive and limits.
+ */
+const ignoredFlags = {
+  etcdctl: ["--keepalive-time", "--keepalive-timeout", "--max-request-bytes", "--max-recv-bytes"],
+  etcdutl: ["--timeout"],
+};
+
 /** The commands of etcdutl that work on etcd's bbolt file, with the alternative to each. */
 const unsupported: ReadonlyMap<string, string> = new Map([
   ["defrag", "Portal reclaims space as it runs; `etcdctl defrag` makes a member do so at once"],
@@ -25,7 +34,7 @@ export function translateEtcdTool(
   words: readonly string[],
   env: CliIo["env"],
 ): Translation {
-  const argv = tool === "etcdutl" ? withoutLockTimeout(words) : words;
+  const argv = withoutFlags(words, ignoredFlags[tool]);
   const command = commandNameOf(argv);
   // Scripts choose their flags by this version, so it is the version of the API and not of Portal.
   if (command === "version")
@@ -45,7 +54,14 @@ export function translateEtcdTool(
   );
 }
 
-/** Drops etcdutl's --timeout, the wait for a file lock that Portal does not take. */
-function withoutLockTimeout(words: readonly string[]): string[] {
-  return words.filter((word, at) => !/^--timeout(=|$)/.test(word) && words[at - 1] !== "--timeout");
+/** Drops the named flags with their values. Arguments after `--` are not flags. */
+function withoutFlags(words: readonly string[], names: readonly string[]): string[] {
+  const kept: string[] = [];
+  for (let at = 0; at < words.length; at += 1) {
+    const word = words[at] as string;
+    if (word === "--") return [...kept, ...words.slice(at)];
+    if (names.includes(word)) at += 1;
+    else if (!names.some((name) => word.startsWith(`${name}=`))) kept.push(word);
+  }
+  return kept;
 }

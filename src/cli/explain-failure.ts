@@ -45,7 +45,8 @@ export async function explainFailure(
     const code = error.reason === "authFailed" ? ExitCode.badConnection : ExitCode.error;
     return new CommandError(code, error.message, hintFor(error, flags));
   }
-  const plain = !globals.caFile && !globals.certFile && !globals.insecureSkipTlsVerify;
+  const plain =
+    !globals.caFile && !globals.certFile && !globals.insecureSkipTlsVerify && !globals.requiresTls;
   const aboutTls = await tlsHint(error, globals, client);
   const found = await Promise.all(
     endpoints.map(async (text) => {

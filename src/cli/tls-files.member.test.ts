@@ -9,6 +9,7 @@ import { TestAuthority } from "../store/config/testing/test-authority.ts";
 import { fetchMetrics } from "../store/proxy/fetch-metrics.ts";
 import { startServer } from "../store/server/start-server.ts";
 import { runCommandLine } from "./cli.ts";
+import { testIo } from "./testing/test-io.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-cli-tls-"));
 function saved(name: string, text: string): string {
@@ -48,6 +49,19 @@ test("trusts the system's CAs without --cacert", async () => {
   vi.stubEnv("SSL_CERT_FILE", saved("bundle", authority.cert)).stubEnv("NODE_EXTRA_CA_CERTS", "");
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await put("--dial-timeout=1m", "--command-timeout=1m")).toBe("OK\n");
+});
+
+test.each([
+  [["--insecure-transport=false"], {}],
+  [[], { ETCDCTL_INSECURE_TRANSPORT: "false" }],
+])("uses TLS for an endpoint without a scheme, given %j and %j", async (flags, env) => {
+  vi.stubEnv("SSL_CERT_FILE", saved("bundle", authority.cert)).stubEnv("NODE_EXTRA_CA_CERTS", "");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { host } = new URL(server.clientUrls[0] as string);
+  const { io, out, err } = testIo({ env });
+  const timeouts = ["--dial-timeout=1m", "--command-timeout=1m"];
+  await runCommandLine([...flags, "put", "a", "b", `--endpoints=${host}`, ...timeouts], io);
+  expect(out() + err()).toBe("OK\n");
 });
 
 test("names the subject of a --cacert that did not sign the server's certificate", async () => {

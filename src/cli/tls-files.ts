@@ -14,7 +14,8 @@ export async function loadTls(
   endpoints: readonly string[],
 ): Promise<TlsOptions | undefined> {
   const { caFile, certFile, keyFile, insecureSkipTlsVerify: skipVerify } = globals;
-  const isSecure = endpoints.some((endpoint) => /^(https|unixs):/i.test(endpoint));
+  const isSecure =
+    globals.requiresTls || endpoints.some((endpoint) => /^(https|unixs):/i.test(endpoint));
   if (!isSecure && !caFile && !certFile && !keyFile && !skipVerify) return undefined;
   const files = { caFile, certFile, keyFile, skipVerify };
   const tls = {

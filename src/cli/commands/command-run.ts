@@ -51,6 +51,7 @@ export type Access = Pick<
   | "certFile"
   | "keyFile"
   | "insecureSkipTlsVerify"
+  | "requiresTls"
   | "user"
   | "password"
   | "token"

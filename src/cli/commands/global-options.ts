@@ -27,6 +27,8 @@ export interface GlobalOptions {
   readonly certFile: string | undefined;
   readonly keyFile: string | undefined;
   readonly insecureSkipTlsVerify: boolean;
+  /** True if endpoints without a scheme use TLS even though no certificate is given. */
+  readonly requiresTls?: boolean;
   readonly user: string | undefined;
   readonly password: string | undefined;
   readonly token: string | undefined;
@@ -124,6 +126,13 @@ export const globalFlags: readonly GlobalFlag[] = [
     name: "insecure-skip-tls-verify",
     help: "use TLS without verifying the server's certificate",
   },
+  {
+    flags: "--insecure-transport",
+    name: "insecure-transport",
+    help: "use TLS only for https endpoints or with a TLS flag",
+    default: "true",
+  },
+  { flags: "--no-insecure-transport", name: "no-insecure-transport", help: "always use TLS" },
   { flags: "--user <name[:password]>", name: "user", help: "user to authenticate as" },
   {
     flags: "--password <password>",
@@ -172,15 +181,15 @@ export function resolveGlobalOptions(
     return read("PORTAL_") ?? read("ETCDCTL_");
   };
   const flag = (name: string) => parsed[camelCase(name)] === true || isTrue(name, text(name));
+  const isOn = (name: string) =>
+    (parsed[camelCase(name)] as boolean | undefined) ?? isTrue(name, text(name) ?? "true");
   const list = parsed.endpoints as string[] | undefined;
   const [user, password] = splitUser(text("user"), text("password"));
   const domain = nonEmpty(text("discovery-srv"));
   const discovery = domain && {
     domain,
     suffix: text("discovery-srv-name") ?? "",
-    isInsecure:
-      (parsed.insecureDiscovery as boolean | undefined) ??
-      isTrue("insecure-discovery", text("insecure-discovery") ?? "true"),
+    isInsecure: isOn("insecure-discovery"),
   };
   return {
     ...(discovery && { discovery }),
@@ -195,6 +204,7 @@ export function resolveGlobalOptions(
     certFile: file("cert", text("cert")),
     keyFile: file("key", text("key")),
     insecureSkipTlsVerify: flag("insecure-skip-tls-verify"),
+    requiresTls: !isOn("insecure-transport"),
     user,
     password,
     token: nonEmpty(text("auth-jwt-token")),

@@ -49,6 +49,7 @@ export function secondClusterRun(
     certFile: text("Cert"),
     keyFile: text("Key"),
     insecureSkipTlsVerify: false,
+    requiresTls: false,
     flagNames: {
       endpoints: prefix === "from" ? "--from" : "the destination's address",
       user: `--${prefix}-user`,
