@@ -121,6 +121,12 @@ async function checkLifeCycle({ sh, until }, check, install, upgrade) {
     assert.equal(sh("find /etc/default /etc/systemd /var/cache -name 'portal*'"), "");
     assert.equal(sh("stat -c %U /var/lib/portal/data/member/wal"), "portal");
   });
+
+  await check("a masked unit is not started, so that it can be configured first", () => {
+    sh(`systemctl mask portal; ${install}`);
+    assert.equal(show("ActiveState"), "inactive");
+    sh("systemctl unmask portal; dpkg --no-triggers --purge portal");
+  });
 }
 
 async function checkBesideEtcd({ sh, until }, check, install) {
