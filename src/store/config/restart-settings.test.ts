@@ -30,6 +30,8 @@ test.each([
   "--discovery-fallback=proxy",
   "--proxy=on",
   "--cert-file=missing",
+  "--peer-key-file=missing",
+  "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=b",
   "--metrics=none",
   "--logger=capnslog",
   "--log-level=",
@@ -92,4 +94,14 @@ test("a sample file's empty URLs and default cluster count as unset", async () =
   const { config } = await parse("new", `--config-file=${file}`);
   expect(config.listenClientUrls).toMatchObject([{ url: "http://localhost:2379" }]);
   expect(config.srvDiscovery).toEqual({ domain: "shop", suffix: "blue" });
+});
+
+test("a section under a key that etcd does not know stops only a member without data", async () => {
+  const withFile = (dataDir: string) => {
+    const file = join(folder, `${dataDir}.yaml`);
+    writeFileSync(file, `data-dir: ${JSON.stringify(join(folder, dataDir))}\nproxy: { mode: off }`);
+    return parse(dataDir, `--config-file=${file}`);
+  };
+  await expect(withFile("new")).rejects.toThrow("not a section");
+  expect((await withFile("old")).warnings.join()).toContain("tolerated");
 });

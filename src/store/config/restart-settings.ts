@@ -3,14 +3,14 @@
 // some values at all. Portal reports such mistakes to a new member, whose operator is present. For an
 // existing member they only cause a warning, because they must not stop a takeover or a restart.
 
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseDuration } from "../../base/text/durations.ts";
 import { ConfigError } from "./config-error.ts";
 import { type FlagName, type FlagTexts, flags, isFlagName } from "./flags/flag-table.ts";
 import { isIgnoredFlag } from "./flags/ignored-flags.ts";
 import { defaultDataDirs } from "./flags/server-flags.ts";
-import { clientTlsFlags } from "./flags/tls-flags.ts";
+import { clientTlsFlags, peerTlsFlags } from "./flags/tls-flags.ts";
 import type { Program, ServerConfig } from "./resolve-settings.ts";
 
 /** Returns true if the settings select a WAL that exists, which is also etcd's test. */
@@ -53,11 +53,14 @@ export function replacementOf(
   name: string,
   value: string,
 ): { readonly text: string | undefined } | undefined {
-  // The current etcd does not even read the variables and keys of legacy flags.
-  if (!isFlagName(name) || isIgnoredFlag(flags[name]) || isBootstrapFlag(name))
-    return { text: undefined };
+  if (isUnreadOnRestart(name)) return { text: undefined };
   const found = uncheckedValues.find(([flag, pattern]) => flag === name && pattern.test(value));
   return found && { text: found[2] };
+}
+
+/** Returns true for a bootstrap flag, a flag without effect, or one that etcd no longer knows. */
+export function isUnreadOnRestart(name: string): boolean {
+  return !isFlagName(name) || isIgnoredFlag(flags[name]) || isBootstrapFlag(name);
 }
 
 /**
@@ -72,6 +75,7 @@ export function buildLeniently<Result>(
   const failureOf = (candidate: FlagTexts): ConfigError | undefined => {
     try {
       build(candidate);
+      checkUnusedPeerFiles(candidate);
       return undefined;
     } catch (error) {
       if (error instanceof ConfigError) return error;
@@ -81,7 +85,12 @@ export function buildLeniently<Result>(
   const failure = failureOf(texts);
   if (failure === undefined) return build(texts);
   // A repair changes nothing when it is applied again, so the recursion ends.
-  const repaired = [withoutBootstrapFlags, withoutUnusedClientTls, withRetentionInRevisions]
+  const repaired = [
+    withoutBootstrapFlags,
+    withoutUnusedClientTls,
+    withoutUnusedPeerTls,
+    withRetentionInRevisions,
+  ]
     .map((repair) => repair(texts))
     .find((candidate) => failureOf(candidate)?.message !== failure.message);
   if (repaired === undefined) throw failure;
@@ -89,16 +98,33 @@ export function buildLeniently<Result>(
   return buildLeniently(repaired, build, warnings);
 }
 
-/** Clears the settings that name TLS files which no connection uses, so that they need not exist. */
+/** Turns client TLS off if no listener uses it, so that its files are not read. */
 export function withoutUnusedTlsFiles(config: ServerConfig, texts: FlagTexts): ServerConfig {
-  const { tls, peerTls } = config;
-  return {
-    ...config,
-    tls: usesTls(texts, clientListenFlags) ? tls : { ...tls, certFile: "", autoTls: false },
-    peerTls: usesTls(texts, peerUrlFlags) ? peerTls : { ...peerTls, crlFile: "" },
-  };
+  if (usesTls(texts, clientListenFlags)) return config;
+  return { ...config, tls: { ...config.tls, certFile: "", autoTls: false } };
 }
 
+/**
+ * Throws if a peer file is missing although this member's peer URLs do not use TLS. Files that exist
+ * stay in use, because the member needs them to dial others while a cluster switches to TLS.
+ */
+function checkUnusedPeerFiles(texts: FlagTexts): void {
+  if (usesTls(texts, peerUrlFlags)) return;
+  const missing = peerFileFlags.find(
+    (name) => texts.get(name) && !existsSync(texts.get(name) ?? ""),
+  );
+  if (missing) throw new ConfigError(`--${missing}: ${texts.get(missing)} does not exist`);
+}
+
+function withoutUnusedPeerTls(texts: FlagTexts): FlagTexts {
+  if (usesTls(texts, peerUrlFlags)) return texts;
+  const unused = [...peerFileFlags, peerTlsFlags.allowedCommonNames.name];
+  return new Map([...texts].filter(([name]) => !unused.includes(name)));
+}
+
+const peerFileFlags: readonly FlagName[] = Object.values(peerTlsFlags)
+  .map(({ name }) => name)
+  .filter((name) => name.endsWith("-file"));
 const clientListenFlags: readonly FlagName[] = [
   "listen-client-urls",
   "listen-client-http-urls",

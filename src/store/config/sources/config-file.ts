@@ -5,6 +5,7 @@
 import { ConfigError, nearest } from "../config-error.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
 import { anyFlag, type FlagSyntax } from "../flags/legacy-flags.ts";
+import { isUnreadOnRestart } from "../restart-settings.ts";
 import { type DeferredErrors, type RawFlagTexts, setFlagValue } from "./arguments.ts";
 import { pointsToExistingData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
@@ -107,7 +108,10 @@ export function parseConfigFile(
     if (value === null || value === undefined) return;
     const parts = [value].flat().filter((part) => part !== null);
     if (parts.some((part) => typeof part === "object")) {
-      throw new ConfigError(`invalid ${key} in ${path}: it takes a value, not a section`);
+      const error = new ConfigError(`invalid ${key} in ${path}: it takes a value, not a section`);
+      if (deferred === undefined || !isUnreadOnRestart(name)) throw error;
+      deferred.push(error);
+      return;
     }
     const flag = anyFlag(name) as FlagSyntax;
     const text = textOf(name, flag, parts.join(","));
