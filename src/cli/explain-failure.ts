@@ -105,6 +105,7 @@ function describe(
 function hintFor(error: PortalError, flags: FlagNames): string | undefined {
   switch (error.reason) {
     case "compacted":
+      if (error.name === "RolledBackError") return undefined;
       return "that revision has been compacted; use a newer --rev, or omit it";
     case "futureRevision":
       return "the store has not reached that revision; `portal endpoint status -w fields` shows the current one";

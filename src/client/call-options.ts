@@ -30,10 +30,19 @@ export interface CallOptions {
   readonly token?: string;
   /**
    * Declares the call idempotent, so that the client retries it even if it may already have been
-   * executed.
+   * executed. An attempt that a silent member received can still take effect after the call has
+   * returned.
    */
   readonly repeatable?: boolean;
+  /**
+   * @internal Called before a repeatable write is sent again while a silent member may still execute
+   * the first attempt. If it returns false, the call keeps waiting for that attempt instead.
+   */
+  readonly shouldResend?: () => boolean;
 }
+
+/** Options for a write that is idempotent, but that would undo a later write if it arrived late. */
+export const orderedWrite: CallOptions = { repeatable: true, shouldResend: () => false };
 
 /** Returns rules that reject invalid options with a PortalError. */
 export function clientOptionRules<Options extends object>(
@@ -54,6 +63,7 @@ export const callKinds = {
   },
   token: Kind.secret,
   repeatable: Kind.boolean,
+  shouldResend: { ...Kind.function, isInternal: true },
 } as const;
 
 export const callRules = clientOptionRules<CallOptions>("this call", callKinds);

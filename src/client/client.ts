@@ -5,6 +5,7 @@ import { hint } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
+import { patienceFor } from "../io/time/failover-timing.ts";
 import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
@@ -26,7 +27,8 @@ import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 export interface ClientOptions {
   /**
    * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`. When
-   * one fails, the client tries the next. Defaults to 127.0.0.1:2379.
+   * one fails or stops responding, the client moves to another.
+   * Defaults to 127.0.0.1:2379.
    */
   readonly endpoints?: string | readonly string[];
   /**
@@ -44,8 +46,8 @@ export interface ClientOptions {
    */
   readonly connectTimeoutMs?: number;
   /**
-   * Retry policy. The default is 12 attempts with a backoff from 25 ms to 1,000 ms. A write is
-   * retried only if it was certainly not executed.
+   * Retry policy. By default, a call is retried until its time limit, with a backoff from 25 ms to
+   * 1,000 ms. A write is retried only if it was certainly not executed.
    */
   readonly retry?: Partial<RetryOptions>;
   /** Maximum size of a response. Defaults to 256 MiB. */
@@ -198,7 +200,7 @@ interface Connections {
 function connect(options: ClientOptions, dependencies: ClientDependencies): Connections {
   const { endpoints: given = DEFAULT_ENDPOINT, auth } = options;
   const endpoints = typeof given === "string" ? [given] : [...given];
-  const transport =
+  const transport: Transport =
     dependencies.transport ??
     connectTransport({
       endpoints,
@@ -206,13 +208,15 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       holdsProcess: options.holdsProcess ?? false,
       connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? defaultMaxReceiveMessageBytes,
+      token: () => tokens?.current,
     });
   const timeoutMs = toTimeLimitMs(options.timeoutMs ?? defaultTimeoutMs);
   const {
-    attempts = 12,
+    attempts = Number.POSITIVE_INFINITY,
     minDelayMs = 25,
     maxDelayMs = 1_000,
   } = retryRules.read(options.retry ?? {});
+  const tokens = auth ? tokenSource(transport, auth, timeoutMs) : undefined;
   const caller = new Caller(
     {
       timeoutMs,
@@ -222,7 +226,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       transport,
       clock: dependencies.clock ?? systemClock,
       random: dependencies.random ?? Math.random,
-      tokens: auth ? tokenSource(transport, auth, timeoutMs) : undefined,
+      tokens,
     },
   );
   const keepAlive = new KeepAlive(caller, dependencies.clock ?? suspendAwareClock());
@@ -245,7 +249,9 @@ function tokenSource(
   if ("token" in credentials) return new TokenSource(async () => credentials.token);
   return new TokenSource(async () => {
     try {
-      const response = await transport.auth.authenticate(credentials, { timeoutMs });
+      const logIn = () => transport.auth.authenticate(credentials, { timeoutMs });
+      const tracking = { patienceMs: patienceFor(timeoutMs), shouldResend: () => true };
+      const response = await (transport.failover?.track(logIn, tracking) ?? logIn());
       return response.token;
     } catch (error) {
       const isAuthDisabled =

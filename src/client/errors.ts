@@ -55,13 +55,27 @@ export class PortalError extends StatusError {
 
 /** A watch or read requested a revision that has been compacted. */
 export class CompactedError extends PortalError {
-  override readonly name = "CompactedError";
+  override readonly name: "CompactedError" | "RolledBackError" = "CompactedError";
   /** The oldest revision that can still be watched, or 0 if the server did not report it. */
   readonly compactRevision: number;
 
   constructor(compactRevision: number, options: ErrorOptions = {}) {
     super(EtcdErrors.compacted.code, EtcdErrors.compacted.message, options);
     this.compactRevision = compactRevision;
+  }
+}
+
+/**
+ * The store was restored from a backup or replaced while it was being watched. This is a kind of
+ * `CompactedError`, because the remedy is the same: read the keys again and start a new watch.
+ * `compactRevision` is the store's revision when the client noticed.
+ */
+export class RolledBackError extends CompactedError {
+  override readonly name = "RolledBackError";
+
+  constructor(revision: number, why: string) {
+    super(revision);
+    this.message = `Cannot resume the watch: the store was restored or replaced (${why}). Read the keys again and start a new watch`;
   }
 }
 

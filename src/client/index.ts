@@ -28,6 +28,7 @@ export {
   isUnavailable,
   LeaseLostError,
   PortalError,
+  RolledBackError,
 } from "./errors.ts";
 export type { KeyspaceClient } from "./keyspace-client.ts";
 export { type Comparison, compare, type Relation } from "./kv/compare.ts";

@@ -1,6 +1,11 @@
 // Generates docs/reference/errors.md from etcd's statuses and the client's error classes.
 import { Status } from "../../dist/src/base/status.js";
-import { ClosedError, LeaseLostError, PortalError } from "../../dist/src/client/errors.js";
+import {
+  ClosedError,
+  LeaseLostError,
+  PortalError,
+  RolledBackError,
+} from "../../dist/src/client/errors.js";
 import { EtcdErrors } from "../../dist/src/wire/errors.js";
 import { code, table } from "./markdown.mjs";
 
@@ -10,6 +15,7 @@ stable \`reason\`. Branch on the reason instead of the message. [Troubleshooting
 
 const clientErrors = [
   [new LeaseLostError(0n, ""), "The lease expired, was revoked or could not be renewed in time."],
+  [new RolledBackError(0, ""), "The store was restored or replaced while it was being watched."],
   [new ClosedError(""), "The client, watcher or lease was closed before or during the call."],
 ];
 

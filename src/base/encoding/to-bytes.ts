@@ -33,14 +33,24 @@ export function isBytes(value: unknown): boolean {
 
 /**
  * Converts a string or binary value to bytes, which may share memory with `value`. Throws
- * INVALID_ARGUMENT for any other type, with a message that starts with `errorPrefix`, such as
- * "Cannot write ann".
+ * INVALID_ARGUMENT for any other type, and for a string that UTF-8 cannot represent. The message
+ * starts with `errorPrefix`, such as "Cannot write ann".
  */
 export function toBytes(value: unknown, errorPrefix: string): Uint8Array {
+  if (typeof value === "string" && !isWellFormed(value)) {
+    const text = `${errorPrefix}: its value contains an unpaired surrogate; use toWellFormed()`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  }
   const bytes = typeof value === "string" ? Buffer.from(value) : viewAsBytes(value);
   if (bytes !== undefined) return bytes;
   const text = `${errorPrefix}: its value is ${typeName(value)}; pass a string, or bytes such as a Uint8Array`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+}
+
+/** Returns false if `text` has an unpaired surrogate, which UTF-8 encoders replace with U+FFFD. */
+export function isWellFormed(text: string): boolean {
+  // Node 20 has this method, but the ES2023 typings do not.
+  return (text as string & { isWellFormed(): boolean }).isWellFormed();
 }
 
 /** Describes the type of a value for an error message: "a number", "null", "a Promise". */

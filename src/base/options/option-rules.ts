@@ -13,6 +13,8 @@ export interface OptionKind {
    * absent.
    */
   readonly isExact?: boolean;
+  /** If true, only Portal sets the option, and messages do not list it. */
+  readonly isInternal?: boolean;
   /**
    * Returns true if the value is valid. It is not called for undefined or null, which mean that the
    * option is absent.
@@ -101,7 +103,7 @@ export class OptionRules<Options> implements OptionKind {
   }
 
   #names(): string {
-    return [...this.#kinds.keys()].join(", ");
+    return [...this.#kinds].flatMap(([name, kind]) => (kind.isInternal ? [] : name)).join(", ");
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
-import { isCompacted, PortalError } from "../../client/errors.ts";
+import { isCompacted, PortalError, RolledBackError } from "../../client/errors.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 
@@ -31,8 +31,9 @@ export class SideError extends Error {
     );
   }
 
+  /** False after a rollback of the source, which must not be copied over the destination unasked. */
   get isCompacted(): boolean {
-    return isCompacted(this.cause);
+    return isCompacted(this.cause) && !(this.cause instanceof RolledBackError);
   }
 }
 

@@ -4,10 +4,12 @@
 // Invariant: a write is retried only if it was certainly not executed, or if the caller has marked
 // it as repeatable.
 
+import { anySignal } from "../../base/async/any-signal.ts";
 import { orAborted } from "../../base/async/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { waitAtMost } from "../../io/time/delay.ts";
+import { delay, waitAtMost } from "../../io/time/delay.ts";
+import { patienceFor } from "../../io/time/failover-timing.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
 import { Retries } from "../../rpc/retry/retries.ts";
@@ -46,6 +48,8 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
 ]);
 
 const loginGraceMs = 50;
+/** Time that is reserved before the deadline for the last attempt. */
+const lastAttemptMs = 50;
 
 /**
  * Metadata for an anonymous call. It marks the call as coming from a gateway, so the server does
@@ -94,17 +98,28 @@ export class Caller {
   ): Promise<Response> {
     const options = rules.read(rawOptions);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
-    const repeatable = kind === "read" || (options.repeatable ?? false);
+    let repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
+    let lastFailure: StatusError | undefined;
+    const { failover } = this.transport;
     for (;;) {
-      if (this.closed) throw new ClosedError("Client");
+      if (this.closed)
+        throw new ClosedError("Client", { notExecuted: lastFailure?.notExecuted ?? true });
       let token: string | undefined;
       try {
         token = options.token ?? this.#tokens?.current;
         if (token === undefined && this.#tokens)
           token = await this.#logIn(this.#tokens, options.signal, deadlineMs);
-        return await call(this.#rpcOptions(options.signal, deadlineMs, token));
+        const rpc = this.#rpcOptions(options.signal, deadlineMs, token);
+        if (failover === undefined) return await call(rpc);
+        return await failover.track(() => call(rpc), {
+          patienceMs: patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY),
+          shouldResend: () => {
+            repeatable &&= options.shouldResend?.() ?? true;
+            return repeatable;
+          },
+        });
       } catch (error) {
         if (!(error instanceof StatusError)) throw error;
         if (this.closed && error.code === Status.CANCELLED)
@@ -114,13 +129,34 @@ export class Caller {
           this.#tokens?.invalidate(ownToken);
           continue;
         }
+        // The time ran out while this attempt was connecting. The earlier failure names the cause.
+        if (lastFailure && error.notExecuted && error.code === Status.DEADLINE_EXCEEDED)
+          throw toPortalError(lastFailure);
         retries ??= this.#newRetries();
         if (!retries.allows(error, repeatable)) throw toPortalError(error);
         const { signal } = options;
-        if (await retries.pause({ deadlineMs, signal })) continue;
-        throw signal?.aborted ? cancelled(signal) : toPortalError(error);
+        // Once an attempt may have been executed, no later failure may claim the opposite.
+        if (lastFailure?.notExecuted !== false || !error.notExecuted) lastFailure = error;
+        if (await this.#pause(retries, deadlineMs, signal)) continue;
+        throw signal?.aborted ? cancelled(signal) : toPortalError(lastFailure);
       }
     }
+  }
+
+  /**
+   * Waits for the next attempt, and returns false if there is none. A backoff that would outlast the
+   * deadline is shortened, so that a server that starts late is still reached.
+   */
+  async #pause(retries: Retries, deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
+    if (!retries.hasMore) return false;
+    const leftMs = deadlineMs - this.clock.now();
+    const isLast = leftMs <= 2 * lastAttemptMs;
+    const delayMs = isLast ? leftMs : Math.min(retries.nextDelayMs(), leftMs - lastAttemptMs);
+    const wait = anySignal([signal, this.closeSignal]);
+    await delay(this.clock, delayMs, wait.signal);
+    wait.dispose();
+    retries.count();
+    return !isLast && !signal?.aborted;
   }
 
   /**

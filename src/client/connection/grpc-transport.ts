@@ -1,10 +1,13 @@
 // The production transport. It uses one gRPC channel for all endpoints, and the channel fails over
-// to the next endpoint when a connection is lost.
+// to the next endpoint when a connection is lost. `Failover` replaces the channel if its member
+// stops serving without closing the connection.
 
 import { formatAddress } from "../../base/text/address.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
+import { Metadata } from "../../rpc/grpc/metadata.ts";
 import {
   AuthDefinition,
   ClusterDefinition,
@@ -14,6 +17,7 @@ import {
   WatchDefinition,
 } from "../../wire/generated/rpc.ts";
 import { parseEndpoint } from "./endpoint.ts";
+import { Failover } from "./failover.ts";
 import type { Transport } from "./transport.ts";
 
 /** The options of node:tls, such as `ca`, `cert`, `key`, `rejectUnauthorized` and `servername`. */
@@ -25,14 +29,16 @@ export interface TransportOptions {
   readonly holdsProcess?: boolean;
   readonly connectTimeoutMs: number;
   readonly maxReceiveMessageBytes: number;
+  /** Returns the client's current auth token, if it has one. */
+  readonly token?: () => string | undefined;
 }
 
 /**
- * HTTP/2 keepalive settings. The ping interval stays above etcd's enforced minimum of 5 s. As a
- * result, a dead connection is detected too late to save a lease of only a few seconds.
+ * HTTP/2 keepalive settings. The ping interval stays above etcd's enforced minimum of 5 s. These
+ * pings only end calls that cannot move to another member, so they need not be quick.
  */
 const keepalive = { timeMs: 10_000, timeoutMs: 5_000, permitWithoutStream: false } as const;
-const backoff = { initialMs: 50, maxMs: 2_000 } as const;
+const backoff = { initialMs: 50, maxMs: 1_000 } as const;
 
 /**
  * Creates a transport that connects on its first call. Throws a `PortalError` with INVALID_ARGUMENT
@@ -41,7 +47,8 @@ const backoff = { initialMs: 50, maxMs: 2_000 } as const;
 export function connectTransport(options: TransportOptions): Transport {
   const endpoints = options.endpoints.map((text) => parseEndpoint(text));
   const isSecure = options.tls !== undefined || endpoints.some((endpoint) => endpoint.secure);
-  const channel = new Channel(endpoints.map(channelTarget), {
+  const targets = endpoints.map(channelTarget);
+  const channelOptions = {
     ...(isSecure && { tls: options.tls ?? {} }),
     connectTimeoutMs: options.connectTimeoutMs,
     maxReceiveMessageBytes: options.maxReceiveMessageBytes,
@@ -50,8 +57,23 @@ export function connectTransport(options: TransportOptions): Transport {
     holdsProcess: options.holdsProcess ?? false,
     ...onlyGrpcProxy(),
     userAgent: "portal-client",
+  };
+  const openChannel = (order: readonly string[]) => new Channel(order, channelOptions);
+  if (new Set(targets).size < 2) return transportOver(openChannel(targets));
+  const failover = new Failover(targets, {
+    clock: systemClock,
+    openChannel,
+    probe: (channel, signal) => probe(channel, signal, options.token?.()),
   });
-  return transportOver(channel);
+  // The stubs need only `start` and `close` of a channel.
+  return { ...transportOver(failover as unknown as Channel), failover };
+}
+
+/** Lists the members, which needs a quorum but no permission and reads no keys. */
+function probe(channel: Channel, signal: AbortSignal, token: string | undefined): Promise<unknown> {
+  const metadata = new Metadata({ hasleader: "true", ...(token && { token }) });
+  const cluster = createClient(ClusterDefinition, channel);
+  return cluster.memberList({ linearizable: true }, { signal, metadata });
 }
 
 export function transportOver(channel: Channel): Transport {

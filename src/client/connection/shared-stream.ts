@@ -2,6 +2,7 @@
 // while its owner needs it and reconnects with backoff when it breaks. It runs in the root async
 // context, because it does not belong to any one caller.
 
+import { anySignal } from "../../base/async/any-signal.ts";
 import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
 import { Status } from "../../base/status.ts";
@@ -13,6 +14,8 @@ import type { Caller } from "./caller.ts";
 export interface StreamOwner<Request, Response> {
   /** Maximum backoff between two connection attempts. */
   readonly maxBackoffMs: number;
+  /** True if the server may send nothing for a long time, and the owner cannot tell why. */
+  readonly isPassive?: boolean;
   isNeeded(): boolean;
   open(options: CallOptions): BidiStream<Request, Response>;
   onOpen(): void;
@@ -72,7 +75,7 @@ export class SharedStream<Request, Response> {
   }
 
   async #run(): Promise<void> {
-    const { clock, random } = this.#caller;
+    const { clock, random, transport } = this.#caller;
     const backoff = new Backoff(
       { initialMs: 20, maxMs: this.#owner.maxBackoffMs, jitter: "half" },
       random,
@@ -85,13 +88,21 @@ export class SharedStream<Request, Response> {
       this.#stream = undefined;
       this.#caller.recordStreamFailure(failure);
       this.#owner.onEnd(signal.aborted ? undefined : failure);
-      await delay(clock, backoff.nextDelayMs(), signal);
+      const wait = anySignal([signal, transport.failover?.nextMove]);
+      await delay(clock, backoff.nextDelayMs(), wait.signal);
+      wait.dispose();
     }
   }
 
   async #readOne(signal: AbortSignal, backoff: Backoff): Promise<never> {
     const options = await this.#caller.streamOptions({ signal });
     signal.throwIfAborted();
+    const read = () => this.#read(options, backoff);
+    const tracking = { isPassive: this.#owner.isPassive ?? false, shouldResend: () => true };
+    return this.#caller.transport.failover?.track(read, tracking) ?? read();
+  }
+
+  async #read(options: CallOptions, backoff: Backoff): Promise<never> {
     this.#stream = this.#owner.open(options);
     this.#owner.onOpen();
     for await (const response of this.#stream) {

@@ -10,6 +10,7 @@ import type {
   MaintenanceDefinition,
   WatchDefinition,
 } from "../../wire/generated/rpc.ts";
+import type { Failover } from "./failover.ts";
 
 export interface Transport {
   readonly kv: RpcClient<KVDefinition>;
@@ -18,6 +19,8 @@ export interface Transport {
   readonly cluster: RpcClient<ClusterDefinition>;
   readonly maintenance: RpcClient<MaintenanceDefinition>;
   readonly auth: RpcClient<AuthDefinition>;
+  /** Present if the transport has several endpoints. */
+  readonly failover?: Failover;
   /** Fails the calls in flight with CANCELLED and closes the connections. */
   close(): Promise<void>;
 }

@@ -172,15 +172,18 @@ export class KeyQueue {
 }
 
 /**
- * Sets the value of a contender's key. Resolves to undefined if the contender has lost its place.
+ * Sets the value of a contender's key. Resolves to undefined if the contender has lost its place,
+ * or if `seenRevision` is given and the key has changed since then.
  */
 export async function proclaim(
   store: QueueStore,
   { key, revision, lease }: Contender,
   value: Uint8Array,
+  seenRevision?: number,
 ): Promise<ResponseHeader | undefined> {
+  const isUnchanged = seenRevision === undefined ? [] : [unchangedSince(key, seenRevision)];
   const reply = await store.txn({
-    compare: [createdAt(key, revision)],
+    compare: [createdAt(key, revision), ...isUnchanged],
     success: [put(key, value, lease)],
   });
   return reply.succeeded ? reply.header : undefined;
@@ -209,6 +212,11 @@ function headerOf(reply: RangeResponse | TxnResponse): ResponseHeader {
 function createdAt(key: Uint8Array, revision: number) {
   const targetUnion = { $case: "createRevision", value: BigInt(revision) } as const;
   return { key, target: CompareTarget.CREATE, result: CompareResult.EQUAL, targetUnion };
+}
+
+function unchangedSince(key: Uint8Array, revision: number) {
+  const targetUnion = { $case: "modRevision", value: BigInt(revision + 1) } as const;
+  return { key, target: CompareTarget.MOD, result: CompareResult.LESS, targetUnion };
 }
 
 function get(value: DeepPartial<RangeRequest>) {

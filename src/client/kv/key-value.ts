@@ -1,7 +1,7 @@
 // A key with its value and revision metadata, as returned by reads and watches.
 
 import type { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
-import { toText } from "../bytes.ts";
+import { parseJson, toText } from "../bytes.ts";
 
 export class KeyValue {
   readonly key: Uint8Array;
@@ -37,6 +37,6 @@ export class KeyValue {
 
   /** Parses the value as JSON. Throws a `SyntaxError` if it is not valid JSON. */
   json<Value = unknown>(): Value {
-    return JSON.parse(this.text) as Value;
+    return parseJson(this.value) as Value;
   }
 }

@@ -184,3 +184,16 @@ test("renews leases that are due at about the same time in one pass", async () =
   expect(streams[0]?.requests).toHaveLength(200);
   await close();
 });
+
+test("renews on a second stream while the first is stuck, and then replaces the first", async () => {
+  const { client, clock, streams, close } = leaseServer(9);
+  const lease = await client.lease(9);
+  await clock.pass(3_800);
+  expect(streams.map(({ requests }) => requests.length)).toEqual([1, 1]);
+  expect(streams[0]?.ended).toBe(false);
+  streams[1]?.respond(renewed(lease.id, 9));
+  streams[1]?.finish();
+  await clock.pass(6_000);
+  expect([lease.held, streams[0]?.ended]).toEqual([true, true]);
+  await close();
+});

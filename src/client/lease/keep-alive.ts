@@ -3,9 +3,15 @@
 // Each lease is renewed after a third of its TTL. The TTL is counted from the moment that the
 // renewal was sent, so the client considers a lease lost no later than the server does. Time during
 // which the machine was suspended counts too, because the server's clock kept running.
+//
+// A server answers the renewals of one stream in order, and an etcd follower waits 7 s for a renewal
+// that it has forwarded to a silent leader. Overdue renewals are therefore also sent on a second
+// stream. The first stream stays open meanwhile, so that a slow server can still answer it.
 
 import { inRootContext } from "../../base/async/call-context.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import { patienceFor } from "../../io/time/failover-timing.ts";
+import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
 import type {
   DeepPartial,
   LeaseKeepAliveRequest,
@@ -58,19 +64,31 @@ const earlyRenewalFraction = 1 / 30;
  * clock reveals.
  */
 const wallClockJumpMs = 1_000;
+/** Maximum number of additional streams. It lets them span an election even for a short TTL. */
+const maxHedges = 16;
 
 export class KeepAlive {
   readonly clock: Clock;
+  readonly #caller: Caller;
   readonly #entries = new Map<bigint, Entry>();
   readonly #stream: SharedStream<DeepPartial<LeaseKeepAliveRequest>, LeaseKeepAliveResponse>;
   #timer: Timer | undefined;
   /** The earliest time at which any lease needs renewal or expires. */
   #dueAtMs = Number.POSITIVE_INFINITY;
   #lastFailure: unknown;
+  /** Runs while renewals are unanswered, and restarts whenever the stream makes progress. */
+  #overdueTimer: Timer | undefined;
+  #overdueAtMs = Number.POSITIVE_INFINITY;
+  /** Number of responses on the main stream. */
+  #responses = 0;
+  #openHedges = 0;
+  /** Cancels the additional streams. */
+  #hedges = new AbortController();
 
   /** `clock` must keep advancing while the machine is suspended. */
   constructor(caller: Caller, clock: Clock) {
     this.clock = clock;
+    this.#caller = caller;
     this.#stream = new SharedStream(caller, {
       maxBackoffMs: 1_000,
       isNeeded: () => this.#entries.size > 0,
@@ -107,6 +125,7 @@ export class KeepAlive {
     this.#entries.delete(id);
     if (this.#entries.size > 0) return;
     this.#timer?.cancel();
+    this.#stopHedging();
     this.#dueAtMs = Number.POSITIVE_INFINITY;
     this.#stream.update();
   }
@@ -122,13 +141,16 @@ export class KeepAlive {
    */
   #interrupted(failure: unknown): void {
     this.#lastFailure = failure;
+    this.#stopHedging();
     for (const entry of this.#entries.values()) {
       if (entry.unansweredMs.length > 0) entry.renewAtMs = entry.sentAtMs;
       entry.unansweredMs = [];
     }
   }
 
-  #renewed(response: LeaseKeepAliveResponse): void {
+  /** Handles a response. `hedgedAtMs` is the send time if it arrived on an additional stream. */
+  #renewed(response: LeaseKeepAliveResponse, hedgedAtMs?: number): void {
+    if (hedgedAtMs === undefined) this.#responses++;
     const entry = this.#entries.get(response.ID);
     if (!entry) return;
     if (response.TTL <= 0) {
@@ -137,9 +159,9 @@ export class KeepAlive {
     }
     // If the renewal was sent more than once, this response may answer the first attempt. Counting
     // the TTL from the oldest send time is therefore the only safe choice.
-    const sentAtMs = entry.unansweredMs.shift() ?? entry.expiresAtMs - entry.ttlMs;
+    const sentAtMs = hedgedAtMs ?? entry.unansweredMs.shift() ?? entry.expiresAtMs - entry.ttlMs;
     entry.ttlMs = response.TTL * 1000;
-    entry.expiresAtMs = sentAtMs + entry.ttlMs;
+    entry.expiresAtMs = Math.max(entry.expiresAtMs, sentAtMs + entry.ttlMs);
     entry.renewAtMs = entry.sentAtMs + entry.ttlMs / 3;
     this.#schedule(entry);
     entry.lease.onRenewed(response, entry.expiresAtMs);
@@ -165,6 +187,65 @@ export class KeepAlive {
       }
       this.#schedule(entry);
     }
+    this.#watchForOverdue();
+  }
+
+  #unanswered(): Entry[] {
+    return [...this.#entries.values()].filter(({ unansweredMs }) => unansweredMs.length > 0);
+  }
+
+  /** Acts if renewals are unanswered and the stream delivers nothing for a fraction of the TTL. */
+  #watchForOverdue(): void {
+    const unanswered = this.#unanswered();
+    if (unanswered.length === 0) return;
+    const shortestMs = unanswered.reduce((ms, { ttlMs }) => Math.min(ms, ttlMs), Infinity);
+    // Half of the time to expiry has to remain for the move, an election and the renewal itself.
+    const patienceMs = patienceFor(shortestMs / 2);
+    const atMs = this.clock.now() + patienceMs;
+    if (atMs >= this.#overdueAtMs) return;
+    this.#overdueAtMs = atMs;
+    const responses = this.#responses;
+    const onTimer = () => {
+      this.#overdueAtMs = Number.POSITIVE_INFINITY;
+      if (this.#responses === responses) {
+        this.#caller.transport.failover?.check(patienceMs);
+        // Failures are handled where the main stream reports them.
+        this.#hedge().catch(() => undefined);
+      }
+      this.#watchForOverdue();
+    };
+    this.#overdueTimer?.cancel();
+    this.#overdueTimer = inRootContext(() => this.clock.setTimer(patienceMs, onTimer));
+  }
+
+  /** Sends the unanswered renewals on a new stream, and replaces the main stream if it is stuck. */
+  async #hedge(): Promise<void> {
+    const entries = this.#unanswered();
+    if (entries.length === 0 || this.#openHedges >= maxHedges) return;
+    const [sentAtMs, responses] = [this.clock.now(), this.#responses];
+    const { signal } = this.#hedges;
+    const send = (options: RpcCallOptions) => {
+      const stream = this.#caller.transport.lease.leaseKeepAlive(options);
+      for (const { lease } of entries) stream.write({ ID: lease.id }).catch(() => {});
+      stream.end();
+      return stream;
+    };
+    this.#openHedges++;
+    try {
+      for await (const response of this.#caller.stream(send, { signal })) {
+        this.#renewed(response, sentAtMs);
+      }
+    } finally {
+      this.#openHedges--;
+    }
+    if (!signal.aborted && this.#responses === responses) this.#stream.replace();
+  }
+
+  #stopHedging(): void {
+    this.#overdueTimer?.cancel();
+    this.#overdueAtMs = Number.POSITIVE_INFINITY;
+    this.#hedges.abort();
+    this.#hedges = new AbortController();
   }
 
   #schedule({ renewAtMs, expiresAtMs }: Entry): void {

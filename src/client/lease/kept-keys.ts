@@ -3,6 +3,9 @@
 //
 // The keys share one lease. They are written again if another client deletes them, or if the lease
 // is lost because of a process pause, a network partition or a cluster outage.
+//
+// A write that was repeated on another member may still be executed by the first one, and would then
+// undo a later write. Every write depends on the lease, so replacing the lease prevents that.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
@@ -12,8 +15,8 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
-import { type Bytes, toBytes } from "../bytes.ts";
-import { clientOptionRules } from "../call-options.ts";
+import { type Bytes, toBytes, toText } from "../bytes.ts";
+import { type CallOptions, clientOptionRules } from "../call-options.ts";
 import { ClosedError, cleanUpQuietly, hasReason, invalidArgument } from "../errors.ts";
 import type { KeyspaceClient } from "../keyspace-client.ts";
 import { compare } from "../kv/compare.ts";
@@ -52,6 +55,8 @@ const rules = clientOptionRules<KeptKeysOptions>("KeptKeys", {
 
 /** Stays below etcd's default limit of 128 operations per transaction. */
 const maxTxnOperations = 100;
+/** Maximum time to wait for an unreachable store when revoking a lease. */
+const maxRevokeMs = 5_000;
 
 /**
  * A set of keys that exist while this object is open and its process is alive.
@@ -75,6 +80,17 @@ export class KeptKeys implements AsyncDisposable {
   /** Keys that the owner has deleted but that may still exist under the current lease. */
   readonly #pendingDeletes = new Set<string>();
   #lease: Lease | undefined;
+  /** True if a silent member may still execute a write that depends on the current lease. */
+  #hasStrayWrite = false;
+  /** Replaced leases, which are revoked once all keys are attached to the current one. */
+  readonly #replacedLeases: Lease[] = [];
+  readonly #writeOptions: CallOptions = {
+    repeatable: true,
+    shouldResend: () => {
+      this.#hasStrayWrite = true;
+      return true;
+    },
+  };
   readonly #writeQueue = new SerialQueue();
   #timer: Timer | undefined;
   #isClosed = false;
@@ -139,9 +155,9 @@ export class KeptKeys implements AsyncDisposable {
     this.#isClosed = true;
     this.#timer?.cancel();
     await this.#writeQueue.run(async () => {
-      const lease = this.#lease;
+      if (this.#lease !== undefined) this.#replacedLeases.push(this.#lease);
       this.#lease = undefined;
-      if (lease !== undefined) await cleanUpQuietly(() => lease.revoke());
+      await this.#revokeReplaced();
     });
   }
 
@@ -166,6 +182,7 @@ export class KeptKeys implements AsyncDisposable {
 
   async #writeOnce(): Promise<void> {
     await this.#applyDeletes();
+    this.#replaceLeaseIfNeeded();
     while (this.#pendingWrites.size > 0 && !this.#isClosed) {
       const lease = this.#lease ?? (await this.#acquireLease());
       const keys = [...this.#pendingWrites].slice(0, maxTxnOperations);
@@ -175,7 +192,7 @@ export class KeptKeys implements AsyncDisposable {
         await this.#client
           .txn()
           .do(...puts)
-          .commit({ repeatable: true });
+          .commit(this.#writeOptions);
       } catch (error) {
         if (!hasReason(error, "leaseNotFound")) throw error;
         this.#discardLease(lease);
@@ -186,6 +203,24 @@ export class KeptKeys implements AsyncDisposable {
       keys.forEach((key, i) => {
         if (this.#desired.get(key) === values[i]) this.#pendingWrites.delete(key);
       });
+      this.#replaceLeaseIfNeeded();
+    }
+    await this.#revokeReplaced();
+  }
+
+  #replaceLeaseIfNeeded(): void {
+    if (!this.#hasStrayWrite) return;
+    this.#hasStrayWrite = false;
+    if (this.#lease !== undefined) this.#replacedLeases.push(this.#lease);
+    this.#lease = undefined;
+    for (const key of this.#desired.keys()) this.#pendingWrites.add(key);
+  }
+
+  async #revokeReplaced(): Promise<void> {
+    for (const lease of this.#replacedLeases.splice(0)) {
+      // After one TTL the lease has expired anyway.
+      const signal = AbortSignal.timeout(Math.min(this.#ttlMs, maxRevokeMs));
+      await cleanUpQuietly(() => lease.revoke({ signal }));
     }
   }
 
@@ -200,7 +235,7 @@ export class KeptKeys implements AsyncDisposable {
       await this.#client
         .txn()
         .do(...deletions)
-        .commit({ repeatable: true });
+        .commit(this.#writeOptions);
       for (const key of keys) this.#pendingDeletes.delete(key);
     }
   }
@@ -244,7 +279,7 @@ export class KeptKeys implements AsyncDisposable {
           await this.#client
             .txn()
             .do(...repairs)
-            .commit({ repeatable: true });
+            .commit(this.#writeOptions);
         }
       })
       .catch((error: unknown) =>
@@ -267,7 +302,7 @@ export class KeptKeys implements AsyncDisposable {
 }
 
 function checkedKey(key: string): string {
-  if (typeof key === "string" && key !== "") return key;
+  if (typeof key === "string" && key !== "") return toText(toBytes(key));
   const what = key === "" ? "an empty string" : typeName(key);
   throw invalidArgument(`Cannot keep a key: it is ${what}`);
 }

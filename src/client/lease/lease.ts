@@ -54,6 +54,7 @@ export class Lease implements AsyncDisposable {
   readonly lost: Promise<LeaseLostError>;
 
   readonly #leases: LeaseCalls;
+  readonly #isIdReusable: boolean;
   readonly #abort = callAbortController();
   readonly #stopRenewing: () => void;
   readonly #hasExpired: (expiresAtMs: number) => boolean;
@@ -73,6 +74,8 @@ export class Lease implements AsyncDisposable {
     },
     dependencies: {
       readonly leases: LeaseCalls;
+      /** True if the application chose the ID, and may therefore grant it again. */
+      readonly isIdReusable: boolean;
       /** Gates to share with another `Lease` object that has the same ID. */
       readonly gates?: ContenderGates | undefined;
       readonly stopRenewing: () => void;
@@ -91,6 +94,7 @@ export class Lease implements AsyncDisposable {
     this.header = grant.header;
     this.#expiresAtMs = grant.expiresAtMs;
     this.#leases = dependencies.leases;
+    this.#isIdReusable = dependencies.isIdReusable;
     this.#gates = dependencies.gates;
     this.#stopRenewing = dependencies.stopRenewing;
     this.#hasExpired = dependencies.isOver;
@@ -153,7 +157,7 @@ export class Lease implements AsyncDisposable {
 
   async #revoke(options: CallOptions | undefined): Promise<void> {
     try {
-      await this.#leases.revoke(this.id, options);
+      await this.#leases.revoke(this.id, { repeatable: !this.#isIdReusable, ...options });
     } catch (error) {
       if (!hasReason(error, "leaseNotFound")) throw error; // The lease has already ended.
     }

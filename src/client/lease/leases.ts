@@ -77,10 +77,15 @@ export class Leases {
 
   async #grant(TTL: number, options: GrantOptions): Promise<Lease> {
     const { transport } = this.#caller;
-    const startedMs = this.#keepAlive.clock.now();
+    let startedMs = 0;
     const response = await this.#caller.unary(
-      (rpc) => transport.lease.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc),
-      "write",
+      (rpc) => {
+        // The TTL counts from the attempt that succeeds, however long the earlier ones took.
+        startedMs = this.#keepAlive.clock.now();
+        return transport.lease.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc);
+      },
+      // If the server chooses the ID, a repeated grant only leaves an unused lease, which expires.
+      options.id ? "write" : "read",
       options,
       grantRules,
     );
@@ -101,8 +106,10 @@ export class Leases {
     id: bigint,
     options: CallOptions & Pick<GrantOptions, "onRenewed"> = {},
   ): Promise<Lease> {
-    const startedMs = this.#keepAlive.clock.now();
-    const first = await this.#keepAliveOnce(id, options, grantRules);
+    let startedMs = 0;
+    const first = await this.#keepAliveOnce(id, options, grantRules, () => {
+      startedMs = this.#keepAlive.clock.now();
+    });
     invokeCallback(options.onRenewed, first);
     const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
     // Two objects for one lease use the same lock keys, so their tasks must wait at the same gates.
@@ -114,10 +121,16 @@ export class Leases {
     return markHandled(this.#keepAliveOnce(id, options));
   }
 
-  async #keepAliveOnce(id: bigint, options: CallOptions, rules = callRules): Promise<LeaseRenewal> {
+  async #keepAliveOnce(
+    id: bigint,
+    options: CallOptions,
+    rules = callRules,
+    onAttempt?: () => void,
+  ): Promise<LeaseRenewal> {
     const ID = checkedId(id);
     const response = await this.#caller.unary(
       async (rpc) => {
+        onAttempt?.();
         const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
         stream.write({ ID }).catch(() => {}); // The loop below sees the same error.
         for await (const answer of stream) return answer;
@@ -196,6 +209,7 @@ export class Leases {
       { ...grant, expiresAtMs },
       {
         leases: this,
+        isIdReusable: Boolean(options.id),
         gates,
         stopRenewing: () => this.#keepAlive.remove(grant.id),
         isOver: (endMs) => isKeptAlive && clock.now() >= endMs,

@@ -4,8 +4,9 @@
 // A record is stored under `<service>/<any suffix>`. It is a JSON object with the fields Op (0
 // means "add"), Addr and Metadata.
 
+import { toJson } from "../../base/encoding/strict-json.ts";
 import { hostOf, isWildcardHost, parseRemoteAddress } from "../../base/text/address.ts";
-import { toText } from "../bytes.ts";
+import { parseJson } from "../bytes.ts";
 import { invalidArgument } from "../errors.ts";
 
 export interface ServiceEndpoint {
@@ -45,14 +46,14 @@ export function encodeEndpoint({ address, metadata = null }: ServiceEndpoint): s
     const text = `Cannot register ${JSON.stringify(address)}: pass the host:port at which clients reach the server`;
     throw invalidArgument(text);
   }
-  return JSON.stringify({ Op: 0, Addr: address, Metadata: metadata });
+  return toJson({ Op: 0, Addr: address, Metadata: metadata });
 }
 
 /** Decodes an endpoint record. Returns undefined if the value is not a valid record. */
 export function decodeEndpoint(value: Uint8Array): ServiceEndpoint | undefined {
   let record: unknown;
   try {
-    record = JSON.parse(toText(value));
+    record = parseJson(value);
   } catch {
     return undefined;
   }

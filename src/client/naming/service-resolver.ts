@@ -107,14 +107,18 @@ class ServiceResolver implements Resolver {
   }
 
   #endpoints(): ResolvedEndpoint[] {
-    return [...this.#view.under(this.#prefix).values()].flatMap(toResolved);
+    return [...this.#view.under(this.#prefix).values()].flatMap((entry) =>
+      toResolved(entry, this.#prefix),
+    );
   }
 }
 
-function toResolved({ value }: Entry): ResolvedEndpoint[] {
+function toResolved({ key, value }: Entry, prefix: string): ResolvedEndpoint[] {
   const endpoint = decodeEndpoint(value);
   if (endpoint === undefined) return [];
   const { address, metadata } = endpoint;
+  // The endpoints of "shop/orders" are also under the prefix of "shop".
+  if (key.slice(prefix.length).endsWith(`/${address}`)) return [];
   return [{ address, weight: weightOf(endpoint), attributes: { metadata } }];
 }
 

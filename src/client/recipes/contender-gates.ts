@@ -23,10 +23,18 @@ export class ContenderGates {
   readonly abandoned = new Map<string, Contender>();
   /** Has an entry while a task is past the gate. The set holds the waiting tasks in arrival order. */
   readonly #waiters = new Map<string, Set<Waiter>>();
+  /** Queues in which a silent member may still create this lease's key, by name. */
+  readonly swept = new Set<string>();
+  readonly #ended = new AbortController();
   readonly #leaseId: bigint;
 
   constructor(leaseId: bigint) {
     this.#leaseId = leaseId;
+  }
+
+  /** Aborts when the lease is revoked or released. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
   }
 
   isBusy(name: string): boolean {
@@ -48,6 +56,7 @@ export class ContenderGates {
 
   /** Rejects all waiting tasks, because the lease has been revoked or released. */
   rejectWaiters(): void {
+    this.#ended.abort();
     for (const waiters of this.#waiters.values()) {
       for (const settle of waiters) settle(this.#leaseEnded());
     }

@@ -3,6 +3,7 @@
 // acquisition fails.
 
 import { anySignal } from "../../base/async/any-signal.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -25,7 +26,6 @@ import {
   type Contender,
   KeyQueue,
   leave,
-  proclaim,
   type QueueStore,
   sessionTtlSeconds,
 } from "../key-queue/key-queue.ts";
@@ -35,6 +35,7 @@ import type { Leases } from "../lease/leases.ts";
 import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 import { Watcher } from "../watch/watcher.ts";
 import { ContenderGates } from "./contender-gates.ts";
+import { Proclaimer } from "./proclaimer.ts";
 import type { TurnDependencies } from "./turn.ts";
 
 export interface LockOptions {
@@ -163,21 +164,57 @@ export class Queues {
       gates.abandoned.delete(gate);
       // With a caller's lease, this request is not cancellable. If it were abandoned but still
       // created the key, that key would block the queue for as long as the lease lives.
-      const contender = await this.named(name, ownsLease ? { signal } : {}).enter(lease.id, value);
+      let isResent = false;
+      const shouldResend = () => {
+        isResent = true;
+        return true;
+      };
+      const queue = this.named(name, ownsLease ? { signal } : { shouldResend });
+      const contender = await queue.enter(lease.id, value);
       entered = contender;
+      if (isResent && lease.gates) inRootContext(() => void this.#sweep(lease, gate, contender));
       if (contender.isNew && signal.aborted) throw cancelled(signal);
       if (!contender.isFirst && !waits) return release().then(() => undefined);
       const key = `${name}/${lease.id.toString(16)}`;
       const header = await this.named(name, { signal }).untilFirst(contender);
       if (header === undefined) throw new LeaseLostError(lease.id, `its key ${key} was deleted`);
+      const proclaimer = new Proclaimer(contender, contender.header.revision);
       const setValue = (newValue: Uint8Array, options: CallOptions) =>
-        proclaim(this.#store(options), contender, newValue);
+        proclaimer.proclaim(this.#store(options), newValue);
       return { key, revision: contender.revision, header, lease, release, setValue };
     } catch (error) {
       await cleanUpQuietly(release);
       if (lease.signal.aborted) throw lease.signal.reason;
       throw caller.closed && hasReason(error, "canceled") ? new ClosedError("Client") : error;
     } finally {
+      dispose();
+    }
+  }
+
+  /**
+   * Deletes the lease's key whenever it is created without a task that owns it. A silent member may
+   * execute its copy of a repeated `enter` after the lock was released, and that key would block the
+   * queue for as long as the lease lives.
+   */
+  async #sweep(lease: Lease, gate: string, contender: Contender): Promise<void> {
+    const { gates } = lease;
+    if (gates.swept.has(gate)) return;
+    gates.swept.add(gate);
+    const { signal, dispose } = anySignal([lease.signal, gates.ended]);
+    const store = this.#store({ signal });
+    try {
+      for await (const { kv } of store.changes({ key: contender.key }, contender.revision + 1)) {
+        if (kv.version !== 1) continue;
+        // If a task owns the key, it has deleted the key by the time it admits this one.
+        const admitNext = await gates.pass(gate, lease, signal);
+        const stray = { ...contender, revision: kv.createRevision };
+        await leave(store, stray).catch(() => gates.abandoned.set(gate, stray));
+        admitNext();
+      }
+    } catch {
+      // The lease has ended or the client was closed, so the key will be deleted with the lease.
+    } finally {
+      gates.swept.delete(gate);
       dispose();
     }
   }

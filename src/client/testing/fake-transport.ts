@@ -31,6 +31,12 @@ export class FakeStream<Request, Response> {
     this.#wakeup.wake();
   }
 
+  /** Ends the stream without an error. */
+  finish(): void {
+    this.#ended = true;
+    this.#wakeup.wake();
+  }
+
   fail(error: StatusError): void {
     if (this.#ended) return;
     this.#failure = error;
@@ -72,6 +78,8 @@ export class FakeStream<Request, Response> {
         yield response;
       } else if (this.#failure) {
         throw this.#failure;
+      } else if (this.#ended) {
+        return;
       } else {
         await this.#wakeup.wait();
       }

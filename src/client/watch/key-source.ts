@@ -1,12 +1,13 @@
 // The interface that `LiveView` needs to mirror keys: a consistent read at one revision, and a
 // watch for the changes after it. Keys are strings, and values are bytes that usually hold JSON.
 
+import { isUtf8 } from "node:buffer";
 import { Kind } from "../../base/options/option-rules.ts";
 import { clientOptionRules } from "../call-options.ts";
 import { isCompacted } from "../errors.ts";
 import type { KeyspaceClient } from "../keyspace-client.ts";
 import type { KeyValue } from "../kv/key-value.ts";
-import { watchUntilRollback } from "./watch-until-rollback.ts";
+import type { Landmark } from "./store-history.ts";
 
 export interface Entry {
   readonly key: string;
@@ -38,8 +39,8 @@ export interface KeySource {
   read(prefixes: readonly string[]): Promise<Snapshot>;
   /**
    * Yields the changes after `revision` in order, and never splits a revision across batches.
-   * Returns when `signal` aborts. Throws if the revision has been compacted, in which case the
-   * caller must read again.
+   * Returns when `signal` aborts. Throws if the revision has been compacted or the store
+   * was rolled back, in which case the caller must read again.
    */
   watch(prefix: string, revision: number, signal: AbortSignal): AsyncIterable<readonly KeyChange[]>;
 }
@@ -51,10 +52,14 @@ const rules = clientOptionRules("ClientKeySource", { keysOnly: Kind.boolean });
 
 const noValue = new Uint8Array(0);
 
-/** A `KeySource` that reads from Portal or etcd, within the client's namespace. */
+/**
+ * A `KeySource` that reads from Portal or etcd, within the client's namespace. It omits keys that are
+ * not UTF-8, because several of them could decode to the same string.
+ */
 export class ClientKeySource implements KeySource {
   readonly #client: KeyspaceClient;
   readonly #keysOnly: boolean;
+  #lastRead: Landmark | undefined;
 
   /**
    * With `keysOnly`, entries omit their values, which keeps a view small even if the values are
@@ -80,13 +85,13 @@ export class ClientKeySource implements KeySource {
     revision: number,
     signal: AbortSignal,
   ): AsyncGenerator<readonly KeyChange[], void> {
-    const batches = watchUntilRollback(this.#client, prefix, {
-      startRevision: revision + 1,
-      signal,
-    });
+    const isLastRead = this.#lastRead?.header?.revision === revision;
+    const after = (isLastRead && this.#lastRead) || { header: { clusterId: 0n, revision } };
+    const watcher = this.#client.watch({ prefix }, { startRevision: revision + 1, signal, after });
     try {
-      for await (const { events } of batches) {
-        yield events.map(({ type, kv }) => ({ type, entry: this.#entry(kv) }));
+      for await (const { events } of watcher.batches()) {
+        const named = events.filter(({ kv }) => isUtf8(kv.key));
+        yield named.map(({ type, kv }) => ({ type, entry: this.#entry(kv) }));
       }
     } catch (error) {
       if (!signal.aborted) throw error;
@@ -94,16 +99,27 @@ export class ClientKeySource implements KeySource {
   }
 
   async #readOnce(prefixes: readonly string[]): Promise<Snapshot> {
-    let revision: number | undefined;
+    let header: Landmark["header"];
+    let newest: KeyValue | undefined;
     const entries: Entry[] = [];
     for (const prefix of prefixes) {
-      const options = { keysOnly: this.#keysOnly, ...(revision !== undefined && { revision }) };
+      const options = { keysOnly: this.#keysOnly, ...(header && { revision: header.revision }) };
       for await (const page of this.#client.kv.pages({ prefix }, options)) {
-        revision ??= page.revision;
-        for (const kv of page.kvs) entries.push(this.#entry(kv));
+        header ??= page.header;
+        for (const kv of page.kvs) {
+          if (kv.modRevision > (newest?.modRevision ?? 0)) newest = kv;
+          if (isUtf8(kv.key)) entries.push(this.#entry(kv));
+        }
       }
     }
-    return { revision: revision ?? 0, entries };
+    // Copy the pair, which would otherwise retain its whole page.
+    const kv = newest && {
+      key: new Uint8Array(newest.key),
+      modRevision: newest.modRevision,
+      value: this.#keysOnly ? undefined : new Uint8Array(newest.value),
+    };
+    this.#lastRead = { header, kv };
+    return { revision: header?.revision ?? 0, entries };
   }
 
   #entry(kv: KeyValue): Entry {

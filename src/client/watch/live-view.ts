@@ -10,7 +10,7 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { clientOptionRules } from "../call-options.ts";
-import { hasReason, invalidArgument, isCompacted } from "../errors.ts";
+import { hasReason, invalidArgument, isCompacted, RolledBackError } from "../errors.ts";
 import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
 
 export interface LiveViewOptions {
@@ -64,6 +64,7 @@ export class LiveView implements AsyncDisposable {
   #bytes = 0;
   #revision = 0;
   #failure: unknown;
+  #wasRolledBack = false;
   #settleReady!: () => void;
 
   constructor(rawOptions: LiveViewOptions, dependencies: LiveViewDependencies) {
@@ -87,6 +88,11 @@ export class LiveView implements AsyncDisposable {
   /** The store revision that the view reflects, or 0 before the initial read. */
   get revision(): number {
     return this.#revision;
+  }
+
+  /** @internal True once the view has found that the store was restored or replaced. */
+  get wasRolledBack(): boolean {
+    return this.#wasRolledBack;
   }
 
   /** The error that currently prevents updates, or undefined while the view is healthy. */
@@ -151,7 +157,10 @@ export class LiveView implements AsyncDisposable {
         }
       } catch (error) {
         if (signal.aborted) return;
-        if (!isCompacted(error)) {
+        if (error instanceof RolledBackError) {
+          this.#wasRolledBack = true;
+          this.#log.info("the store was restored or replaced; reading all keys again", { error });
+        } else if (!isCompacted(error)) {
           this.#log.warn("cannot keep the view up to date; reading all keys again", { error });
           this.#failure = error;
         }
@@ -165,9 +174,7 @@ export class LiveView implements AsyncDisposable {
     const seen = new Set<string>();
     for (const entry of entries) {
       seen.add(entry.key);
-      if (this.get(entry.key)?.modRevision !== entry.modRevision) {
-        changes.push({ type: "put", entry });
-      }
+      if (!isSame(this.get(entry.key), entry)) changes.push({ type: "put", entry });
     }
     for (const map of this.#byPrefix.values()) {
       for (const { key } of map.values()) {
@@ -237,6 +244,15 @@ export class LiveView implements AsyncDisposable {
   }
 }
 
+/** Compares the values too, because a restored store reuses revisions for other changes. */
+function isSame(known: Entry | undefined, entry: Entry): boolean {
+  return (
+    known?.modRevision === entry.modRevision &&
+    known.createRevision === entry.createRevision &&
+    Buffer.compare(known.value, entry.value) === 0
+  );
+}
+
 function sizeOf(entry: Entry | undefined): number {
   return entry === undefined ? 0 : entry.key.length + entry.value.length;
 }
@@ -246,5 +262,6 @@ function commonPrefix(prefixes: readonly string[]): string {
   for (const prefix of prefixes) {
     while (!prefix.startsWith(common)) common = common.slice(0, -1);
   }
-  return common;
+  // The prefixes may differ within a surrogate pair.
+  return common.replace(/\p{Surrogate}$/u, "");
 }

@@ -3,6 +3,8 @@
 //
 // A watch is either pending or live. Pending watches wait in a FIFO queue, because the server
 // confirms creations in order. Live watches are indexed by their server-assigned ID.
+//
+// Before watches resume on a new stream, `StoreHistory` verifies that the store is still the same.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type {
@@ -13,17 +15,20 @@ import type {
 } from "../../wire/generated/rpc.ts";
 import type { Caller } from "../connection/caller.ts";
 import { SharedStream } from "../connection/shared-stream.ts";
-import { ClosedError, CompactedError, errorFromText } from "../errors.ts";
+import { ClosedError, CompactedError, errorFromText, hasReason } from "../errors.ts";
+import { type Landmark, StoreHistory } from "./store-history.ts";
 
 /** The multiplexer's interface to one watch. */
 export interface Subscription {
+  /** The read that the watch continues, if any. */
+  readonly after: Landmark | undefined;
   /** Returns a create request that resumes the watch at its current position. */
   createRequest(): DeepPartial<WatchCreateRequest>;
   onCreated(response: WatchResponse): void;
   onResponse(response: WatchResponse): void;
   /** Called when the stream has broken and is reconnecting. */
   onInterrupted(error: unknown): void;
-  /** Called when the watch has failed permanently. */
+  /** Called when the watch has failed permanently. The watch must then call `remove`. */
   onFailed(error: unknown): void;
 }
 
@@ -38,17 +43,24 @@ export class WatchMultiplexer {
   readonly #live = new Map<number, Subscription>();
   readonly #ids = new Map<Subscription, number>();
   #pending: Subscription[] = [];
+  #history = new StoreHistory();
+  /** The watches whose position belongs to `#history`, because the server has created them once. */
+  readonly #positioned = new WeakSet<Subscription>();
+  /** Identifies the verification in progress. */
+  #verification: object | undefined;
+  /** True while the stream is open and watches may be created on it. */
+  #isReady = false;
+  #isProgressRequested = false;
   readonly #stream: SharedStream<DeepPartial<WatchRequest>, WatchResponse>;
 
   constructor(caller: Caller) {
     this.#caller = caller;
     this.#stream = new SharedStream(caller, {
       maxBackoffMs: 2_000,
+      isPassive: true,
       isNeeded: () => this.#subscriptions.size + this.#paused.size > 0,
       open: (options) => caller.transport.watch.watch(options),
-      onOpen: () => {
-        for (const subscription of this.#subscriptions) this.#create(subscription);
-      },
+      onOpen: () => (this.#history.isEmpty ? this.#createAll() : void this.#verify()),
       onResponse: (response) => this.#dispatch(response),
       onEnd: (failure) => this.#interrupt(failure),
     });
@@ -61,7 +73,7 @@ export class WatchMultiplexer {
       return;
     }
     this.#subscriptions.add(subscription);
-    if (this.#stream.isOpen) this.#create(subscription);
+    if (this.#isReady) this.#create(subscription);
     this.#stream.update();
   }
 
@@ -69,7 +81,7 @@ export class WatchMultiplexer {
   remove(subscription: Subscription): void {
     this.#paused.delete(subscription);
     this.#withdraw(subscription);
-    this.#stream.update();
+    this.#onRemoved();
   }
 
   /**
@@ -86,17 +98,62 @@ export class WatchMultiplexer {
    * all up to date.
    */
   requestProgress(): void {
+    this.#isProgressRequested = this.#stream.isOpen && !this.#isReady;
+    if (!this.#isReady) return;
     this.#stream.send({ requestUnion: { $case: "progressRequest", value: {} } });
   }
 
   async close(): Promise<void> {
     const error = new ClosedError("Client");
-    for (const subscription of [...this.#subscriptions, ...this.#paused])
-      this.#fail(subscription, error);
+    for (const subscription of this.#all()) this.#fail(subscription, error);
     await this.#stream.ended;
   }
 
+  #createAll(): void {
+    this.#isReady = true;
+    for (const subscription of this.#subscriptions) this.#create(subscription);
+    if (this.#isProgressRequested) this.requestProgress();
+  }
+
+  /** Fails the watches that have a position if the store has lost the history that they followed. */
+  async #verify(): Promise<void> {
+    const verification = {};
+    this.#verification = verification;
+    const history = this.#history;
+    const first = this.#all().find((subscription) => this.#positioned.has(subscription));
+    const key = first?.createRequest().key;
+    let failure: unknown;
+    const rollback = await history
+      .verify(this.#caller, key?.length ? (key as Uint8Array) : Uint8Array.of(0))
+      .catch((error: unknown) => {
+        failure = error;
+      });
+    if (this.#verification !== verification) return;
+    this.#verification = undefined;
+    // Any other failure, such as a revoked permission, is reported when the watch is created.
+    if (isTransient(failure) || hasReason(failure, "tooManyRequests"))
+      return this.#stream.replace();
+    if (rollback && history === this.#history) {
+      this.#history = new StoreHistory();
+      for (const subscription of this.#all()) {
+        if (this.#positioned.has(subscription)) subscription.onFailed(rollback);
+      }
+    }
+    if (!this.#isReady) this.#createAll();
+  }
+
+  #all(): Subscription[] {
+    return [...this.#subscriptions, ...this.#paused];
+  }
+
+  #onRemoved(): void {
+    if (this.#subscriptions.size + this.#paused.size === 0) this.#history = new StoreHistory();
+    this.#stream.update();
+  }
+
   #interrupt(failure: unknown): void {
+    this.#isReady = false;
+    this.#verification = undefined;
     this.#live.clear();
     this.#ids.clear();
     this.#pending = [];
@@ -134,11 +191,13 @@ export class WatchMultiplexer {
     if (response.created) {
       this.#created(response);
     } else if (response.watchId === -1) {
+      if (this.#live.size > 0) this.#history.recordResponse(response);
       for (const subscription of this.#live.values()) subscription.onResponse(response);
     } else {
       const subscription = this.#live.get(response.watchId);
       if (!subscription) return; // The server sent this before it saw the cancel request.
       if (!response.canceled) {
+        this.#history.recordResponse(response);
         subscription.onResponse(response);
       } else {
         this.#forget(response.watchId);
@@ -158,6 +217,11 @@ export class WatchMultiplexer {
     } else if (wanted) {
       this.#live.set(response.watchId, subscription);
       this.#ids.set(subscription, response.watchId);
+      const { after } = subscription;
+      if (after && !this.#positioned.has(subscription)) this.#history.record(after);
+      this.#positioned.add(subscription);
+      if (this.#history.contradicts(response.header) && !this.#verification) void this.#verify();
+      this.#history.recordResponse(response);
       subscription.onCreated(response);
     } else {
       this.#sendCancel(response.watchId);
@@ -184,7 +248,7 @@ export class WatchMultiplexer {
     this.#subscriptions.delete(subscription);
     this.#paused.delete(subscription);
     subscription.onFailed(error);
-    this.#stream.update();
+    this.#onRemoved();
   }
 
   #forget(id: number): void {

@@ -1,7 +1,12 @@
 import { expect, test } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import type { CallOptions } from "../../rpc/grpc/types.ts";
-import { type DeepPartial, type WatchRequest, WatchResponse } from "../../wire/generated/rpc.ts";
+import {
+  type DeepPartial,
+  RangeResponse,
+  type WatchRequest,
+  WatchResponse,
+} from "../../wire/generated/rpc.ts";
 import { CompactedError, PortalError } from "../errors.ts";
 import { FakeStream, fakeTransport } from "../testing/fake-transport.ts";
 import { testClient } from "../testing/test-client.ts";
@@ -10,10 +15,17 @@ import type { WatchEvent } from "./watch-event.ts";
 type Stream = FakeStream<DeepPartial<WatchRequest>, WatchResponse>;
 
 /** Creates a fake Watch service that exposes the streams that the client opens. */
-function watchServer() {
+function watchServer(storeRevision = 1_000) {
   const streams: Stream[] = [];
   let wake: (() => void) | undefined;
   const transport = fakeTransport({
+    kv: {
+      range: async ({ revision = 0 }) =>
+        RangeResponse.fromPartial({
+          header: { revision: storeRevision },
+          kvs: [{ value: Buffer.from("v"), modRevision: revision }],
+        }),
+    },
     watch: {
       watch: ((options?: CallOptions) => {
         const stream: Stream = new FakeStream(options);
@@ -98,6 +110,27 @@ test("resumes an idle watch from its creation or its last progress notification"
   const second = await server.stream(1);
   expect(createOf((await second.written(1))[0])?.startRevision).toBe(31);
   watcher.cancel();
+  await close();
+});
+
+test.each([
+  ["continues on a lagging member", 20, "a@21"],
+  ["fails on a store that was rolled back", 12, "RolledBackError"],
+])("%s", async (_, storeRevision, outcome) => {
+  const server = watchServer(storeRevision);
+  const { client, close } = testClient(server.transport);
+  const watcher = client.watch("a");
+  const events = take(watcher[Symbol.asyncIterator](), 1).catch((error: Error) => [error.name]);
+  const first = await server.stream(0);
+  await first.written(1);
+  first.respond(created(0, 20));
+  await watcher.ready;
+  first.fail(new StatusError(Status.UNAVAILABLE, "gone"));
+  const second = await server.stream(1);
+  await Promise.race([second.written(1), events]);
+  second.respond(created(0, 12));
+  second.respond(put(0, "a", 21));
+  expect(await events).toEqual([outcome]);
   await close();
 });
 

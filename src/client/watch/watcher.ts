@@ -1,5 +1,5 @@
 // Exposes one watch as an async iterator. It survives reconnects without losing or repeating
-// events.
+// events, and fails with a `RolledBackError` if the store was restored or replaced.
 //
 // Its memory is bounded. When the reader falls behind, the watcher cancels the server-side watch,
 // and it resumes from the same revision once the reader has caught up.
@@ -20,6 +20,7 @@ import { ClosedError, PortalError } from "../errors.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "../kv/key-range.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import { headerOf } from "../kv/results.ts";
+import type { Landmark } from "./store-history.ts";
 import { WatchCursor } from "./watch-cursor.ts";
 import { type WatchBatch, type WatchEvent, watchEvent } from "./watch-event.ts";
 import type { Subscription, WatchMultiplexer } from "./watch-multiplexer.ts";
@@ -47,6 +48,11 @@ export interface WatchOptions {
    * 10,000.
    */
   readonly bufferedEventsMax?: number;
+  /**
+   * @internal The read that this watch continues. It lets the watch detect a store that is replaced
+   * before the first event.
+   */
+  readonly after?: Landmark;
 }
 
 const watchRules = clientOptionRules<WatchOptions>(
@@ -59,6 +65,7 @@ const watchRules = clientOptionRules<WatchOptions>(
     signal: Kind.signal,
     onInterrupted: Kind.function,
     bufferedEventsMax: Kind.number,
+    after: { ...Kind.object, isInternal: true },
   },
   {
     ...rangeAdvice,
@@ -108,7 +115,10 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     const { promise, resolve, reject } = withResolvers();
     this.ready = markHandled(promise);
     this.#settleReady = { resolve, reject };
+    const { after } = options;
+    const kv = after?.kv && { ...after.kv, key: this.#keyspace.key(after.kv.key) };
     this.#subscription = {
+      after: after && { header: after.header, kv },
       createRequest: () => ({ ...this.#request, startRevision: this.#cursor.nextRevision }),
       onCreated: (response) => this.#created(response),
       onResponse: (response) => this.#received(response),

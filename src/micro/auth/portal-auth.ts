@@ -5,7 +5,8 @@
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { toText } from "../../client/bytes.ts";
+import { parseJson } from "../../client/bytes.ts";
+import { orderedWrite } from "../../client/call-options.ts";
 import { compare, type KeyspaceClient, op } from "../../client/index.ts";
 import { ClientKeySource, type KeyChange } from "../../client/watch/key-source.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
@@ -94,21 +95,24 @@ class PortalRecords implements AuthRecords {
 
   async account(id: string): Promise<AccountRecord | undefined> {
     const found = await this.#client.get(accountKey(id));
-    return found && (JSON.parse(found.text) as AccountRecord);
+    return found?.json<AccountRecord>();
   }
 
   async deleteAccount(id: string): Promise<void> {
-    await this.#client.delete(accountKey(id), { repeatable: true });
+    await this.#client.delete(accountKey(id), orderedWrite);
   }
 
   async setRule(rule: Rule): Promise<void> {
-    const options = { repeatable: true };
-    const { revision } = await this.#client.put(ruleKey(rule.id), JSON.stringify(rule), options);
+    const { revision } = await this.#client.put(
+      ruleKey(rule.id),
+      JSON.stringify(rule),
+      orderedWrite,
+    );
     await this.#view?.reaches(revision);
   }
 
   async deleteRule(id: string): Promise<void> {
-    const { revision, deleted } = await this.#client.delete(ruleKey(id), { repeatable: true });
+    const { revision, deleted } = await this.#client.delete(ruleKey(id), orderedWrite);
     if (deleted > 0) await this.#view?.reaches(revision);
   }
 
@@ -141,7 +145,7 @@ class PortalRecords implements AuthRecords {
   }
 
   #applyChange({ type, entry: { key, value } }: KeyChange): void {
-    const rule = type === "put" ? parseRule(toText(value)) : undefined;
+    const rule = type === "put" ? parseRule(value) : undefined;
     const isValid = rule !== undefined && ruleKey(rule.id) === key;
     if (isValid) this.#rules.set(key, rule);
     else this.#rules.delete(key);
@@ -159,9 +163,9 @@ function ruleKey(id: string): string {
   return `rule/${encodeURIComponent(id)}`;
 }
 
-function parseRule(text: string): Rule | undefined {
+function parseRule(value: Uint8Array): Rule | undefined {
   try {
-    return ruleSchema.safeParse(JSON.parse(text)).data;
+    return ruleSchema.safeParse(parseJson(value)).data;
   } catch {
     return undefined;
   }

@@ -1,9 +1,11 @@
 // A Store in Portal or etcd, shared by all instances of a service. Each record is one key. A record
 // with a TTL is attached to a lease, which it shares with records written at about the same time.
 
+import { isUtf8 } from "node:buffer";
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
+import { orderedWrite } from "../../client/call-options.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/kv/key-range.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -80,17 +82,17 @@ export class PortalStore implements Store {
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
     const { bytes, ttlMs } = checkRecord(key, value, options);
     if (ttlMs === undefined) {
-      await this.#client.put(key, bytes, { repeatable: true });
+      await this.#client.put(key, bytes, orderedWrite);
       return;
     }
     await this.#leases.write(ttlMs, (lease) =>
-      this.#client.put(key, bytes, { lease, repeatable: true }),
+      this.#client.put(key, bytes, { lease, ...orderedWrite }),
     );
   }
 
   async delete(key: string): Promise<void> {
     checkKey(key);
-    await this.#client.delete(key, { repeatable: true });
+    await this.#client.delete(key, orderedWrite);
   }
 
   async list(options: ListOptions = {}): Promise<readonly string[]> {
@@ -125,8 +127,9 @@ export class PortalStore implements Store {
     const isWithin = after !== undefined && compareKeys(after, prefix) >= 0;
     const range = { from: isWithin ? `${after}\0` : prefix, to: prefixEnd(toBytes(prefix)) };
     for await (const page of this.#client.kv.pages(range, { keysOnly })) {
-      for (const { keyText: key, value } of page.kvs) {
-        if (!key.endsWith(suffix)) continue;
+      for (const { key: keyBytes, keyText: key, value } of page.kvs) {
+        // A key that is not UTF-8 is not a record, and could not be read under its decoded name.
+        if (!key.endsWith(suffix) || !isUtf8(keyBytes)) continue;
         found.push(new StoreRecord(key, Uint8Array.from(value)));
         if (found.length >= limit) return found;
       }

@@ -6,7 +6,7 @@ import { insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { ttlOptions } from "../../base/options/ttl.ts";
 import { validateText } from "../../base/options/validate-text.ts";
-import { type Bytes, toText } from "../../client/bytes.ts";
+import { type Bytes, parseJson, toText } from "../../client/bytes.ts";
 import { ComponentRules } from "../component-rules.ts";
 import { usageError } from "../usage-error.ts";
 
@@ -53,7 +53,7 @@ export class StoreRecord {
 
   /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */
   json<Value = unknown>(): Value {
-    return JSON.parse(this.text) as Value;
+    return parseJson(this.value) as Value;
   }
 }
 

@@ -33,6 +33,9 @@ export function withKeepaliveDefaults(options: Partial<KeepaliveOptions>): Keepa
   return { ...defaults, ...withoutNullish(options) };
 }
 
+/** A timer that fires this late shows that the event loop was blocked. */
+const blockedMs = 50;
+
 /** Sends keepalive pings on one session until the session closes. */
 export class Keepalive {
   pingsSent = 0;
@@ -85,11 +88,15 @@ export class Keepalive {
    * Waits for the PING's acknowledgement. It may be queued behind a large message, so any incoming
    * data restarts the timeout.
    */
-  #awaitAck(sentMs: number, delayMs: number): void {
+  #awaitAck(sentMs: number, delayMs: number, isLastChance = false): void {
     const session = this.#session;
     const { timeoutMs } = this.#options;
+    const dueMs = this.#clock.now() + delayMs;
     const check = () => {
       if (this.#stopped) return;
+      // Overdue timers run before sockets are read, so the acknowledgement may be waiting.
+      if (!isLastChance && this.#clock.now() - dueMs > blockedMs)
+        return this.#awaitAck(sentMs, blockedMs, true);
       const silentMs = this.#clock.now() - Math.max(sentMs, session.lastReceivedMs);
       if (silentMs < timeoutMs) this.#awaitAck(sentMs, timeoutMs - silentMs);
       else session.destroy(new Error("keepalive ping failed to receive ACK within timeout"));

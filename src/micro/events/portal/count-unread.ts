@@ -17,8 +17,8 @@ export async function countUnread(
   const counts = new Map<string, number>();
   for (const [key, at] of known) {
     const [name = "", last] = key.slice(keys.groups.length).split("/");
-    if (last !== "at") continue;
-    const group = decodeURIComponent(name);
+    const group = last === "at" ? decodeGroup(name) : undefined;
+    if (group === undefined) continue;
     const own = keys.group(group);
     const { length } = messages.filter(({ keyText, createRevision }) => {
       if (createRevision <= Number(at) || !isFor(keyText, group)) return false;
@@ -28,4 +28,13 @@ export async function countUnread(
     if (length > 0) counts.set(group, length);
   }
   return counts;
+}
+
+/** Returns undefined for a key segment that another program wrote. */
+function decodeGroup(segment: string): string | undefined {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return undefined;
+  }
 }

@@ -174,6 +174,7 @@ export class GroupReader implements TopicReader {
   #detectRollback(): void {
     const reached = this.#views.map(({ revision }) => revision);
     this.#isRolledBack ||= reached.some((revision, i) => revision < (this.#viewRevisions[i] ?? 0));
+    this.#isRolledBack ||= this.#views.some((view) => view.wasRolledBack);
     this.#viewRevisions = reached;
   }
 

@@ -4,9 +4,8 @@
 import { Backoff } from "../../../base/async/backoff.ts";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
-import { isCompacted } from "../../../client/index.ts";
+import { isCompacted, RolledBackError } from "../../../client/index.ts";
 import { PageSize } from "../../../client/kv/page-size.ts";
-import { watchUntilRollback } from "../../../client/watch/watch-until-rollback.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
@@ -58,15 +57,18 @@ async function* follow(
 ): AsyncGenerator<StoredMessage, void> {
   const backoff = new Backoff({ initialMs: 50, maxMs: 5_000, jitter: "half" });
   const size = new PageSize();
+  // After a rollback there is no way to know which messages are new.
+  const startOver = () => {
+    log.error("the store was rolled back: reading the topic from the beginning", {
+      keys: keys.log,
+    });
+    position.at = 0;
+  };
   while (!signal.aborted) {
     try {
       const page = await readAfter(client, keys, position.at, size.limit);
       if (page.revision < position.at) {
-        // After a rollback there is no way to know which messages are new.
-        log.error("the store was rolled back: reading the topic from the beginning", {
-          keys: keys.log,
-        });
-        position.at = 0;
+        startOver();
         continue;
       }
       for (const kv of page.kvs) {
@@ -81,11 +83,12 @@ async function* follow(
       }
       position.at = Math.max(position.at, page.revision);
       const options = { startRevision: position.at + 1, ignore: "deletes", signal } as const;
-      const batches = watchUntilRollback(client, keys.log, {
-        ...options,
-        bufferedEventsMax: maxBufferedEvents,
-      });
-      for await (const { events } of batches) {
+      const after = { header: page.header, kv: page.kvs.at(-1) };
+      const watcher = client.watch(
+        { prefix: keys.log },
+        { ...options, after, bufferedEventsMax: maxBufferedEvents },
+      );
+      for await (const { events } of watcher.batches()) {
         for (const { kv } of events) {
           position.at = kv.modRevision;
           // A higher version is a rewrite of the same message, such as a retried publish.
@@ -95,6 +98,7 @@ async function* follow(
       }
     } catch (error) {
       if (signal.aborted) return;
+      if (error instanceof RolledBackError) startOver();
       if (isPermanent(error)) throw error;
       if (isCompacted(error)) continue;
       log.warn("cannot read the topic, trying again", { error });

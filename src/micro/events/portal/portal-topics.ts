@@ -6,6 +6,7 @@ import type { Logger } from "../../../base/log/logger.ts";
 import { warningLog } from "../../../base/log/text-log.ts";
 import { Kind } from "../../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../../base/options/ttl.ts";
+import { orderedWrite } from "../../../client/call-options.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { waitAtMost } from "../../../io/time/delay.ts";
@@ -151,7 +152,7 @@ export class PortalTopics implements Topics {
 
   async forgetGroup(topic: string, group: string): Promise<void> {
     const { prefix } = new TopicKeys(topic).group(group);
-    await this.#dependencies.client.delete({ prefix }, { repeatable: true });
+    await this.#dependencies.client.delete({ prefix }, orderedWrite);
   }
 
   async close(): Promise<void> {

@@ -1,0 +1,135 @@
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { Status } from "../../base/status.ts";
+import { patience } from "../../base/testing/patience.ts";
+import { Portal } from "../../portal.ts";
+import { NativeClient } from "../../rpc/native/native-client.ts";
+import { Client, KeptKeys } from "../index.ts";
+import { FaultyLink } from "../testing/faulty-link.ts";
+
+let portal: Portal;
+beforeAll(async () => {
+  portal = await Portal.start({ memory: true, flags: { "listen-native-urls": "127.0.0.1:0" } });
+});
+afterAll(() => portal.close());
+
+/** Returns a client that is connected through a link, and that also knows the direct address. */
+async function connectThroughLink() {
+  for (;;) {
+    const link = await FaultyLink.to(portal.endpoints[0]);
+    const direct = await FaultyLink.to(portal.endpoints[0]);
+    const client = new Client({ endpoints: [link.address, direct.address], timeoutMs: 60_000 });
+    const dispose = async () => {
+      await client.close();
+      await Promise.all([link, direct].map((one) => one[Symbol.asyncDispose]()));
+    };
+    await client.get("key");
+    if (direct.connections === 0) return { client, link, direct, [Symbol.asyncDispose]: dispose };
+    // On a busy machine, the second endpoint can win the race to connect.
+    await dispose();
+  }
+}
+
+test.concurrent("reads, locks and renewals leave a silent member, and a write is not repeated", async () => {
+  await using setup = await connectThroughLink();
+  const { client, link } = setup;
+  const lease = await client.lease({ ttlMs: 60_000 });
+  link.freeze();
+  const write = client.put("once", "1");
+  const [, lock] = await Promise.all([client.get("key"), client.lock("lock"), lease.renew()]);
+  await lock.unlock();
+  expect(await client.get("once")).toBeUndefined();
+  // The member was only slow after all, and still answers the write.
+  link.thaw();
+  await write;
+  expect((await client.get("once"))?.version).toBe(1);
+});
+
+test.concurrent("a watch leaves a silent member although the client makes no calls", async () => {
+  await using setup = await connectThroughLink();
+  const watcher = setup.client.watch("watched");
+  await watcher.ready;
+  setup.link.freeze();
+  await portal.client.put("watched", "1");
+  expect((await watcher[Symbol.asyncIterator]().next()).value?.kv.text).toBe("1");
+});
+
+test.concurrent("late copies of repeated writes do not undo later writes", async () => {
+  await using setup = await connectThroughLink();
+  const { client, link } = setup;
+  const lease = await client.lease({ ttlMs: 60_000 });
+  const leadership = await client.election("late/election").campaign("first", { lease });
+  await using keys = new KeptKeys(client, { ttlMs: 60_000 });
+  await keys.put("late/stays", "1");
+  link.freeze();
+  const writes = Promise.all([
+    client.lock("late/lock", { lease }),
+    leadership.proclaim("second"),
+    keys.put("late/leaves", "1"),
+  ]);
+  const parts = ["late/lock", "second", "late/leaves"];
+  await vi.waitUntil(() => parts.every((part) => link.sent.includes(part)), {
+    ...patience,
+    interval: 1,
+  });
+  const requestChunks = link.heldChunks;
+  const [lock] = await writes;
+  await Promise.all([lock.unlock(), leadership.proclaim("third"), keys.delete("late/leaves")]);
+  const strayLock = portal.client.watch({ prefix: "late/lock/" });
+  await strayLock.ready;
+  // Deliver the three requests, but not their cancellations.
+  link.thaw(requestChunks);
+  const types: string[] = [];
+  for await (const { type } of strayLock) if (types.push(type) === 2) break;
+  expect(types).toEqual(["put", "delete"]);
+  const { kvs } = await client.getAll({ prefix: "late/" });
+  expect(kvs.map((kv) => [kv.keyText, kv.text])).toEqual([
+    [leadership.key, "third"],
+    ["late/stays", "1"],
+  ]);
+});
+
+test.concurrent("a client without calls sends nothing while one with a watch is probing", async () => {
+  await using setup = await connectThroughLink();
+  await using other = await connectThroughLink();
+  await other.client.watch("idle").ready;
+  const nextProbe = async () => {
+    const before = other.link.sent.length;
+    await vi.waitUntil(() => other.link.sent.length > before, patience);
+  };
+  await nextProbe();
+  const before = setup.link.sent.length;
+  await nextProbe();
+  expect(setup.link.sent.length).toBe(before);
+});
+
+test.concurrent("a call waits until its time limit for a server that is not running", async () => {
+  await using link = await FaultyLink.to(portal.endpoints[0]);
+  link.isRefusing = true;
+  const retry = { minDelayMs: 1, maxDelayMs: 1 };
+  await using client = new Client({ endpoints: link.address, retry, timeoutMs: 60_000 });
+  const write = client.put("early", "1");
+  await expect(client.get("key", { timeoutMs: 500 })).rejects.toMatchObject({ notExecuted: true });
+  link.isRefusing = false;
+  await write;
+});
+
+test.concurrent("the native client skips a member that is silent from the start, and leaves one that goes silent", async () => {
+  await using dead = await FaultyLink.to(portal.nativeEndpoints[0]);
+  await using first = await FaultyLink.to(portal.nativeEndpoints[0]);
+  await using second = await FaultyLink.to(portal.nativeEndpoints[0]);
+  dead.freeze();
+  second.freeze();
+  const address = [dead.address, first.address, second.address];
+  await using client = await NativeClient.connect({ address });
+  const { lease } = await client.grantLease({ ttlMs: 60_000 });
+  const watch = await client.watch("native");
+  first.freeze();
+  second.thaw();
+  const [read, write] = [client.get("native"), client.set("native", "1")];
+  expect((await client.keepLeaseAlive(lease)).ttl).toBe(60);
+  expect(await read).toBeUndefined();
+  await expect(watch.next()).rejects.toMatchObject({ code: Status.UNAVAILABLE });
+  first.thaw();
+  await write;
+  expect((await client.get("native"))?.version).toBe(1);
+});

@@ -1,0 +1,291 @@
+// Moves a client that has several endpoints away from a member that has stopped serving without
+// closing its connection, because it is paused, unreachable or cut off from its peers.
+//
+// Delay alone cannot distinguish a silent member from a slow member, an election or a blocked event
+// loop in this process. The client therefore leaves a member only after another one has done better:
+//
+// 1. A check starts when a call is overdue or fails with UNAVAILABLE, or when a watch's connection
+//    has been quiet for a while. It sends a probe, which is a small linearizable request.
+// 2. If the member rejects the probe or sends nothing at all, the other endpoints are probed too.
+//    The first one to answer wins, and the current member takes part with a head start.
+// 3. After a move, the calls that may be repeated are cancelled, so that their callers retry them.
+//    All other calls stay on the old connection, where a slow member can still answer them.
+//
+// HTTP/2 pings cannot replace the probe. etcd disconnects clients that ping more often than every
+// 5 s, and a member that is cut off from its peers still acknowledges pings.
+
+import { Backoff } from "../../base/async/backoff.ts";
+import { inRootContext } from "../../base/async/call-context.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
+import {
+  maxCheckMs,
+  maxPatienceMs,
+  minPatienceMs,
+  quietMs,
+} from "../../io/time/failover-timing.ts";
+import { settlesWithin } from "../../io/time/settles-within.ts";
+import type { Channel } from "../../rpc/grpc/client/channel.ts";
+import type { SubchannelStatistics } from "../../rpc/grpc/client/subchannels.ts";
+import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+
+export interface FailoverDependencies {
+  readonly clock: Clock;
+  /** Creates a channel that connects to the first reachable one of `targets`. */
+  openChannel(targets: readonly string[]): Channel;
+  /** Sends a request that only a member with a quorum can answer. */
+  probe(channel: Channel, signal: AbortSignal): Promise<unknown>;
+}
+
+/** Describes a call to `Failover.track`. */
+export interface TrackOptions {
+  /** How long the call may go unanswered before the member is checked. Streams omit it. */
+  readonly patienceMs?: number;
+  /** True for a stream that may wait indefinitely, so that only a probe reveals a silent member. */
+  readonly isPassive?: boolean;
+  /** Called when the call's member is left. Returns true if the caller will repeat the call. */
+  shouldResend(): boolean;
+}
+
+interface TrackedCall {
+  readonly options: TrackOptions;
+  readonly handle: ClientCallHandle | undefined;
+  /** The highest Raft term that was known when the call started, or 0. */
+  readonly term: number;
+  dueAtMs: number;
+  isAbandoned: boolean;
+}
+
+export class Failover {
+  readonly #targets: readonly string[];
+  readonly #dependencies: FailoverDependencies;
+  readonly #calls = new Set<TrackedCall>();
+  /** Channels to members that the client has left, which still have calls in flight. */
+  readonly #retired = new Set<Channel>();
+  #channel: Channel;
+  #lastStarted: ClientCallHandle | undefined;
+  #term = 0;
+  #moved = new AbortController();
+  #checking: AbortController | undefined;
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #timer: Timer | undefined;
+  #timerAtMs = Number.POSITIVE_INFINITY;
+  #isClosed = false;
+
+  /** `targets` are the endpoints in the form that a channel accepts. */
+  constructor(targets: readonly string[], dependencies: FailoverDependencies) {
+    this.#targets = targets;
+    this.#dependencies = dependencies;
+    this.#channel = dependencies.openChannel(targets);
+  }
+
+  /** Starts a call on the current member. */
+  readonly start: Channel["start"] = (method, options, listener) => {
+    this.#lastStarted = this.#channel.start(method, options, listener);
+    return this.#lastStarted;
+  };
+
+  /** Aborts at the next move. */
+  get nextMove(): AbortSignal {
+    return this.#moved.signal;
+  }
+
+  /**
+   * Runs `work`, which must synchronously start one call, and monitors the member until it settles.
+   * Rejects with UNAVAILABLE if the call is cancelled in order to be repeated.
+   */
+  async track<Result>(work: () => Promise<Result>, options: TrackOptions): Promise<Result> {
+    const result = work();
+    const waitMs = options.patienceMs ?? (options.isPassive ? quietMs : Number.POSITIVE_INFINITY);
+    const dueAtMs = this.#dependencies.clock.now() + waitMs;
+    const handle = this.#lastStarted;
+    const call: TrackedCall = { options, handle, term: this.#term, dueAtMs, isAbandoned: false };
+    this.#lastStarted = undefined;
+    this.#calls.add(call);
+    this.#wakeAt(dueAtMs);
+    try {
+      const response = await result;
+      this.#recordTerm(response);
+      return response;
+    } catch (cause) {
+      if (call.isAbandoned && cause instanceof StatusError && cause.code === Status.CANCELLED) {
+        throw new StatusError(Status.UNAVAILABLE, "The member stopped responding", { cause });
+      }
+      if (isNoAnswer(cause) && this.#calls.has(call)) this.check(options.patienceMs);
+      throw cause;
+    } finally {
+      this.#calls.delete(call);
+    }
+  }
+
+  /** Checks the current member in the background, unless a check is already running. */
+  check(patienceMs = maxPatienceMs): void {
+    // A channel that has no connection already tries the other endpoints.
+    if (this.#checking || this.#channel.state !== "READY") return;
+    const { clock } = this.#dependencies;
+    if (clock.now() - this.#checkedAtMs < minPatienceMs / 2) return;
+    const checking = new AbortController();
+    this.#checking = checking;
+    inRootContext(() => {
+      const limit = clock.setTimer(maxCheckMs, () => checking.abort(), { unref: true });
+      void this.#check(patienceMs, checking.signal).finally(() => {
+        limit.cancel();
+        checking.abort();
+        this.#checking = undefined;
+        this.#checkedAtMs = clock.now();
+      });
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.#checking?.abort();
+    await Promise.all([this.#channel, ...this.#retired].map((channel) => channel.close()));
+  }
+
+  async #check(patienceMs: number, signal: AbortSignal): Promise<void> {
+    const { clock, openChannel } = this.#dependencies;
+    const current = this.#channel;
+    let firstProbe = this.#probe(current, signal);
+    for (let messages = this.#messagesReceived(); ; messages = this.#messagesReceived()) {
+      if (await settlesWithin(clock, patienceMs, firstProbe)) break;
+      // Frames without a message count only if they are recent, because a gRPC server acknowledges
+      // a request with a ping even if it cannot execute it.
+      if (messages === this.#messagesReceived() && this.#silenceMs() >= patienceMs / 2) break;
+      // Data is arriving, so the answer may be queued behind it. Probe again, because a member that
+      // has meanwhile noticed the loss of its leader rejects only new requests.
+      firstProbe = Promise.race([firstProbe, this.#probe(current, signal)]);
+    }
+    if (await Promise.race([firstProbe, false])) return this.#resendAfterElection();
+    if (signal.aborted) return;
+    const rivals = this.#rivalOrders().map(openChannel);
+    const winner = await Promise.race([
+      firstProbe.then((isServing) => (isServing ? current : this.#untilServing(current, signal))),
+      ...rivals.map((rival) => this.#untilServing(rival, signal)),
+    ]);
+    if (winner === current) this.#resendAfterElection();
+    else if (winner !== undefined && !this.#isClosed) this.#moveTo(winner);
+    for (const rival of rivals) if (rival !== this.#channel) void rival.close();
+  }
+
+  /**
+   * Returns one list of targets for each other member, starting with that member. The rest of a list
+   * lets the channel reconnect as usual if it becomes the current one.
+   */
+  #rivalOrders(): string[][] {
+    const targets = this.#targets;
+    const connected = this.#connected()?.address;
+    return targets.flatMap((target, at) =>
+      target === connected ? [] : [[...targets.slice(at), ...targets.slice(0, at)]],
+    );
+  }
+
+  /** Resolves to `channel` once it has answered a probe, or to undefined when `signal` aborts. */
+  async #untilServing(channel: Channel, signal: AbortSignal): Promise<Channel | undefined> {
+    const backoff = new Backoff({ initialMs: 100, maxMs: 400, jitter: "half" });
+    while (!signal.aborted) {
+      if (await this.#probe(channel, signal)) return channel;
+      await delay(this.#dependencies.clock, backoff.nextDelayMs(), signal);
+    }
+    return undefined;
+  }
+
+  /** Resolves to true if the member is serving. An error such as a rejected token is an answer too. */
+  async #probe(channel: Channel, signal: AbortSignal): Promise<boolean> {
+    try {
+      this.#recordTerm(await this.#dependencies.probe(channel, signal));
+      return true;
+    } catch (error) {
+      if (!(error instanceof StatusError) || error.code === Status.CANCELLED) return false;
+      return !isNoAnswer(error) && error.message !== EtcdErrors.notSupportedForLearner.message;
+    }
+  }
+
+  #moveTo(channel: Channel): void {
+    this.#retired.add(this.#channel);
+    this.#channel = channel;
+    for (const call of [...this.#calls]) this.#abandon(call);
+    this.#moved.abort();
+    this.#moved = new AbortController();
+    this.#wakeAt(0);
+  }
+
+  /**
+   * Repeats the calls that a healthy member may have forwarded to a silent leader. etcd would fail
+   * them only after its request timeout of 7 s.
+   */
+  #resendAfterElection(): void {
+    for (const call of [...this.#calls]) {
+      const isUnary = call.options.patienceMs !== undefined;
+      if (isUnary && call.term !== 0 && call.term < this.#term) this.#abandon(call);
+    }
+  }
+
+  #abandon(call: TrackedCall): void {
+    this.#calls.delete(call);
+    call.isAbandoned = call.options.shouldResend();
+    if (call.isAbandoned) call.handle?.cancel();
+  }
+
+  #recordTerm(response: unknown): void {
+    const term = (response as { header?: { raftTerm: number } } | undefined)?.header?.raftTerm;
+    if (term !== undefined && term > this.#term) this.#term = term;
+  }
+
+  #wakeAt(atMs: number): void {
+    if (atMs >= this.#timerAtMs || this.#isClosed) return;
+    const { clock } = this.#dependencies;
+    this.#timer?.cancel();
+    this.#timerAtMs = atMs;
+    this.#timer = inRootContext(() =>
+      clock.setTimer(Math.max(1, atMs - clock.now()), () => this.#onTimer(), { unref: true }),
+    );
+  }
+
+  #onTimer(): void {
+    const nowMs = this.#dependencies.clock.now();
+    let nextMs = Number.POSITIVE_INFINITY;
+    let shortestMs = Number.POSITIVE_INFINITY;
+    for (const call of this.#calls) {
+      if (call.dueAtMs <= nowMs) {
+        const { patienceMs } = call.options;
+        const leftMs = patienceMs === undefined ? quietMs - this.#silenceMs() : 0;
+        if (leftMs <= 0) shortestMs = Math.min(shortestMs, patienceMs ?? maxPatienceMs);
+        call.dueAtMs = nowMs + (leftMs > 0 ? leftMs : (patienceMs ?? quietMs));
+      }
+      nextMs = Math.min(nextMs, call.dueAtMs);
+    }
+    if (shortestMs !== Number.POSITIVE_INFINITY) this.check(shortestMs);
+    for (const channel of this.#retired) {
+      const { callsStarted, callsSucceeded, callsFailed } = channel.statistics();
+      if (callsStarted > callsSucceeded + callsFailed) nextMs = Math.min(nextMs, nowMs + quietMs);
+      else if (this.#retired.delete(channel)) void channel.close();
+    }
+    this.#timerAtMs = Number.POSITIVE_INFINITY;
+    // Each pass visits every call, so let one pass handle all calls that are due at about the same time.
+    this.#wakeAt(Math.max(nextMs, nowMs + minPatienceMs / 4));
+  }
+
+  /** Returns the time since the current member last sent anything, or 0 without a connection. */
+  #silenceMs(): number {
+    const connection = this.#connected()?.connections.at(-1);
+    if (connection === undefined) return 0;
+    return this.#dependencies.clock.wallNow() - connection.lastReceivedAt.getTime();
+  }
+
+  #messagesReceived(): number | undefined {
+    return this.#connected()?.connections.at(-1)?.messagesReceived;
+  }
+
+  #connected(): SubchannelStatistics | undefined {
+    return this.#channel.statistics().subchannels.find(({ state }) => state === "READY");
+  }
+}
+
+function isNoAnswer(error: unknown): boolean {
+  const code = error instanceof StatusError ? error.code : undefined;
+  return code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED;
+}

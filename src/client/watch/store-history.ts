@@ -1,0 +1,80 @@
+// Remembers enough about the store that a client's watches follow to recognize that it was restored
+// from a backup or replaced. Such a store treats a resumed watch as starting at a future revision,
+// or delivers the changes of an unrelated history.
+//
+// A watch response with a low revision proves nothing, because it may come from a lagging member.
+// Only a linearizable read decides. It reveals a different cluster ID, a lower revision, or that
+// the last value that a watch delivered was never written to this store.
+
+import type { KeyValue } from "../../wire/generated/kv.ts";
+import type { ResponseHeader, WatchResponse } from "../../wire/generated/rpc.ts";
+import type { Caller } from "../connection/caller.ts";
+import { hasReason, isCompacted, RolledBackError } from "../errors.ts";
+
+/** A revision that the store is known to have reached, and optionally a pair that it held by then. */
+export interface Landmark {
+  readonly header: Pick<ResponseHeader, "clusterId" | "revision"> | undefined;
+  readonly kv?: Witness | undefined;
+}
+
+type Witness = Pick<KeyValue, "key" | "modRevision"> & { readonly value: Uint8Array | undefined };
+
+export class StoreHistory {
+  #clusterId = 0n;
+  #revision = 0;
+  #witness: Witness | undefined;
+
+  get isEmpty(): boolean {
+    return this.#revision === 0;
+  }
+
+  record({ header, kv }: Landmark): void {
+    // Proxies omit the cluster ID from the responses that they create themselves.
+    this.#clusterId ||= header?.clusterId ?? 0n;
+    this.#revision = Math.max(this.#revision, header?.revision ?? 0);
+    if (kv && kv.modRevision > (this.#witness?.modRevision ?? 0)) this.#witness = kv;
+  }
+
+  recordResponse({ header, events, fragment }: WatchResponse): void {
+    // Only the last change of a revision is certain to be its result. A deletion has no create revision.
+    const kv = fragment ? undefined : events.at(-1)?.kv;
+    this.record({ header, kv: kv?.createRevision ? kv : undefined });
+  }
+
+  /** Reports whether a response with this header comes from a lagging member or from another store. */
+  contradicts(header: ResponseHeader | undefined): boolean {
+    if (header === undefined) return false;
+    return header.revision < this.#revision || this.#isOtherCluster(header);
+  }
+
+  /**
+   * Resolves to an error if the store no longer has the recorded history. `watchedKey` is any key
+   * that the client may read. Rejects if the store cannot be read.
+   */
+  async verify(caller: Caller, watchedKey: Uint8Array): Promise<RolledBackError | undefined> {
+    const [reached, witness] = [this.#revision, this.#witness];
+    const read = (request: Parameters<typeof caller.transport.kv.range>[0]) =>
+      caller.unary((rpc) => caller.transport.kv.range(request, rpc), "read");
+    const { header } = await read({ key: watchedKey, countOnly: true });
+    if (header === undefined) return undefined;
+    const rolledBack = (why: string) => new RolledBackError(header.revision, why);
+    if (header.revision < reached) {
+      return rolledBack(`it is at revision ${header.revision}, but had reached ${reached}`);
+    }
+    if (this.#isOtherCluster(header)) return rolledBack("its cluster ID has changed");
+    if (witness === undefined) return undefined;
+    try {
+      const { key, modRevision: revision, value } = witness;
+      const [kv] = (await read({ key, revision, keysOnly: value === undefined })).kvs;
+      const isSame = kv?.modRevision === revision && (!value || !Buffer.compare(kv.value, value));
+      return isSame ? undefined : rolledBack(`its revision ${revision} holds a different change`);
+    } catch (error) {
+      if (isCompacted(error) || hasReason(error, "permissionDenied")) return undefined;
+      throw error;
+    }
+  }
+
+  #isOtherCluster({ clusterId }: ResponseHeader): boolean {
+    return clusterId !== 0n && this.#clusterId !== 0n && clusterId !== this.#clusterId;
+  }
+}
