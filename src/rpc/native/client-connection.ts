@@ -21,10 +21,27 @@ import { type Exchange, exchanges } from "./exchanges.ts";
 import { NativeWatch } from "./native-watch.ts";
 
 interface PendingReply {
+  readonly type: number;
+  /** Encodes the request with this id. It is undefined for a request that must not be repeated. */
+  readonly encode: Encode | undefined;
   readonly resolve: (payload: Buffer) => void;
   readonly reject: (error: Error) => void;
   readonly timer: Timer | undefined;
 }
+
+type Encode = (requestId: number) => Uint8Array;
+
+const repeatableTypes: ReadonlySet<number> = new Set(
+  [
+    exchanges.get,
+    exchanges.range,
+    exchanges.hello,
+    exchanges.leaseTimeToLive,
+    exchanges.keepLeaseAlive,
+  ].map(({ type }) => type),
+);
+/** How long a member that the client has left may stay silent before its requests fail. */
+const leftMemberMs = 5_000;
 
 /**
  * Replies may have any length that the frame header can express. Memory grows only with the bytes
@@ -45,14 +62,18 @@ export class ClientConnection implements FrameLinkOwner {
   readonly #pending = new Map<number, PendingReply>();
   readonly #watches = new Map<number, NativeWatch>();
   readonly #closed = new Wakeup();
+  readonly #waiting = new Wakeup();
+  readonly #ending = new AbortController();
+  readonly #canHandOver: boolean;
   #lastId = 0;
   #lastWatchId = 0;
   #fullWatches = 0;
   #isEnding = false;
+  #isLeft = false;
   #failure: StatusError | undefined;
 
-  /** `timeoutMs` applies to each request. */
-  constructor(connection: Connection, timeoutMs: number) {
+  /** `timeoutMs` applies to each request. `canHandOver` makes it keep requests for `handOver`. */
+  constructor(connection: Connection, timeoutMs: number, canHandOver = false) {
     const budget = new ByteBudget(Number.POSITIVE_INFINITY);
     this.link = new FrameLink(connection, this, {
       host: new OutputHost(systemClock),
@@ -60,10 +81,59 @@ export class ClientConnection implements FrameLinkOwner {
       maxPayloadBytes: maxReplyBytes,
     });
     this.#timeoutMs = timeoutMs;
+    this.#canHandOver = canHandOver;
   }
 
   get isUsable(): boolean {
     return this.#failure === undefined && !this.#isEnding;
+  }
+
+  /** Aborts when the connection stops being usable. */
+  get ending(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  get hasPendingRequests(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  /** True while a request or a watch depends on the server, and the socket is being read. */
+  get isWaiting(): boolean {
+    const hasWork = this.#pending.size + this.#watches.size > 0;
+    return hasWork && this.#fullWatches === 0 && this.isUsable;
+  }
+
+  /** Resolves when there is a request or a watch, or the connection is no longer usable. */
+  async whenWaiting(): Promise<void> {
+    if (this.isUsable && this.#pending.size + this.#watches.size === 0) await this.#waiting.wait();
+  }
+
+  /**
+   * Leaves a silent member. Watches fail, and renewals and reads are also sent on `next`. Every
+   * request can still be answered by this member.
+   */
+  handOver(next: ClientConnection): void {
+    this.#isLeft = true;
+    for (const [requestId, { type, encode }] of this.#pending) {
+      if (encode === undefined) continue;
+      next.#request(type, encode).then(
+        (payload) => this.#takePending(requestId)?.resolve(payload),
+        (error: Error) => this.#takePending(requestId)?.reject(error),
+      );
+    }
+    const silence = new StatusError(Status.UNAVAILABLE, "the member stopped responding");
+    this.#endWatches(silence);
+    void this.close();
+    const destroyIfSilent = (receivedMs: number) => {
+      if (this.link.isClosed) return;
+      if (this.#pending.size === 0 || receivedMs === this.link.receivedMs) {
+        this.#fail(silence);
+        return this.link.destroy();
+      }
+      const seen = this.link.receivedMs;
+      systemClock.setTimer(leftMemberMs, () => destroyIfSilent(seen), { unref: true });
+    };
+    destroyIfSilent(-1);
   }
 
   async send<Request, Reply>(
@@ -71,14 +141,27 @@ export class ClientConnection implements FrameLinkOwner {
     request: DeepPartial<Request>,
   ): Promise<Reply> {
     if (!this.isUsable) throw this.#failure ?? closedError();
-    const requestId = ++this.#lastId;
-    const message = requests.fromPartial(request) as Request & { requestId: bigint };
-    message.requestId = BigInt(requestId);
-    this.link.send(type, requests.encode(message).finish());
-    const reply = await new Promise<Buffer>((resolve, reject) => {
-      this.#pending.set(requestId, { resolve, reject, timer: this.#timerFor(requestId) });
+    let message = requests.fromPartial(request) as Request & { requestId: bigint };
+    if (this.#canHandOver && repeatableTypes.has(type)) {
+      // Copy the request, because the caller may reuse its buffers before it is sent again.
+      message = requests.decode(requests.encode(message).finish()) as typeof message;
+    }
+    const reply = await this.#request(type, (requestId) => {
+      message.requestId = BigInt(requestId);
+      return requests.encode(message).finish();
     });
     return replies.decode(reply);
+  }
+
+  #request(type: number, encoder: Encode): Promise<Buffer> {
+    const requestId = ++this.#lastId;
+    this.link.send(type, encoder(requestId));
+    if (this.#canHandOver) this.#waiting.wake();
+    const encode = this.#canHandOver && repeatableTypes.has(type) ? encoder : undefined;
+    return new Promise<Buffer>((resolve, reject) => {
+      const timer = this.#timerFor(requestId);
+      this.#pending.set(requestId, { type, encode, resolve, reject, timer });
+    });
   }
 
   async watch(request: DeepPartial<WatchCreateRequest>): Promise<NativeWatch> {
@@ -102,6 +185,7 @@ export class ClientConnection implements FrameLinkOwner {
   /** Ends all watches, waits for in-flight requests, and closes the connection. */
   async close(): Promise<void> {
     this.#isEnding = true;
+    this.#onUnusable();
     this.#endWatches(undefined);
     if (this.#pending.size === 0) this.link.close();
     if (!this.link.isClosed) await this.#closed.wait();
@@ -161,7 +245,11 @@ export class ClientConnection implements FrameLinkOwner {
     const pending = this.#pending.get(requestId);
     this.#pending.delete(requestId);
     pending?.timer?.cancel();
-    if (this.#isEnding && this.#pending.size === 0) this.link.close();
+    if (this.#isEnding && this.#pending.size === 0) {
+      // A member that was left may never close its side.
+      if (this.#isLeft) this.link.destroy();
+      else this.link.close();
+    }
     return pending;
   }
 
@@ -198,9 +286,15 @@ export class ClientConnection implements FrameLinkOwner {
 
   #fail(error: StatusError): void {
     this.#failure ??= error;
+    this.#onUnusable();
     for (const requestId of this.#pending.keys())
       this.#takePending(requestId)?.reject(this.#failure);
     this.#endWatches(this.#failure);
+  }
+
+  #onUnusable(): void {
+    this.#ending.abort();
+    this.#waiting.wake();
   }
 
   #endWatches(failure: Error | undefined): void {

@@ -3,7 +3,8 @@
 //
 // The client multiplexes any number of requests over one connection. Requests made in the same
 // event loop turn go out in one write. If the connection is lost, in-flight requests reject with
-// UNAVAILABLE and are not retried. The next request reconnects and authenticates again.
+// UNAVAILABLE and are not retried. The next request reconnects and authenticates again. With
+// several addresses, the client also leaves a member that has gone silent (native-failover.ts).
 
 import type { ConnectionOptions } from "node:tls";
 import { inRootContext } from "../../base/async/call-context.ts";
@@ -20,20 +21,23 @@ import {
   parseRemoteAddress,
   splitScheme,
 } from "../../base/text/address.ts";
+import { patienceFor } from "../../io/time/failover-timing.ts";
 import type * as Native from "../../wire/generated/portal.ts";
 import type { DeepPartial } from "../../wire/generated/portal.ts";
 import { dial } from "../frames/dial.ts";
 import { ClientConnection, closedError } from "./client-connection.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
+import { monitor, type Opener, openServing } from "./native-failover.ts";
 import type { NativeWatch } from "./native-watch.ts";
 import { normalizeRequest } from "./normalize-request.ts";
 
 export interface NativeClientOptions {
   /**
    * The server's address: "host:port", "tcp://host:port" or "tls://host:port". The default port is
-   * 2378.
+   * 2378. With a list of members, the client uses the first one that is serving, and moves to another
+   * if that one stops responding.
    */
-  readonly address: string;
+  readonly address: string | readonly string[];
   /** TLS options. Setting them enables TLS, as does a "tls://" address. */
   readonly tls?: ConnectionOptions;
   /** Credentials for a server that has authentication enabled. */
@@ -49,7 +53,7 @@ export interface NativeClientOptions {
 }
 
 const rules = new LenientRules<NativeClientOptions>("NativeClient", {
-  address: Kind.text,
+  address: Kind.either(Kind.text, Kind.listOf(Kind.text)),
   tls: Kind.either(Kind.object, Kind.boolean),
   auth: Kind.object,
   user: Kind.object,
@@ -73,7 +77,11 @@ const defaultPort = 2378;
  */
 export class NativeClient implements AsyncDisposable {
   readonly #options: NativeClientOptions;
-  readonly #address: ServerAddress;
+  readonly #openers: readonly Opener[];
+  /** Closing promises of the connections to members that the client has left. */
+  readonly #left = new Set<Promise<void>>();
+  /** The shortest TTL of any lease that this client has granted or renewed. */
+  #shortestTtlMs = Number.POSITIVE_INFINITY;
   #login: Native.AuthRequest | undefined;
   #connection: ClientConnection | undefined;
   #connecting: Promise<ClientConnection> | undefined;
@@ -83,7 +91,11 @@ export class NativeClient implements AsyncDisposable {
     // The options may be shared with a Client, for which 0 means no limit.
     this.#options =
       options.timeoutMs === 0 ? { ...options, timeoutMs: Number.POSITIVE_INFINITY } : options;
-    this.#address = serverAddressOf(options);
+    const texts = [options.address].flat();
+    const addresses = (texts.length > 0 ? texts : [""]).map((text) =>
+      serverAddressOf(options.tls, text),
+    );
+    this.#openers = addresses.map((address) => (signal) => this.#openAt(address, signal));
     const auth = options.user ?? options.auth;
     this.#login = auth ? loginOf(auth) : undefined;
   }
@@ -148,13 +160,14 @@ export class NativeClient implements AsyncDisposable {
     if (typeof input === "object") leaseRules.check(input);
     const ttl =
       typeof input === "object" ? leaseSecondsOf(input, Number.NaN) : Math.ceil(Number(input));
-    if (Number.isSafeInteger(ttl)) return this.#send(exchanges.grantLease, { ttl });
+    if (Number.isSafeInteger(ttl))
+      return this.#recordTtl(this.#send(exchanges.grantLease, { ttl }));
     throw new StatusError(Status.INVALID_ARGUMENT, "Cannot grant a lease: ttlMs must be a number");
   }
 
   /** Renews a lease once. Call it repeatedly, at intervals well below the lease's TTL. */
   keepLeaseAlive(lease: bigint): Promise<Native.LeaseKeepAliveResponse> {
-    return markHandled(this.#send(exchanges.keepLeaseAlive, { lease }));
+    return markHandled(this.#recordTtl(this.#send(exchanges.keepLeaseAlive, { lease })));
   }
 
   /** Revokes a lease and deletes the keys attached to it. */
@@ -203,7 +216,7 @@ export class NativeClient implements AsyncDisposable {
     this.#isClosed = true;
     // A failure to connect is reported to the requests that are waiting for the connection.
     if (this.#connecting) await this.#connecting.catch(() => undefined);
-    await this.#connection?.close();
+    await Promise.all([this.#connection?.close(), ...this.#left]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -280,12 +293,42 @@ export class NativeClient implements AsyncDisposable {
     return this.#connecting;
   }
 
+  async #recordTtl<Reply extends { readonly ttl: number }>(sent: Promise<Reply>): Promise<Reply> {
+    const reply = await sent;
+    if (reply.ttl > 0) this.#shortestTtlMs = Math.min(this.#shortestTtlMs, reply.ttl * 1_000);
+    return reply;
+  }
+
   async #open(signal?: AbortSignal): Promise<ClientConnection> {
+    const [first, second] = this.#openers;
+    if (first && !second) return first(signal);
+    const [connection, opener] = await openServing(this.#openers, signal);
+    this.#monitor(connection, opener);
+    return connection;
+  }
+
+  #monitor(connection: ClientConnection, opener: Opener): void {
+    const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
+    monitor(connection, {
+      rivals: this.#openers.filter((other) => other !== opener),
+      patienceMs: () => patienceFor(Math.min(timeoutMs, this.#shortestTtlMs / 2)),
+      onMove: (next, nextOpener) => {
+        if (!connection.isUsable) return next.link.destroy();
+        this.#connection = next;
+        connection.handOver(next);
+        const closed: Promise<void> = connection.close().then(() => void this.#left.delete(closed));
+        this.#left.add(closed);
+        this.#monitor(next, nextOpener);
+      },
+    });
+  }
+
+  async #openAt(address: ServerAddress, signal?: AbortSignal): Promise<ClientConnection> {
     const timeoutMs = this.#options.timeoutMs ?? Number.POSITIVE_INFINITY;
     const socket = await inRootContext(() =>
-      dial({ ...this.#address, signal }, this.#options.connectTimeoutMs ?? timeoutMs),
+      dial({ ...address, signal }, this.#options.connectTimeoutMs ?? timeoutMs),
     );
-    const connection = new ClientConnection(socket, timeoutMs);
+    const connection = new ClientConnection(socket, timeoutMs, this.#openers.length > 1);
     if (!this.#login) return connection;
     try {
       const login = connection.send(exchanges.authenticate, this.#login);
@@ -302,7 +345,7 @@ interface ServerAddress extends HostPort {
   readonly tls?: ConnectionOptions;
 }
 
-function serverAddressOf({ address = "", tls }: NativeClientOptions): ServerAddress {
+function serverAddressOf(tls: ConnectionOptions | undefined, address = ""): ServerAddress {
   const { scheme, rest } = splitScheme(address.trim());
   const isKnown = ["", "tcp", "tls"].includes(scheme);
   const parsed = isKnown
