@@ -5,7 +5,7 @@ import { inOwnContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Call, currentCall, requestsAreStreamed } from "../call/call.ts";
-import { CallDeadline } from "../call/call-deadline.ts";
+import { abortReason, CallDeadline } from "../call/call-deadline.ts";
 import { bindToCurrentContext, mapEach, untilAborted } from "../call/message-streams.ts";
 import { type Middleware, runMiddleware } from "../call/middleware.ts";
 import { jsonCodec } from "../codec/json-codec.ts";
@@ -115,7 +115,8 @@ export class OutgoingCalls {
       const text = `Cannot call ${what}: its timeoutMs is ${options.timeoutMs}; pass a number of milliseconds`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
-    const signals = [options.signal, handled?.signal];
+    const ended = handled && endedError(what, handled);
+    const signals = [options.signal, ended ? AbortSignal.abort(ended) : handled?.signal];
     return new CallDeadline({ what, timeoutMs, signals }, this.#clock);
   }
 
@@ -140,6 +141,17 @@ export class OutgoingCalls {
     const what = `The reply of ${endpoint.service}/${endpoint.name} does not match the contract`;
     return checkReceived(schema, reply, Status.INTERNAL, what);
   }
+}
+
+/** Returns the error for a call that would inherit the end of `handled`, if that has ended. */
+function endedError(what: string, handled: Call): StatusError | undefined {
+  const cause = handled.signal.aborted ? abortReason(handled.signal) : undefined;
+  if (cause === undefined && handled.timeLeftMs() > 0) return undefined;
+  const request =
+    handled.endpoint === "" ? handled.service : `${handled.service}/${handled.endpoint}`;
+  const why = cause?.message ?? "its deadline has passed";
+  const text = `Cannot call ${what}: the request to ${request} that it belongs to has ended (${why}). Wrap work that must outlive a request in detached()`;
+  return new StatusError(cause?.code ?? Status.DEADLINE_EXCEEDED, text, { cause });
 }
 
 /**

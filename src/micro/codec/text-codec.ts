@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../base/bytes.ts";
+import { toBytes } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Codec } from "./codec.ts";
 
@@ -9,7 +10,7 @@ export const textCodec: Codec = {
   contentType: "text/plain",
 
   encode(value) {
-    if (typeof value === "string") return Buffer.from(value);
+    if (typeof value === "string") return toBytes(value, "Cannot write the message as text/plain");
     const text = `Cannot write a value of type ${typeof value} as text/plain: pass a string`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   },

@@ -145,7 +145,8 @@ function read(text: string, known: unknown): unknown {
     ]);
     return booleans.get(text.trim().toLowerCase()) ?? text;
   }
-  if (/^\s*[[{"]/.test(text)) {
+  // A string such as a password may happen to look like an array or an object.
+  if ((typeof known === "string" ? /^\s*"/ : /^\s*[[{"]/).test(text)) {
     try {
       return JSON.parse(text);
     } catch {

@@ -15,6 +15,7 @@ import { ComponentRules } from "../component-rules.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
 import { asUsageError, usageError } from "../usage-error.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
+import { schemasAt } from "./schemas-at.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
 
 export interface ConfigOptions {
@@ -54,6 +55,8 @@ export class Config implements AsyncDisposable {
   readonly #lastValid = new Map<string, unknown>();
   #layers: ConfigLayer[] = [];
   #tree: ConfigTree = {};
+  /** True if `#tree` is the output of the whole schema. */
+  #isConverted = false;
   #version = 0;
   #last: Promise<void> = Promise.resolve();
 
@@ -105,6 +108,7 @@ export class Config implements AsyncDisposable {
     const value = valueAt(this.#tree, path);
     if (schema === undefined) return value;
     checkSchema(`The schema for ${path}`, schema);
+    if (this.#hasApplied(path, schema)) return value;
     try {
       const valid = validate(path, schema, value);
       this.#rememberValid(path, value);
@@ -197,6 +201,7 @@ export class Config implements AsyncDisposable {
   async #checked(tree: ConfigTree): Promise<ConfigTree> {
     const code = Status.FAILED_PRECONDITION;
     const checked = await checkMessage(this.#schema, tree, code, describe(""));
+    this.#isConverted = isTree(checked);
     return isTree(checked) ? checked : tree;
   }
 
@@ -205,6 +210,7 @@ export class Config implements AsyncDisposable {
     schema: StandardSchemaV1 | undefined,
   ): Promise<{ readonly value: unknown } | undefined> {
     const value = valueAt(this.#tree, path);
+    if (schema && this.#hasApplied(path, schema)) return { value };
     try {
       const code = Status.FAILED_PRECONDITION;
       const valid = await checkMessage(schema, value, code, describe(path));
@@ -214,6 +220,12 @@ export class Config implements AsyncDisposable {
       this.#log.error("invalid value, keeping the last valid one", { path, error });
       return undefined;
     }
+  }
+
+  /** Reports whether `schema` has already converted the value, as part of the whole schema. */
+  #hasApplied(path: string, schema: StandardSchemaV1): boolean {
+    if (!this.#isConverted || valueAt(this.#tree, path) === undefined) return false;
+    return schemasAt(this.#schema, path).includes(schema);
   }
 
   #rememberValid(path: string, value: unknown): void {

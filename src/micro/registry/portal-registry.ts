@@ -147,7 +147,7 @@ export class PortalRegistry implements Registry {
     const seen = new Map<string, NodeRecord>();
     const take = ({ type, entry: { key, value } }: KeyChange) => {
       const old = seen.get(key);
-      const record = type === "put" ? decodeRecord(value) : undefined;
+      const record = type === "put" ? this.#recordAt(key, value) : undefined;
       if (record === undefined) seen.delete(key);
       else seen.set(key, record);
       return changeOf(old, record) ?? [];
@@ -217,7 +217,7 @@ export class PortalRegistry implements Registry {
   #read(action: string, prefix: string): Promise<readonly NodeRecord[]> {
     return this.#attempt(action, async () => {
       const { entries } = await this.#source.read([prefix]);
-      return entries.flatMap(({ value }) => decodeRecord(value) ?? []);
+      return entries.flatMap(({ key, value }) => this.#recordAt(key, value) ?? []);
     });
   }
 
@@ -245,6 +245,16 @@ export class PortalRegistry implements Registry {
       Status.UNAVAILABLE,
       `${failed}: no answer within ${operationTimeoutMs} ms`,
     );
+  }
+
+  /**
+   * Decodes a node's record. Returns undefined for other data, and for a record that is not directly
+   * under its service's prefix, such as that of a registry whose prefix is nested in this one.
+   */
+  #recordAt(key: string, value: Uint8Array): NodeRecord | undefined {
+    const record = decodeRecord(value);
+    const directory = key.slice(0, key.lastIndexOf("/") + 1);
+    return record && directory === this.#prefixOf(record.name) ? record : undefined;
   }
 
   /** Returns the key prefix of a service's nodes. */

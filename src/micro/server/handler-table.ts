@@ -16,6 +16,7 @@ import {
 } from "../call/message-streams.ts";
 import { type Middleware, runMiddleware, untilEnded } from "../call/middleware.ts";
 import { checkMessage } from "../contract/check-message.ts";
+import { checkOutgoing } from "../contract/check-outgoing.ts";
 import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
 import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
@@ -27,8 +28,8 @@ export interface ServerOptions {
   readonly middleware?: readonly Middleware[];
   /**
    * Whether to pass replies through their schema before sending them. Fields that the schema strips
-   * are not sent, and an invalid reply is logged as an error. The schema must accept its own
-   * output, because the client validates too. Default false.
+   * are not sent, and an invalid reply is logged as an error. The caller receives the same
+   * value with and without this option. Default false.
    */
   readonly checkReplies?: boolean;
   /**
@@ -230,7 +231,7 @@ export class HandlerTable {
       }
       if (!this.#checksReplies) return message;
       const what = `The reply of ${name} does not match the contract`;
-      return checkMessage(endpoint.response, message, Status.INTERNAL, what).catch(
+      return checkOutgoing(endpoint.response, message, Status.INTERNAL, what).catch(
         (error: unknown) => {
           if (error instanceof StatusError) this.#logError(endpoint.service, endpoint.name, error);
           throw error;
