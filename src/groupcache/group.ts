@@ -32,6 +32,14 @@ export interface GroupOptions {
   readonly loadsMax?: number;
 }
 
+export interface GetOptions {
+  /**
+   * Aborting this signal rejects the get with CANCELLED. The load continues, because other callers
+   * may share it, and its result is cached.
+   */
+  readonly signal?: AbortSignal | undefined;
+}
+
 export interface SetOptions {
   /** How long the value stays cached. Defaults to the group's `ttlMs`. */
   readonly ttlMs?: number;
@@ -47,16 +55,17 @@ export interface Group {
    * modified.
    *
    * Rejects with the error that `load` threw. If `load` ran in another process, the error is a
-   * `StatusError` with the same message.
+   * `StatusError` with the same message. Rejects with FAILED_PRECONDITION if it is called by a `load`
+   * that the key itself is waiting for.
    */
-  get(key: string): Promise<Uint8Array | undefined>;
+  get(key: string, options?: GetOptions): Promise<Uint8Array | undefined>;
   /** Returns the value as a string. Rejects with DATA_LOSS if it is not valid UTF-8. */
-  getText(key: string): Promise<string | undefined>;
+  getText(key: string, options?: GetOptions): Promise<string | undefined>;
   /**
    * Returns the value parsed as JSON, as a new object on every call. Use `toJson` to produce such
    * values.
    */
-  getJson<Value = unknown>(key: string): Promise<Value | undefined>;
+  getJson<Value = unknown>(key: string, options?: GetOptions): Promise<Value | undefined>;
   /**
    * Caches a value that has just been written to the source that `load` reads. Resolves when no
    * peer returns an older value any more, with the exception that `remove` describes.

@@ -6,7 +6,7 @@ export { toJson } from "../base/encoding/strict-json.ts";
 export type { GivenBytes } from "../base/encoding/to-bytes.ts";
 export { Status, type StatusCode, StatusError } from "../base/status.ts";
 export type { CacheStats, Eviction } from "./cache/byte-cache.ts";
-export type { Group, GroupOptions, SetOptions } from "./group.ts";
+export type { GetOptions, Group, GroupOptions, SetOptions } from "./group.ts";
 export { GroupCache, type GroupCacheOptions } from "./group-cache.ts";
 export type { GroupStats } from "./group-stats.ts";
 export type { Load, Loaded } from "./loader.ts";

@@ -112,10 +112,6 @@ export class Loader {
  * affect the cache. Throws INVALID_ARGUMENT if it is neither a well-formed string nor bytes.
  */
 export function copyValue(value: unknown, errorPrefix: string): Uint8Array {
-  if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
-    const text = `${errorPrefix}: its value contains an unpaired surrogate; use toWellFormed()`;
-    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
-  }
   return new Uint8Array(toBytes(value, errorPrefix));
 }
 

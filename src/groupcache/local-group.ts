@@ -7,6 +7,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { inRootContext } from "../base/async/call-context.ts";
+import { orAborted } from "../base/async/or-aborted.ts";
 import { asBuffer } from "../base/bytes.ts";
 import { toJson } from "../base/encoding/strict-json.ts";
 import { type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
@@ -18,9 +19,10 @@ import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 import { Change, type FetchResponse } from "../wire/generated/groupcache.ts";
 import type { CacheEntry } from "./cache/eviction-policy.ts";
-import type { Group, GroupOptions, SetOptions } from "./group.ts";
+import type { GetOptions, Group, GroupOptions, SetOptions } from "./group.ts";
 import { GroupCounters, type GroupStats } from "./group-stats.ts";
 import { fromWireTtl, GroupStore, toWireTtl } from "./group-store.ts";
+import { LoadGraph } from "./load-graph.ts";
 import {
   checkTtl,
   copyValue,
@@ -66,6 +68,7 @@ const maxKeyLength = 32 * 1024;
 /** Time allowed for the round trip to the owner, in addition to the load timeout. */
 const fetchSlackMs = 5_000;
 
+const getRules = new LenientRules<GetOptions>("get", { signal: Kind.signal });
 const setRules = new LenientRules<SetOptions>(
   "set",
   { ttlMs: Kind.any },
@@ -85,6 +88,7 @@ export class LocalGroup implements Group {
   readonly #loads = new SingleFlight<CacheEntry>();
   /** Fetches from other peers on behalf of local callers. */
   readonly #fetches = new SingleFlight<CacheEntry>();
+  readonly #graph = new LoadGraph();
   readonly #counters = new GroupCounters();
   /** Number of times that the whole group has been invalidated. */
   #epoch = 0;
@@ -130,7 +134,9 @@ export class LocalGroup implements Group {
     return this.#epoch;
   }
 
-  async get(key: string): Promise<Uint8Array | undefined> {
+  async get(key: string, options?: GetOptions): Promise<Uint8Array | undefined> {
+    const signal = options === undefined ? undefined : getRules.read(options).signal;
+    if (signal?.aborted) throw this.#cancelled(key, signal);
     this.#counters.gets++;
     const entry = this.#store.find(key);
     if (entry !== undefined) {
@@ -140,20 +146,36 @@ export class LocalGroup implements Group {
     this.#check(key);
     this.#counters.loads++;
     const owner = this.#dependencies.peers.ownerOf(this.name, key);
-    if (owner === undefined) return (await this.#load(key)).value;
-    return (await this.#fetch(owner, key)).value;
+    const loading = this.#graph.waitFor(key, () => {
+      const shared = owner === undefined ? this.#load(key) : this.#fetch(owner, key);
+      return signal ? orAborted(shared, signal) : shared;
+    });
+    if (loading === undefined) {
+      const text = `Cannot get ${describeKey(this.name, key)}: its load is waiting for this get. In load, read the value from its source instead of asking for its own key`;
+      throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });
+    }
+    try {
+      return (await loading).value;
+    } catch (error) {
+      throw signal?.aborted ? this.#cancelled(key, signal) : error;
+    }
   }
 
-  async getText(key: string): Promise<string | undefined> {
-    const value = await this.get(key);
+  #cancelled(key: string, { reason: cause }: AbortSignal): StatusError {
+    const text = `The get of ${describeKey(this.name, String(key))} was cancelled by its signal`;
+    return new StatusError(Status.CANCELLED, text, { cause });
+  }
+
+  async getText(key: string, options?: GetOptions): Promise<string | undefined> {
+    const value = await this.get(key, options);
     if (value === undefined) return undefined;
     if (isUtf8(value)) return asBuffer(value).toString();
     const text = `Cannot read ${describeKey(this.name, key)} as text: it is not UTF-8; use get`;
     throw new StatusError(Status.DATA_LOSS, text);
   }
 
-  async getJson<Value = unknown>(key: string): Promise<Value | undefined> {
-    const json = await this.getText(key);
+  async getJson<Value = unknown>(key: string, options?: GetOptions): Promise<Value | undefined> {
+    const json = await this.getText(key, options);
     try {
       return json === undefined ? undefined : (JSON.parse(json.replace(/^\uFEFF/, "")) as Value);
     } catch (cause) {
@@ -285,7 +307,7 @@ export class LocalGroup implements Group {
     const loadedAtMs = this.#dependencies.clock.now();
     let loaded: LoadedValue;
     try {
-      loaded = await this.#loader.load(key);
+      loaded = await this.#graph.run(key, () => this.#loader.load(key));
     } catch (error) {
       this.#counters.localLoadErrs++;
       throw error;

@@ -52,6 +52,14 @@ describe("discover", () => {
     expect(cache.peers).toEqual([cache.address]);
   });
 
+  it("ignores keys that are not records of its peers", async () => {
+    await portal.client.put("s4/config", "fast");
+    const nested = await start("s4/nested");
+    await portal.client.put(`s4/${nested.address}`, "null");
+    const cache = await start("s4");
+    expect(cache.peers).toEqual([cache.address]);
+  });
+
   it("rejects an invalid service name", () => {
     const discovered = () => discover(portal.client, { service: "a/" });
     expect(discovered).toThrow(expect.objectContaining({ code: Status.INVALID_ARGUMENT }));

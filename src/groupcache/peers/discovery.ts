@@ -7,8 +7,10 @@ import { LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { parseJson } from "../../client/bytes.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import type { KeyChange } from "../../client/watch/key-source.ts";
+import { parseTargets } from "../../rpc/grpc/target.ts";
 
 /** The source of a cache's peer list. Implement it to use another discovery system. */
 export interface PeerDirectory {
@@ -143,7 +145,23 @@ class Registration implements PeerMembership {
   }
 
   #addresses(): string[] {
-    const keys = this.#view?.under(this.#prefix).keys() ?? [];
-    return [...keys].map((key) => key.slice(this.#prefix.length));
+    const entries = this.#view?.under(this.#prefix).values() ?? [];
+    return [...entries].flatMap(({ key, value }) => {
+      const address = key.slice(this.#prefix.length);
+      return isPeerRecord(address, value) ? [address] : [];
+    });
+  }
+}
+
+/**
+ * A peer's record repeats the address from its key. This excludes other programs' keys, and the peers
+ * of a service such as "shop/eu" whose keys are also under "shop/".
+ */
+function isPeerRecord(address: string, value: Uint8Array): boolean {
+  try {
+    if ((parseJson(value) as { readonly address?: unknown }).address !== address) return false;
+    return parseTargets(address).length > 0;
+  } catch {
+    return false;
   }
 }
