@@ -69,16 +69,6 @@ describe.skipIf(!chromium)("the key browser", { timeout: 900_000 }, () => {
     expect(await page.locator(".matches mark").innerText()).toBe("needle");
   });
 
-  test("shows a refused search as a refusal", async () => {
-    const json = { code: "forbidden", message: "You do not have permission to do this." };
-    await page.route("**/api/search?*", (route) => route.fulfill({ status: 403, json }), {
-      times: 1,
-    });
-    await visit({ prefix: root, search: "refused" });
-    await page.getByText(json.message).waitFor();
-    expect(await page.getByText(/Nothing matches|0 matches/).count()).toBe(0);
-  });
-
   test("loads the editor on demand, previews the change and keeps all other bytes", async () => {
     await dashboard.putAll({ settings: "\ufeffname: web\r\nhost: a\nport: 80\r\n" });
     await openKey("settings");

@@ -299,9 +299,13 @@ test.skipIf(!chromium || isStoreShared)(
     await page.getByText("You can read keys with these prefixes").waitFor();
     await page.getByText("Live changes").waitFor({ state: "detached" });
     expect(await page.locator(".notice").count()).toBe(0);
+    // A search of all keys is refused, which must not look like a search without matches.
+    await page.getByLabel("Search keys and values").fill("wor");
+    await page.getByText("You do not have permission to do this").waitFor();
+    expect(await page.getByText(/Nothing matches|0 matches/).count()).toBe(0);
     await page.getByRole("link", { name: "public/" }).click();
     await page.getByRole("link", { name: "word" }).click();
-    await page.getByText("hello").waitFor();
+    await page.locator("pre", { hasText: "hello" }).waitFor();
     expect(await changes.count()).toBe(0);
     expect(browser.violations).toEqual([]);
   },

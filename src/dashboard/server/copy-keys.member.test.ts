@@ -113,6 +113,12 @@ test("refuses a destination inside the source, and moves keys up a level", async
   expect(await contents("nest/")).toEqual({ 1: "1" });
 });
 
+test("refuses a copy whose new names would take too much memory", async () => {
+  await dashboard.putAll(numbered("long/a/", 1_200));
+  const reply = await copy("long/a/", `long/${"b".repeat(60_000)}/`, { allowBatches: true });
+  expect(reply).toMatchObject({ code: "too-many" });
+});
+
 test("takes concurrent changes, additions and deletions in the source into account", async () => {
   await dashboard.putAll({ "race/a/changed": "old", "race/a/deleted": "old" });
   const steps = [

@@ -19,6 +19,8 @@ import { type KeySpan, scanKeys } from "./scan-keys.ts";
 import type { Secrets } from "./secret-keys.ts";
 
 const maxKeys = 100_000;
+/** Maximum total size of the old and new names, which are all held in memory. */
+const maxNameBytes = 64 * 1024 * 1024;
 /**
  * By default, the store allows 128 comparisons and 1.5 MiB in a transaction. Two of the comparisons
  * guard the source and destination ranges.
@@ -100,8 +102,13 @@ async function survey(client: Client, paths: CopyPaths) {
   if (count === 0) throw notFoundError(paths);
   if (count > maxKeys) throw tooManyError();
   const sources: KeyValue[] = [];
+  let nameBytes = 0;
   for await (const kvs of scanKeys(client, sourceOf(paths), { keysOnly: true, revision })) {
-    for (const kv of kvs) sources.push(kv);
+    for (const kv of kvs) {
+      nameBytes += 2 * kv.key.length - paths.from.length + paths.to.length;
+      if (nameBytes > maxNameBytes) throw tooManyError();
+      sources.push(kv);
+    }
   }
   return { revision, sources, existing: await findExisting(client, paths, sources, revision) };
 }
@@ -226,7 +233,7 @@ function notFoundError({ from, isPrefix }: CopyPaths): RequestError {
 function tooManyError(): RequestError {
   return new RequestError(400, {
     code: "too-many",
-    message: `The dashboard copies or renames at most ${maxKeys} keys at a time.`,
+    message: `The dashboard copies or renames at most ${maxKeys} keys at a time, with 64 MiB of old and new names.`,
     hint: "Do it in parts by using longer prefixes.",
   });
 }

@@ -1,6 +1,10 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Status } from "../../base/status.ts";
+import { PortalError } from "../../client/index.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { isStoreShared, startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
+import { EventStream } from "./event-stream.ts";
+import { watchKeys } from "./watch-keys.ts";
 
 let dashboard: TestDashboard;
 let root: string;
@@ -61,6 +65,23 @@ test("masks a secret in the feed as soon as a worker uses it", async () => {
   expect(text).toContain(JSON.stringify(masked));
   expect(text).toContain('"hidden":');
   expect(text).not.toMatch(/hunter9|"key":"scheduler\//);
+});
+
+test("masks every change while the secrets cannot be looked up", async () => {
+  const key = `${root}outage`;
+  const { revision: startRevision } = await dashboard.client.put(key, "hunter2");
+  const stream = new EventStream();
+  const readSecrets = () => Promise.reject(new PortalError(Status.UNAVAILABLE, "no leader"));
+  const options = { startRevision, hideScheduler: false, readSecrets };
+  const watching = watchKeys(dashboard.client, key, options, stream);
+  let text = "";
+  stream.body.on("data", (chunk) => {
+    text += chunk;
+  });
+  await expect.poll(() => text).toContain("data:");
+  stream.body.destroy();
+  await watching;
+  expect(text).toContain(JSON.stringify(masked));
 });
 
 test.skipIf(isStoreShared)("acts with the user's permissions and reports refusals", async () => {

@@ -77,7 +77,11 @@ function throttledLookup(readSecrets: () => Promise<Secrets>) {
   return async (revision: number): Promise<Secrets> => {
     if (secrets && secrets.revision >= revision) return secrets;
     await setTimeout(Math.max(0, notBefore - performance.now()));
-    secrets = await readSecrets();
+    secrets = await readSecrets().catch((error: unknown) => {
+      // A watch outlasts an outage of the store, so mask these changes instead of ending the stream.
+      if (toRequestError(error).status === 503) return { revision, has: () => true };
+      throw error;
+    });
     notBefore = performance.now() + lookupIntervalMs;
     return secrets;
   };

@@ -29,8 +29,9 @@ interface EditorFormProps extends ValueEditorProps {
 
 export function ValueEditor(props: ValueEditorProps) {
   const [base, setBase] = useState(props.current);
-  // A truncated value must never be loaded, because saving it would drop its end.
-  const reload = () => (props.current.value.truncated ? props.onClose() : setBase(props.current));
+  // The value may have grown since the user chose to edit it. Saving a part would drop its end.
+  if (base.value.truncated) return <Notice tone="warn">This value is too large to edit.</Notice>;
+  const reload = () => setBase(props.current);
   return <EditorForm key={base.modRevision} {...props} base={base} onReload={reload} />;
 }
 
