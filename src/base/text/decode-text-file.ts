@@ -1,8 +1,9 @@
 // Decodes text files as editors and shells save them: UTF-8, UTF-16 or UTF-32, with or without a
 // byte-order mark, and with any line endings. A legacy code page is never guessed. Byte 0xE9 is é
 // in Windows-1252 and й in Windows-1251, so a wrong guess could silently change a path.
+//
+// The dashboard's page also runs this code, so it must not use Node's modules.
 
-import { isUtf8 } from "node:buffer";
 import { Status, StatusError } from "../status.ts";
 
 /**
@@ -31,9 +32,10 @@ export function decodeTextFile(bytes: Uint8Array, file: string): string {
  * ends up in a string of the result, which is searched through arrays, objects and Maps.
  */
 export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: string) => T): T {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const wide = decodeWide(buffer, file);
-  const text = (wide ?? buffer.toString()).replace(/\r{1,2}\n|\r/g, "\n").replace(/^\uFEFF+/gm, "");
+  const exact = decodeWide(bytes, file) ?? decodeUtf8(bytes);
+  const text = (exact ?? new TextDecoder().decode(bytes))
+    .replace(/\r{1,2}\n|\r/g, "\n")
+    .replace(/^\uFEFF+/gm, "");
   const zero = text.indexOf("\0");
   if (zero >= 0) {
     const line = text.slice(0, zero).split("\n").length;
@@ -42,7 +44,7 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
       `line ${line} has zero bytes: the file is binary or partly UTF-16`,
     );
   }
-  if (wide !== undefined || isUtf8(buffer)) return parse(text);
+  if (exact !== undefined) return parse(text);
 
   // Replace each undecodable sequence with a marker that carries its line number through the
   // parser.
@@ -63,26 +65,42 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
   return result;
 }
 
+function decodeUtf8(bytes: Uint8Array): string | undefined {
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Decodes UTF-16 or UTF-32, and returns undefined for other encodings. Without a byte-order mark,
  * the encoding is detected as in YAML, from the zero bytes of a first character that is assumed to
  * be ASCII.
  */
-function decodeWide(bytes: Buffer, file: string): string | undefined {
-  const start = bytes.toString("hex", 0, 4);
+function decodeWide(bytes: Uint8Array, file: string): string | undefined {
+  const start = [...bytes.subarray(0, 4)]
+    .map((byte) => byte.toString(16).padStart(2, "0"))
+    .join("");
   const width = /^(0000feff|fffe0000|000000..|..000000)/.test(start) ? 4 : 2;
   if (width === 2 && !/^(feff|fffe|00..|..00)/.test(start)) return undefined;
   const isBigEndian = /^(00|feff)/.test(start);
   try {
     if (width === 2) {
-      const little = isBigEndian ? Buffer.from(bytes).swap16() : bytes;
+      // Node supports "utf-16be" only if it was built with full ICU data.
+      const little = isBigEndian ? new Uint8Array(bytes).map((_, at) => bytes[at ^ 1] ?? 0) : bytes;
       return new TextDecoder("utf-16le", { fatal: true }).decode(little);
     }
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    const points: number[] = [];
     let text = "";
     for (let at = 0; at < bytes.length; at += 4) {
-      text += String.fromCodePoint(isBigEndian ? bytes.readUInt32BE(at) : bytes.readUInt32LE(at));
+      // Appending each character separately would take many times the file's size in memory.
+      if (points.push(view.getUint32(at, !isBigEndian)) === 4096) {
+        text += String.fromCodePoint(...points.splice(0));
+      }
     }
-    return text;
+    return text + String.fromCodePoint(...points);
   } catch {
     throw new EncodingError(file, `it begins as UTF-${width * 8}, but is cut off or damaged`);
   }
