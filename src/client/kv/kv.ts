@@ -5,7 +5,7 @@ import type { Bytes } from "../bytes.ts";
 import type { CallOptions } from "../call-options.ts";
 import { callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
-import { invalidArgument } from "../errors.ts";
+import { hasReason, invalidArgument } from "../errors.ts";
 import { type DeleteOptions, deleteRules } from "./delete-options.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
@@ -98,12 +98,14 @@ export class Kv {
     for (let key = first; ; ) {
       const pageOptions = revision === undefined ? options : { ...options, revision };
       const request = rangeRequest({ key, rangeEnd }, { ...pageOptions, limit: pageSize.limit });
-      const response = await this.#caller.unary(
-        (rpc) => this.#caller.transport.kv.range(request, rpc),
-        "read",
-        options,
-        rangeRules,
-      );
+      const response = await this.#caller
+        .unary((rpc) => this.#caller.transport.kv.range(request, rpc), "read", options, rangeRules)
+        .catch((error: unknown) => {
+          // The size of the values is unknown in advance, so a page can exceed the message limit.
+          if (hasReason(error, "resourceExhausted") && pageSize.shrink()) return undefined;
+          throw error;
+        });
+      if (!response) continue;
       const last = response.kvs.at(-1);
       yield rangeResult(response, this.#keyspace);
       if (!response.more || !last) return;

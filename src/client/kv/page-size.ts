@@ -15,6 +15,13 @@ export class PageSize {
     return this.#limit;
   }
 
+  /** Lowers the limit after a page was too large. Returns false if it is already one key. */
+  shrink(): boolean {
+    if (this.#limit === 1) return false;
+    this.#limit = Math.ceil(this.#limit / 16);
+    return true;
+  }
+
   /** Adjusts the limit to the average pair size of a full page. */
   adjust(kvs: readonly KeyValue[]): void {
     let bytes = 0;
