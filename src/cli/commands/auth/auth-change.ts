@@ -4,10 +4,10 @@ import type { Auth } from "../../../client/auth.ts";
 import type { Client } from "../../../client/client.ts";
 import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
-import { readLines } from "../../cli-io.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import type { Revocation } from "../../../scheduler/control/lockout-warnings.ts";
+import { confirm } from "../../confirm.ts";
+import { badArguments } from "../../exit-code.ts";
 import type { CommandRun } from "../command-run.ts";
-import type { Revocation } from "./lockout-warnings.ts";
 
 export interface YesFlags {
   readonly yes?: boolean | undefined;
@@ -41,32 +41,17 @@ export function revokeAccess(
   sentence: string,
 ): Promise<void> {
   const change = async (auth: Auth, client: Client) => {
-    const { lockoutWarnings: whoIsCutOff } = await import("./lockout-warnings.ts");
-    const lines = await whoIsCutOff(client, revocation).catch((error) => {
+    const { lockoutWarnings } = await import("../../../scheduler/control/lockout-warnings.ts");
+    const lines = await lockoutWarnings(client, revocation).catch((error) => {
       if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
       // The warning is best effort. If the user lacks permission, the change itself reports that.
       return [];
     });
     for (const line of lines) run.cli.note(line);
-    if (lines.length > 0 && !revocation.yes) await confirm(run);
+    if (lines.length > 0 && !revocation.yes) await confirm(run.cli);
     return call(auth);
   };
   return changeAuth(run, change, sentence);
-}
-
-async function confirm({ cli }: CommandRun): Promise<void> {
-  const { stdin, stderr } = cli.io;
-  if (!stdin.isTTY || !stderr.isTTY) return;
-  stderr.write("Continue? [y/N] ");
-  for await (const answer of readLines(stdin)) {
-    if (/^y(es)?$/i.test(answer.trim())) return;
-    break;
-  }
-  throw new CommandError(
-    ExitCode.error,
-    "nothing was changed",
-    "pass --yes to skip the confirmation",
-  );
 }
 
 /** Returns the single name argument of a command such as `portal role delete`. */

@@ -2,14 +2,14 @@
 // the keys in the store. Agents and Transfers record the identity that they connect with. For
 // services and proxies only the registration is known, and other clients leave no trace.
 
-import type { Auth, Permission } from "../../../client/auth.ts";
-import type { Client } from "../../../client/client.ts";
-import { hasReason } from "../../../client/errors.ts";
-import { isOpenEnded, type WireRange } from "../../../client/kv/key-range.ts";
-import { ClientKeySource } from "../../../client/watch/key-source.ts";
-import { plannerElection, prefixes } from "../../../scheduler/model/keys.ts";
-import { accessRecordSchema } from "../../../scheduler/model/records.ts";
-import { recordOf, textOf } from "../../../scheduler/store/record.ts";
+import type { Auth, Permission } from "../../client/auth.ts";
+import type { Client } from "../../client/client.ts";
+import { hasReason } from "../../client/errors.ts";
+import { isOpenEnded, type WireRange } from "../../client/kv/key-range.ts";
+import { ClientKeySource } from "../../client/watch/key-source.ts";
+import { plannerElection, prefixes } from "../model/keys.ts";
+import { accessRecordSchema } from "../model/records.ts";
+import { recordOf, textOf } from "../store/record.ts";
 
 /**
  * The access being revoked: anonymous access, a user, a password or a role. A role
