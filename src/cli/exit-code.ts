@@ -4,7 +4,7 @@ export const ExitCode = {
   success: 0,
   error: 1,
   badConnection: 2,
-  /** `txn` or `watch` read invalid input from standard input. */
+  /** `txn`, `watch` or `import` read invalid input. */
   invalidInput: 3,
   /** A valid flag has an unsupported value. */
   badFeature: 4,

@@ -72,6 +72,16 @@ const commands: readonly Entry[] = [
       (await import("./commands/kv/lease-command.ts")).leaseCommand(cli, program),
   },
   {
+    names: ["export"],
+    register: async (cli, program) =>
+      (await import("./commands/kv/export-command.ts")).exportCommand(cli, program),
+  },
+  {
+    names: ["import"],
+    register: async (cli, program) =>
+      (await import("./commands/kv/import-command.ts")).importCommand(cli, program),
+  },
+  {
     names: ["compact", "compaction"],
     register: async (cli, program) =>
       (await import("./commands/kv/compact-command.ts")).compactCommand(cli, program),

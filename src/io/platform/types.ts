@@ -48,6 +48,8 @@ export interface Platform {
   interactiveShell(environment: Environment): string;
   /** Quotes a word, if necessary, for a command that users paste into their shell. */
   shellWord(word: string): string;
+  /** Whether the usual shell decodes redirected output with a legacy code page, as PowerShell does. */
+  readonly shellRecodesOutput: boolean;
   /** The suffix of the scripts that start `portal`, such as those that npm writes. */
   readonly launcherSuffix: string;
   /** Returns the arguments for `spawn` with which the program receives every word unchanged. */

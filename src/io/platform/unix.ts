@@ -15,6 +15,7 @@ export const unix = {
   interactiveShell: ({ SHELL }) => SHELL ?? "/bin/sh",
   shellWord: (word) =>
     /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`,
+  shellRecodesOutput: false,
   launcherSuffix: "",
   toSpawn: ({ command: [file = "", ...args], environment, directory }) => ({
     file,

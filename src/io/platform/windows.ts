@@ -37,6 +37,7 @@ export const windows: Platform = {
   interactiveShell: shellPath,
   // Double quotes are the only ones that both cmd.exe and PowerShell know.
   shellWord: (word) => (/^[\w+=:./\\-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`),
+  shellRecodesOutput: true,
   launcherSuffix: ".cmd",
   toSpawn,
 };
