@@ -82,6 +82,8 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
       page.getByText("Download").click(),
     ]);
     expect(await text(await download.createReadStream())).toMatch(/^needle\n1\n.*\n1000\n/s);
+    await page.getByLabel("Timestamps").check();
+    await expect.poll(shown).toMatch(/^\d{4}-\d\d-\d\dT[\d:.]+Z needle\n$/);
     await page.context().close();
   });
 

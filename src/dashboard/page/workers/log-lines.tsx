@@ -9,13 +9,15 @@ interface LogLinesProps {
   readonly name: string;
   readonly lines: readonly LogLine[];
   readonly search: string;
+  /** Whether the server has prefixed each line with its time. */
+  readonly hasTimestamps: boolean;
   /** The text to show while there are no lines. */
   readonly placeholder: string;
 }
 
 const followThresholdPx = 40;
 
-export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
+export function LogLines({ name, lines, search, hasTimestamps, placeholder }: LogLinesProps) {
   const box = useRef<HTMLPreElement>(null);
   const [isAtEnd, setAtEnd] = useState(true);
   // Cache each line's element. Up to ten times a second, a few lines are added to thousands of
@@ -23,7 +25,7 @@ export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
   const drawn = useMemo(() => new WeakMap<LogLine, ReturnType<typeof Line>>(), [search]);
   const draw = (line: LogLine) => {
     if (!drawn.has(line))
-      drawn.set(line, <Line key={line.id} name={name} search={search} text={line.text} />);
+      drawn.set(line, <Line key={line.id} {...{ name, search, hasTimestamps }} text={line.text} />);
     return drawn.get(line);
   };
   useLayoutEffect(() => {
@@ -57,7 +59,9 @@ function Line({
   name,
   text,
   search,
+  hasTimestamps,
 }: {
+  readonly hasTimestamps: boolean;
   readonly name: string;
   readonly text: string;
   readonly search: string;
@@ -65,7 +69,10 @@ function Line({
   // When the server merges several logs, it prefixes each line with its source.
   const end = text.startsWith(`${name}/`) ? text.indexOf(" | ") : -1;
   const source = end < 0 ? "" : text.slice(name.length + 1, end);
-  const own = end < 0 ? text : text.slice(end + 3);
+  const stamped = end < 0 ? text : text.slice(end + 3);
+  // The time is split off, so that a carriage return in the line does not overwrite it.
+  const time = (hasTimestamps && /^(?:[\d-]+T[\d:.]+Z|-) /.exec(stamped)?.[0]) || "";
+  const own = stamped.slice(time.length);
   // While searching, also show text that a carriage return overwrote, because the match may be
   // there.
   const shown = terminalText(search === "" ? own : own.replaceAll("\r", " "));
@@ -77,6 +84,7 @@ function Line({
         <span class="log-source">{withShortTimes(source.replace(" stderr", "")).trim()}</span>
       )}
       <span>
+        {time !== "" && <span class="muted">{time}</span>}
         {parts.map((part, index) => (index % 2 ? <mark key={`${index}`}>{part}</mark> : part))}
         {"\n"}
       </span>

@@ -3,6 +3,7 @@
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { LogSourceList, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Checkbox } from "../components/checkbox.tsx";
 import { Choice } from "../components/choice.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Notice } from "../components/notice.tsx";
@@ -38,6 +39,7 @@ const streamLabels: Readonly<Record<string, string>> = {
 
 export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   const { slot, stream = "", search = "" } = query;
+  const timestamps = query.timestamps === "true" ? "true" : "";
   const show = (change: Route["query"]) =>
     goTo(linkTo(["workers", name], { ...query, ...change }), true);
   const [typed, setTyped] = useState(search);
@@ -56,6 +58,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
     slot,
     stream,
     search,
+    timestamps,
     lines: maxLines,
     follow: String(follows),
   });
@@ -92,12 +95,22 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
           />
         )}
         <SearchField value={typed} onInput={setTyped} label="Search all logs" />
+        <Checkbox
+          isChecked={timestamps !== ""}
+          onChange={(isOn) => show({ timestamps: isOn ? "true" : "" })}
+        >
+          Timestamps
+        </Checkbox>
         <State
           log={log}
           follows={follows}
           isRunning={slot ? hasInstance(slot) : !!worker?.running}
         />
-        <a class="button" href={withQuery(address, { slot, stream, download: "true" })} download>
+        <a
+          class="button"
+          href={withQuery(address, { slot, stream, timestamps, download: "true" })}
+          download
+        >
           <Icon name="download" /> <span class="roomy">Download</span>
         </a>
       </div>
@@ -109,6 +122,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
         key={url}
         name={name}
         search={search}
+        hasTimestamps={timestamps !== ""}
         lines={log.lines}
         placeholder={log.state === "connecting" || log.problem ? "" : emptyText}
       />
