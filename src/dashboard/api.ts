@@ -33,6 +33,8 @@ export interface SignInRequest {
  * write.
  */
 export interface OwnPrefixesView {
+  /** Whether the user has the root role. */
+  readonly isRoot?: true;
   readonly prefixes: readonly string[];
   /**
    * Writable key ranges. The bounds are hexadecimal, which sorts in the same order as the keys.
@@ -84,7 +86,11 @@ export interface ClusterView {
   readonly clusterId: string;
   readonly revision: number;
   readonly members: readonly MemberView[];
-  readonly alarms: readonly { readonly member: string; readonly alarm: string }[];
+  readonly alarms: readonly {
+    readonly member: string;
+    readonly memberId: string;
+    readonly alarm: string;
+  }[];
   readonly intervalMs: number;
   readonly ticks: readonly ClusterTick[];
 }

@@ -30,6 +30,9 @@ const pageIds = [
   "events",
   "locks",
   "leases",
+  "users",
+  "roles",
+  "maintenance",
 ];
 
 describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {

@@ -3,9 +3,12 @@
 
 import { useEffect, useLayoutEffect, useMemo } from "preact/hooks";
 import type { SessionView } from "../api.ts";
+import { RolesPage } from "./access/roles-page.tsx";
+import { UsersPage } from "./access/users-page.tsx";
 import { AgentPage } from "./agents/agent-page.tsx";
 import { AgentsPage } from "./agents/agents-page.tsx";
 import { ClusterPage } from "./cluster/cluster-page.tsx";
+import { MaintenancePage } from "./cluster/maintenance-page.tsx";
 import { Empty } from "./components/empty.tsx";
 import { Help } from "./components/help.tsx";
 import { Menu } from "./components/menu.tsx";
@@ -99,6 +102,12 @@ function Page({ route: { path, query } }: { readonly route: Route }) {
       return <LeasesPage id={query.id} />;
     case "locks":
       return <LocksPage />;
+    case "users":
+      return <UsersPage />;
+    case "roles":
+      return <RolesPage />;
+    case "maintenance":
+      return <MaintenancePage />;
     default:
       return (
         <Empty title="Page not found">

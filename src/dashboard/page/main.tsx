@@ -9,6 +9,7 @@ import "./styles/components.css";
 import "./styles/pages.css";
 import "./styles/keys.css";
 import "./styles/scheduler.css";
+import "./styles/admin.css";
 import { App } from "./app.tsx";
 
 render(<App />, document.getElementById("app") as HTMLElement);

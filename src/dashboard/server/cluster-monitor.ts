@@ -221,7 +221,11 @@ function alarmsOf(all: readonly MonitoredMember[]): ClusterView["alarms"] {
     const [, id, alarm] = /memberID:(\d+) alarm:(\w+)/.exec(text) ?? [];
     if (id === undefined || alarm === undefined) continue;
     const member = all.find(({ member }) => String(member.id) === id)?.member.name ?? id;
-    found.set(`${id} ${alarm}`, { member, alarm: alarm.toLowerCase() });
+    found.set(`${id} ${alarm}`, {
+      member,
+      memberId: idText(BigInt(id)),
+      alarm: alarm.toLowerCase(),
+    });
   }
   return [...found.values()];
 }

@@ -48,7 +48,9 @@ test("names the member that is out of space", async () => {
     if (!isWritten) break;
   }
   const { alarms } = await monitor.view("", 0);
-  expect(alarms).toEqual([{ member: "small", alarm: "nospace" }]);
+  expect(alarms).toEqual([
+    { member: "small", memberId: expect.stringMatching(/^[0-9a-f]+$/), alarm: "nospace" },
+  ]);
   await monitor.close();
   await portal.close();
 });

@@ -14,7 +14,7 @@ const maxRoles = 50;
  */
 export async function readOwnPrefixes(client: Client, name: string): Promise<OwnPrefixesView> {
   const { roles } = await client.auth.userGet(name);
-  if (roles.includes("root")) return { prefixes: [""], writable: [{ from: "" }] };
+  if (roles.includes("root")) return { isRoot: true, prefixes: [""], writable: [{ from: "" }] };
   const found = await Promise.all(
     roles.slice(0, maxRoles).map((role) => client.auth.roleGet(role)),
   );

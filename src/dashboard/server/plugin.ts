@@ -8,11 +8,15 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/index.ts";
 import { HostGuard } from "../../scheduler/transfer/host-guard.ts";
 import { RequestTokens, rejectCrossSiteChange } from "../../scheduler/transfer/session.ts";
+import { accessRoutes } from "./access-routes.ts";
 import { bulkKeyRoutes } from "./bulk-key-routes.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
 import { clusterRoutes } from "./cluster-routes.ts";
+import { Downloads } from "./downloads.ts";
 import { fetchText } from "./fetch-text.ts";
+import { keyFileRoutes } from "./key-file-routes.ts";
 import { keyRoutes } from "./key-routes.ts";
+import { maintenanceRoutes } from "./maintenance-routes.ts";
 import { pageRoutes } from "./page-routes.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
@@ -74,6 +78,7 @@ export async function dashboardPlugin(
   const context: RouteContext = {
     client,
     tokens,
+    downloads: new Downloads(),
     hasScheduler: options.hasScheduler ?? true,
     tool: options.tool,
     monitor,
@@ -96,6 +101,9 @@ export async function dashboardPlugin(
   });
   await server.register(pageRoutes);
   await server.register(sessionRoutes, context);
+  await server.register(accessRoutes, context);
+  await server.register(maintenanceRoutes, context);
+  await server.register(keyFileRoutes, context);
   await server.register(clusterRoutes, context);
   await server.register(keyRoutes, context);
   await server.register(bulkKeyRoutes, context);

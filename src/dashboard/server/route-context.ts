@@ -4,11 +4,13 @@ import type { FastifyRequest } from "fastify";
 import type { Client } from "../../client/index.ts";
 import type { RequestTokens } from "../../scheduler/transfer/session.ts";
 import type { ClusterMonitor } from "./cluster-monitor.ts";
+import type { Downloads } from "./downloads.ts";
 import type { SecretKeys } from "./secret-keys.ts";
 
 export interface RouteContext {
   readonly client: Client;
   readonly tokens: RequestTokens;
+  readonly downloads: Downloads;
   readonly hasScheduler: boolean;
   readonly tool: string | undefined;
   readonly monitor: ClusterMonitor;

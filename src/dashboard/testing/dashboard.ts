@@ -37,11 +37,14 @@ export interface TestDashboard extends AsyncDisposable {
   listen(): Promise<string>;
 }
 
+/** The member keeps its data in memory unless `dataDir` is given. Snapshots need a directory. */
 export async function startTestDashboard(
   flags: PortalOptions["flags"] = {},
+  dataDir?: string,
 ): Promise<TestDashboard> {
   const endpoints = process.env.PORTAL_TEST_ENDPOINTS?.split(",");
-  const portal = endpoints ? undefined : await Portal.start({ memory: true, flags });
+  const storage = dataDir ? { dataDir } : { memory: true };
+  const portal = endpoints ? undefined : await Portal.start({ ...storage, flags });
   const client = new Client({
     endpoints: endpoints ?? portal?.endpoints ?? [],
     timeoutMs: patienceMs,

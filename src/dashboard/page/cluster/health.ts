@@ -12,7 +12,7 @@ export interface Health {
 
 const alarmMessages: Readonly<Record<string, string>> = {
   nospace:
-    "is out of space. If its disk is full, free some space. If it has reached its quota, the cluster rejects writes until you compact the store and run: portal alarm disarm",
+    "is out of space. If its disk is full, free some space. If it has reached its quota, the cluster rejects writes until you compact the store and disarm the alarm, both on the Maintenance page.",
   corrupt: "has data that differs from the other members. Replace this member.",
 };
 

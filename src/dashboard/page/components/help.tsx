@@ -8,7 +8,7 @@ const generalShortcuts: readonly Shortcut[] = [
   { keys: "/", text: "Search this page" },
   { keys: "j k", text: "Next or previous row" },
   { keys: "Enter", text: "Open the row" },
-  { keys: "n", text: "New key or worker" },
+  { keys: "n", text: "New key, worker, user or role" },
   { keys: "f", text: "Search keys and values" },
   { keys: "t", text: "Switch the theme" },
   { keys: "Esc", text: "Close or cancel" },

@@ -5,6 +5,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";
+import { ImportExport } from "../key-files/import-export.tsx";
 import { goTo, type Route } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
@@ -40,6 +41,7 @@ export function KeysPage({ query }: { readonly query: Route["query"] }) {
   return (
     <>
       <Header title="Keys">
+        <ImportExport prefix={prefix} onChanged={changed} />
         {mayWriteSome && (
           <>
             <button type="button" onClick={() => setDialog("upload")}>

@@ -2,7 +2,7 @@
 // that is broken JSON or YAML.
 
 import { useState } from "preact/hooks";
-import { CreateDialog } from "../components/create-dialog.tsx";
+import { FormDialog } from "../components/form-dialog.tsx";
 import { RequestFailure } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { canonicalKey } from "./key-listing.ts";
@@ -29,9 +29,9 @@ export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
     await putKey({ key, value: { text }, seen: undefined, onChanged }, `Created ${key}`);
     goTo(linkTo(["keys"], { prefix, key }));
   };
-  const action = isWarned ? "Create anyway" : undefined;
+  const action = isWarned ? "Create anyway" : "Create";
   return (
-    <CreateDialog title="New key" action={action} onCreate={create} onClose={onClose}>
+    <FormDialog title="New key" action={action} onSubmit={create} onClose={onClose}>
       <label>
         Key
         <input
@@ -47,6 +47,6 @@ export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
         Value
         <textarea name="value" rows={6} spellcheck={false} onInput={() => setWarned(false)} />
       </label>
-    </CreateDialog>
+    </FormDialog>
   );
 }

@@ -14,6 +14,8 @@ export interface Permissions {
   /** The readable prefixes, or undefined while they are unknown. */
   readonly prefixes: readonly string[] | undefined;
   readonly mayWriteSome: boolean;
+  /** Whether the user may do what requires the root role, or undefined while that is unknown. */
+  readonly mayAdminister: boolean | undefined;
   mayWrite(key: string): boolean;
 }
 
@@ -25,6 +27,7 @@ export function usePermissions(): Permissions {
   return {
     prefixes: value?.prefixes,
     mayWriteSome: writable.length > 0,
+    mayAdminister: value ? value.isRoot === true : url && !failure ? undefined : true,
     mayWrite(key) {
       const hex = Array.from(keyBytes(key) ?? [], (byte) =>
         byte.toString(16).padStart(2, "0"),

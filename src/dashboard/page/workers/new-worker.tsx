@@ -3,7 +3,7 @@
 
 import { useState } from "preact/hooks";
 import type { CreateRequest, WorkerView } from "../../../scheduler/transfer/api.ts";
-import { CreateDialog } from "../components/create-dialog.tsx";
+import { FormDialog } from "../components/form-dialog.tsx";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { showUndoToast } from "../lib/toasts.ts";
@@ -27,7 +27,7 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
     goTo(linkTo(["workers", field("name")]));
   };
   return (
-    <CreateDialog title="New worker" onCreate={create} onClose={onClose}>
+    <FormDialog title="New worker" action="Create" onSubmit={create} onClose={onClose}>
       <label>
         Name
         <input name="name" required autofocus spellcheck={false} placeholder="web" />
@@ -66,6 +66,6 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
           </label>
         )}
       </div>
-    </CreateDialog>
+    </FormDialog>
   );
 }

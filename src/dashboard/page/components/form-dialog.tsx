@@ -1,5 +1,4 @@
-// The form dialog shared by "New key" and "New worker". If creation fails, it stays open and shows
-// the error.
+// A dialog with a form. If the action fails, the dialog stays open and shows the error.
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
@@ -7,44 +6,53 @@ import { RequestFailure } from "../lib/request.ts";
 import { Dialog } from "./dialog.tsx";
 import { FailureNotice } from "./notice.tsx";
 
-interface CreateDialogProps {
+export interface FormDialogProps {
   readonly title: string;
-  /** The form fields. */
+  /** The label of the submit button. */
+  readonly action: string;
+  readonly isDestructive?: boolean | undefined;
+  readonly isDisabled?: boolean;
   readonly children: ComponentChildren;
   /**
-   * Creates the item, or rejects with a RequestFailure. `field` returns the value of the named
+   * Performs the action, or rejects with a RequestFailure. `field` returns the value of the named
    * input, or "" if there is none.
    */
-  readonly onCreate: (field: (name: string) => string) => Promise<void>;
+  readonly onSubmit: (field: (name: string) => string) => Promise<void>;
   readonly onClose: () => void;
-  /** The label of the submit button. The default is "Create". */
-  readonly action?: string | undefined;
 }
 
-export function CreateDialog(props: CreateDialogProps) {
-  const { title, children, onCreate, onClose, action = "Create" } = props;
+export function FormDialog(props: FormDialogProps) {
+  const { title, action, isDestructive, isDisabled, children, onSubmit, onClose } = props;
   const [failure, setFailure] = useState<RequestFailure>();
-  const create = async (event: SubmitEvent) => {
+  const [isBusy, setBusy] = useState(false);
+  const submit = async (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
+    setBusy(true);
     try {
-      await onCreate((name) => String(form.get(name) ?? ""));
+      await onSubmit((name) => String(form.get(name) ?? ""));
       onClose();
     } catch (error) {
       if (!(error instanceof RequestFailure)) throw error;
       setFailure(error);
+    } finally {
+      setBusy(false);
     }
   };
   return (
     <Dialog title={title} onClose={onClose}>
-      <form onSubmit={create}>
+      <form onSubmit={submit}>
         <FailureNotice failure={failure} />
         {children}
         <div class="dialog-buttons">
           <button type="button" onClick={onClose}>
             Cancel
           </button>
-          <button type="submit" class="primary">
+          <button
+            type="submit"
+            class={isDestructive ? "danger" : "primary"}
+            disabled={isBusy || isDisabled}
+          >
             {action}
           </button>
         </div>
