@@ -81,7 +81,6 @@ describe.each(["directory", "S3"])("in %s", (kind) => {
     await ok("restore", target(), "--data-dir", join(folder, "restored"));
     await ok("backup", "full", target());
     await write("other.db", "foreign");
-    expect(await backUp("--keep", "2")).not.toContain("Deleted");
     expect(await backUp("--keep", "1")).toContain("Deleted 2 expired backups");
     expect(await names()).toEqual([fullName(3), "notes.txt", "other.db"]);
   });

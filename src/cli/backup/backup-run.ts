@@ -136,6 +136,7 @@ async function keepBackingUp(
         if ((rounds === 0 && !isMonitored) || !(error instanceof CommandError)) throw error;
         failures += 1;
         run.cli.note(`${new Date().toISOString()} backup failed: ${error.message}; retrying`);
+        if (error.hint !== undefined) run.cli.note(`Hint: ${run.cli.spell(error.hint)}`);
       }
       await delay(systemClock, everyMs, signal);
     }

@@ -97,15 +97,17 @@ export class S3Bucket {
     try {
       return await this.#send("read", key, async (client, options) => {
         const response = await client.send(new GetObjectCommand(input), options);
-        const { ContentRange, ContentLength = 0, LastModified } = response;
-        const body = response.Body as Readable;
-        if (ContentLength > length || (start > 0 && ContentRange === undefined)) {
-          body.destroy();
-          const message = `cannot read ${this.#url(key)}: the server does not support ranges`;
+        const { ContentRange, ContentLength, LastModified } = response;
+        const sizeBytes = Number(ContentRange?.split("/")[1] ?? ContentLength);
+        if (!Number.isSafeInteger(sizeBytes)) {
+          (response.Body as Readable).destroy();
+          const message = `cannot read ${this.#url(key)}: the server does not report its size`;
           throw new CommandError(ExitCode.error, message);
         }
-        const sizeBytes = Number(ContentRange?.split("/")[1] ?? ContentLength);
-        const bytes = await readBody(body, Math.min(length, sizeBytes - start));
+        // HTTP allows a server to ignore the range and send the whole object.
+        const skip = ContentRange === undefined ? start : 0;
+        const wanted = Math.max(0, Math.min(length, sizeBytes - start));
+        const bytes = await readBody(response.Body as Readable, skip, wanted);
         return { bytes, sizeBytes, modifiedMs: LastModified?.getTime() };
       });
     } catch (error) {
@@ -216,6 +218,7 @@ export class S3Bucket {
     for (let attempt = 1; ; attempt++) {
       signal.throwIfAborted();
       const { client, region, server, secrets } = await this.#connect();
+      const signedOffsetMs = client.config.systemClockOffset;
       try {
         return await send(client, { abortSignal: signal });
       } catch (caught) {
@@ -224,14 +227,17 @@ export class S3Bucket {
         const error = caught as SdkError;
         const hasMoved = (regionIn(error) ?? region) !== region;
         if (hasMoved) this.#region = regionIn(error);
+        // The SDK adopts the server's time from every response, including a refusal.
+        const clockStepMs = Math.abs(client.config.systemClockOffset - signedOffsetMs);
+        const isCorrected = hasMoved || clockStepMs > minClockOffsetMs;
         if (error.name === "TimeoutError" && !error.code) attempt += attemptsPerStall - 1;
-        const isFinal = attempt >= maxAttempts || !(hasMoved || isTransient(error));
+        const isFinal = attempt >= maxAttempts || !(isCorrected || isTransient(error));
         const failure = new S3Error(`${verb} ${this.#url(key)}`, error, server, secrets);
         // A new client rereads the shared files, in which the credentials may have been replaced.
         const isRefused = isFinal && [400, 401, 403].includes(failure.status ?? 0);
         if (hasMoved || isRefused) this.#connection = undefined;
         if (isFinal) throw failure;
-        if (!hasMoved) await delay(systemClock, backoffDelayMs(backoff, attempt - 1), signal);
+        if (!isCorrected) await delay(systemClock, backoffDelayMs(backoff, attempt - 1), signal);
       } finally {
         this.#clockOffsetMs = client.config.systemClockOffset;
       }
@@ -287,16 +293,17 @@ class PageTokens {
   }
 }
 
-async function readBody(body: Readable, length: number): Promise<Buffer> {
+/** Keeps `length` bytes after the first `skip`, and stops reading if more follow. */
+async function readBody(body: Readable, skip: number, length: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafe(length);
-  let received = 0;
+  let at = -skip;
   for await (const chunk of body as AsyncIterable<Buffer>) {
-    chunk.copy(bytes, received);
-    received += chunk.length;
-    if (received > length) break;
+    if (at + chunk.length > 0) chunk.copy(bytes, Math.max(0, at), Math.max(0, -at));
+    at += chunk.length;
+    if (at > length) break;
   }
-  if (received === length) return bytes;
-  throw Object.assign(new Error("the response has the wrong length"), { code: "ECONNRESET" });
+  if (at >= length) return bytes;
+  throw Object.assign(new Error("the response is too short"), { code: "ECONNRESET" });
 }
 
 function md5(bytes: Buffer): string {

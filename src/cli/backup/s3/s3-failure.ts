@@ -7,7 +7,7 @@ import { CommandError, ExitCode } from "../../exit-code.ts";
 export interface SdkError extends Error {
   readonly code?: string;
   readonly Region?: string;
-  readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
+  readonly $metadata?: { readonly httpStatusCode?: number };
   readonly $response?: { readonly statusCode?: number; readonly headers?: Record<string, string> };
 }
 
@@ -18,7 +18,7 @@ export class S3Error extends CommandError {
   readonly status: number | undefined;
 
   constructor(action: string, error: SdkError, server: string, secrets: readonly string[]) {
-    const cause = redact(describe(error, server), secrets);
+    const cause = describe(error, redact(error.message, secrets), server);
     super(ExitCode.error, `cannot ${action}: ${cause}`, hintFor(error));
     this.reason = error.name;
     this.status = statusOf(error);
@@ -40,7 +40,7 @@ const transientReasons = new Set([
 const certificateCode = /CERT|SELF_SIGNED|UNABLE_TO_/;
 
 export function isTransient(error: SdkError): boolean {
-  if (transientReasons.has(error.name) || error.$metadata?.clockSkewCorrected) return true;
+  if (transientReasons.has(error.name)) return true;
   const status = statusOf(error) ?? 0;
   if (status >= 300) return status === 408 || status === 429 || (status >= 500 && status !== 501);
   // The connection failed, or a successful response was cut off.
@@ -69,14 +69,14 @@ function statusOf(error: SdkError): number | undefined {
   return error.$metadata?.httpStatusCode ?? error.$response?.statusCode;
 }
 
-function describe(error: SdkError, server: string): string {
+function describe(error: SdkError, message: string, server: string): string {
   const status = statusOf(error);
   if (error.name === "TimeoutError" && !error.code) return `the connection to ${server} stalled`;
   if (status === undefined || error.code !== undefined) {
-    return `the connection to ${server} failed: ${error.message || error.code}`;
+    return `the connection to ${server} failed: ${message || error.code}`;
   }
-  const isS3Error = !/^(Error|Unknown|\d+)$/.test(error.name);
-  return `${server} responded with status ${status}${isS3Error ? `, ${error.name}: ${error.message}` : ""}`;
+  const isS3Error = /^(?!Error$|Unknown)[a-z][\w.]{0,60}$/i.test(error.name);
+  return `${server} responded with status ${status}${isS3Error ? `, ${error.name}: ${message}` : ""}`;
 }
 
 function redact(text: string, secrets: readonly string[]): string {

@@ -192,6 +192,11 @@ describe("a request", () => {
     expect(await failureOf(list())).toContain("stalled");
   });
 
+  test("gets its range from a server that sends the whole object", async () => {
+    mock.fault = () => ({ status: 200, body: contents });
+    expect(await download()).toEqual(contents);
+  });
+
   test("is not repeated after a refusal", async () => {
     expect(await failureOf(list("s3://other/p"))).toMatch(/NoSuchBucket.*\n.*create the bucket/);
     expect(mock.requests).toHaveLength(1);
@@ -202,6 +207,8 @@ describe("a request", () => {
     mock.clockOffsetMs = -5 * 3_600_000;
     await upload();
     expect(Math.round((storage.nowMs() - Date.now()) / 3_600_000)).toBe(-5);
+    // One request learns the region and the time, and the next finds that the name is free.
+    expect(mock.count("get")).toBe(2);
   });
 
   test("that fails does not make a backup look damaged", async () => {
