@@ -146,9 +146,13 @@ export class S3Storage implements Storage {
     let isFinished = false;
     try {
       const tags: string[] = Array.from({ length: Math.ceil(sizeBytes / partBytes) });
+      // Reusing the buffers keeps the peak memory from depending on the garbage collector.
+      const spare: Buffer[] = [];
       await forEachConcurrently([...tags.keys()], maxPartsInFlight, async (index) => {
-        const bytes = await readAt(file, index * partBytes, partBytes);
+        const buffer = spare.pop() ?? Buffer.allocUnsafe(partBytes);
+        const bytes = buffer.subarray(0, await file.read(buffer, index * partBytes));
         tags[index] = await bucket.putPart(upload, index + 1, bytes);
+        spare.push(buffer);
       });
       isFinished = await bucket.finishUpload(upload, tags, replaces);
       return isFinished;

@@ -53,7 +53,7 @@ export class MockS3 {
   accessKeyId = testKeys.id;
   clockOffsetMs = 0;
   pageSize = 2;
-  readonly #server: Server = createServer((request, response) => {
+  readonly #server: Server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     this.#serve(request, response).catch(() => response.destroy());
   });
 
