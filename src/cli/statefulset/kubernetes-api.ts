@@ -32,6 +32,7 @@ export interface KubernetesApiOptions {
   readonly accountDir: string;
   readonly statefulSet: string;
   readonly configMap: string;
+  readonly timeoutMs: number;
 }
 
 interface ApiObject {
@@ -41,7 +42,6 @@ interface ApiObject {
   readonly data?: Readonly<Record<string, string | undefined>>;
 }
 
-const timeoutMs = 3000;
 /** A ConfigMap holds at most 1 MiB. */
 const maxReplyBytes = 2 * 1024 * 1024;
 
@@ -85,7 +85,7 @@ export class KubernetesApi implements ControlPlane {
   }
 
   async #call(group: string, resource: string, patch?: object): Promise<ApiObject> {
-    const { host, port, accountDir } = this.#options;
+    const { host, port, accountDir, timeoutMs } = this.#options;
     const signal = AbortSignal.timeout(timeoutMs);
     try {
       // The kubelet rotates the token, so the files are read for every request.

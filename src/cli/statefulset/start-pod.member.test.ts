@@ -79,16 +79,19 @@ describe("the pods of a StatefulSet", () => {
     await set.start(1, 2);
     await settled(3);
     set.api.count = 1;
-    await set.stop(0, 1, 2);
-    await set.start(0);
+    await Promise.all([set.stop(1, 2), set.stop(0).then(() => set.start(0))]);
     expect(await settled(1)).toEqual(one);
     await hasKey(0);
   });
 
-  it("keep their members through a pause and an outage of the API server", async () => {
+  it("keep their members through an unsafe scale-down and an API outage", async () => {
+    set.leaveTimeoutMs = 300;
     const voters = await install(3);
-    set.api.count = 0;
-    await set.stop(0, 1, 2);
+    await set.stop(0);
+    set.api.count = 1;
+    await expect.poll(() => set.logOf(1) + set.logOf(2)).toContain("too few running members");
+    await set.stop(1, 2);
+    set.api.count = 3;
     set.api.isDown = true;
     await set.start(0, 1, 2);
     expect(await settled(3)).toEqual(voters);
@@ -175,7 +178,7 @@ describe("the pods of a StatefulSet", () => {
     await setPassword("first");
     set.rootPasswordFile = file;
     await set.start(0);
-    await logs(0, "enabled authentication");
+    expect(set.logOf(0)).toContain("enabled authentication");
     await expect(call(0, (client) => client.get("key"))).rejects.toThrow("user name is empty");
 
     await set.stop(0);
@@ -186,11 +189,11 @@ describe("the pods of a StatefulSet", () => {
     const log = () => set.logOf(0) + set.logOf(1);
     expect(log()).not.toMatch(/enabled authentication|changed the password/);
 
-    await setPassword("second\n");
+    await setPassword("rotated-secret\n");
     await expect.poll(log).toContain("contains a line break");
-    await setPassword("second");
-    await hasKey(1, "second");
-    expect(log()).not.toContain("second");
+    await setPassword("rotated-secret");
+    await hasKey(1, "rotated-secret");
+    expect(log()).not.toContain("rotated-secret");
   });
 
   it("do not found a cluster with an unusable password", async () => {

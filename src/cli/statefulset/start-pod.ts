@@ -136,16 +136,14 @@ class PodStart {
         signal.throwIfAborted();
         try {
           const launch = await this.#tryAdmission(volume, network, status);
-          if (launch === undefined) {
-            await delay(clock, intervalMs / 2, signal);
-            continue;
+          if (launch !== undefined) {
+            await this.#volume.discardMember();
+            return launch;
           }
-          await this.#volume.discardMember();
-          return launch;
         } catch (error) {
           status.report(errorText(error));
-          await delay(clock, intervalMs, signal);
         }
+        await delay(clock, intervalMs / 2, signal);
       }
     } finally {
       await network.close();
@@ -207,8 +205,14 @@ class PodStart {
     const peerExtension: PeerExtension = {
       ...this.#reporting(() => (opened ? stateOf(opened.replica) : { kind: "starting" })),
       checkIdentity,
-      onOpened: (replica, network) => {
+      onOpened: async (replica, network) => {
         opened = { replica, network };
+        if (replica.raftStatus().role !== "leader") return;
+        // A founded or restored cluster gets its users before any client can connect. After a
+        // failure, the reconciler tries again and logs the cause.
+        const rootUser = this.#rootUserOf(replica);
+        await rootUser?.ensure().catch(() => undefined);
+        await rootUser?.close();
       },
     };
     // A learner whose pod is down must not use up the only place for learners.
@@ -228,13 +232,9 @@ class PodStart {
   }
 
   #supervise(server: RunningServer, replica: Replica, network: PeerNetwork): RunningServer {
-    const { config, rootPasswordFile: passwordFile } = this.#options;
     const { controlPlane, clock } = this.#dependencies;
     const log = this.#log;
-    const rootUser =
-      passwordFile === ""
-        ? undefined
-        : new RootUser({ passwordFile, bcryptCost: config.auth.bcryptCost }, { replica, log });
+    const rootUser = this.#rootUserOf(replica);
     const dependencies = { replica, network, controlPlane, rootUser, clock, log };
     const reconciler = new Reconciler(this.#options, dependencies);
     const failure = Promise.race([server.failure, reconciler.failure]);
@@ -246,6 +246,13 @@ class PodStart {
       await server.close();
     };
     return { ...server, failure, close };
+  }
+
+  #rootUserOf(replica: Replica): RootUser | undefined {
+    const { config, rootPasswordFile: passwordFile } = this.#options;
+    if (passwordFile === "") return undefined;
+    const { bcryptCost } = config.auth;
+    return new RootUser({ passwordFile, bcryptCost }, { replica, log: this.#log });
   }
 
   #reporting(state: () => PodState | Promise<PodState>): PeerExtension {

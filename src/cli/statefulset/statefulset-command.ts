@@ -18,6 +18,7 @@ import { podNamesOf } from "./pod-names.ts";
 import { startPod } from "./start-pod.ts";
 
 const intervalMs = 2000;
+const apiTimeoutMs = 5000;
 
 export const statefulSetFlags = {
   configMap: text(
@@ -90,7 +91,7 @@ function podStarter(
     refuseBootstrapSettings(config);
     const names = podNamesOf(config.member.name, config.member.peerUrls);
     const { statefulSet } = names;
-    const api = { ...flags, host, port: Number(port || 443), statefulSet };
+    const api = { ...flags, host, port: Number(port || 443), statefulSet, timeoutMs: apiTimeoutMs };
     return startPod(
       { ...flags, config, names, intervalMs },
       { controlPlane: new KubernetesApi(api), disk: systemDisk, clock: systemClock, log, signal },

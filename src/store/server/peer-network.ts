@@ -43,8 +43,11 @@ export interface PeerExtension {
   answer(): Promise<PeerHttpReply>;
   /** Called before the member contacts any peer. If it throws, the start fails with that error. */
   readonly checkIdentity?: ((identity: TransportIdentity) => void) | undefined;
-  /** Called once the member is open, which can be long before it has a quorum. */
-  onOpened?(replica: Replica, network: PeerNetwork): void;
+  /**
+   * Called once the member is open, which can be long before it has a quorum. The client listeners
+   * open after it has resolved.
+   */
+  onOpened?(replica: Replica, network: PeerNetwork): Promise<void>;
 }
 
 export class PeerNetwork {

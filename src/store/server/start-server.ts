@@ -147,7 +147,7 @@ export async function startServer(
       versions: services.versions,
       isDowngrading: () => replica.downgrade.enabled,
     });
-    if (components.network) options.peerExtension?.onOpened?.(replica, components.network);
+    if (components.network) await options.peerExtension?.onOpened?.(replica, components.network);
     const metrics = components.network?.metrics;
     if (metrics !== undefined) {
       const { memberId } = replica;

@@ -27,6 +27,7 @@ export class TestSet {
   readonly api = new FakeControlPlane();
   readonly folder: string;
   rootPasswordFile = "";
+  leaveTimeoutMs = Number.POSITIVE_INFINITY;
   readonly #ports: readonly number[];
   readonly #pods = new Map<number, Pod>();
 
@@ -111,9 +112,9 @@ export class TestSet {
     const write = (line: string) => void lines.push(line);
     const log = createLogger({ level: "info", format: "json", write, now: () => 0 });
     const starting = new AbortController();
-    const { rootPasswordFile, api: controlPlane } = this;
+    const { rootPasswordFile, leaveTimeoutMs, api: controlPlane } = this;
     const server = startPod(
-      { config, names, rootPasswordFile, intervalMs: 100, leaveTimeoutMs: 100_000 },
+      { config, names, rootPasswordFile, intervalMs: 100, leaveTimeoutMs },
       { controlPlane, disk: systemDisk, clock: systemClock, log, signal: starting.signal },
     );
     this.#pods.set(own, { starting, server, lines });

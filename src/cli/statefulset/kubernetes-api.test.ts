@@ -1,0 +1,71 @@
+import { once } from "node:events";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { createServer, type Server } from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { makeCertificate } from "../../store/peer/testing/certificates.ts";
+import { KubernetesApi } from "./kubernetes-api.ts";
+
+let server: Server;
+let accountDir: string;
+let api: KubernetesApi;
+let reply: readonly [status: number, body: object];
+let received: { line: string; token: string | undefined; body: string };
+
+beforeAll(async () => {
+  const pair = await makeCertificate("api");
+  accountDir = await mkdtemp(join(tmpdir(), "portal-account-"));
+  for (const [name, data] of Object.entries({ "ca.crt": pair.cert, token: "a", namespace: "shop" }))
+    await writeFile(join(accountDir, name), data);
+  server = createServer(pair, async (request, response) => {
+    const { method, url, headers } = request;
+    received = {
+      line: `${method} ${url}`,
+      token: headers.authorization,
+      body: await text(request),
+    };
+    response.writeHead(reply[0]).end(JSON.stringify(reply[1]));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const names = { statefulSet: "db", configMap: "db-cluster" };
+  api = new KubernetesApi({ host: "127.0.0.1", port, accountDir, ...names, timeoutMs: 120_000 });
+});
+
+afterAll(async () => {
+  server.close().closeAllConnections();
+  await rm(accountDir, { recursive: true });
+});
+
+test("reads an omitted count as zero, with the current token", async () => {
+  await writeFile(join(accountDir, "token"), "rotated\n");
+  reply = [200, { spec: {} }];
+  expect(await api.replicas()).toBe(0);
+  const line = "GET /apis/apps/v1/namespaces/shop/statefulsets/db/scale";
+  expect(received).toEqual({ line, token: "Bearer rotated", body: "" });
+});
+
+test("writes the record on the condition that it is unchanged", async () => {
+  const data = { clusterId: "ffffffffffffffff", recoverFrom: "db-2\n" };
+  reply = [200, { metadata: { resourceVersion: "7" }, data }];
+  const record = await api.readRecord();
+  expect(record).toEqual({ clusterId: 2n ** 64n - 1n, recoverFrom: "db-2", version: "7" });
+  await api.writeRecord({ ...record, recoverFrom: undefined });
+  expect(received.line).toBe("PATCH /api/v1/namespaces/shop/configmaps/db-cluster");
+  expect(JSON.parse(received.body)).toEqual({
+    metadata: { resourceVersion: "7" },
+    data: { clusterId: data.clusterId, recoverFrom: null },
+  });
+});
+
+test.each([
+  ["a missing ConfigMap", 404, { message: "not found" }, "status 404: not found"],
+  ["a refusal", 403, { message: "forbidden" }, "Cannot read configmaps/db-cluster"],
+  ["a malformed id", 200, { data: { clusterId: "none" } }, "is not a hexadecimal id"],
+])("does not take %s for an empty record", async (_, status, body, message) => {
+  reply = [status, body];
+  await expect(api.readRecord()).rejects.toThrow(message);
+});
