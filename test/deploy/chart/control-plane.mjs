@@ -23,7 +23,7 @@ export async function eventually(attempt) {
       return await attempt();
     } catch (error) {
       if (performance.now() > deadline) throw error;
-      await sleep(300);
+      await sleep(500);
     }
   }
 }

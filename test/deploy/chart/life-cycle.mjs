@@ -138,7 +138,7 @@ const steps = {
     await write("installed");
     firstIds = await settled(3);
     clusterId = await recordedId();
-    await assert.rejects(client(["get", "greeting"], []), /permission denied/);
+    await eventually(() => assert.rejects(client(["get", "greeting"], []), /permission denied/));
   },
 
   async "grows to five members without restarting a pod"() {
@@ -188,8 +188,8 @@ const steps = {
 
   async "restores the scheduled backup into a new cluster"() {
     await write("backed up");
-    const { revision } = JSON.parse(await client(["get", "greeting", "-w", "json"])).header;
-    await backedUp(revision);
+    const reply = await eventually(() => client(["get", "greeting", "-w", "json"]));
+    await backedUp(JSON.parse(reply).header.revision);
     await helm("uninstall", "portal");
     await eventually(() => assert.equal(kubelet.pods.size, 0));
     const members = "labelSelector=app.kubernetes.io/component=member";
@@ -202,7 +202,7 @@ const steps = {
   async "rolls a pod while growing from one member to three, and resumes the backups"() {
     const [uid] = uidsOf(1);
     const [id] = await settled(1);
-    await release("replicas=3");
+    await release("replicas=3,backup.volume.directory=after-restore");
     await eventually(() => assert.notEqual(uidsOf(1)[0], uid));
     assert.equal((await settled(3))[0], id);
     await backedUp(1_000_000_000);
