@@ -107,18 +107,14 @@ class ServiceResolver implements Resolver {
   }
 
   #endpoints(): ResolvedEndpoint[] {
-    return [...this.#view.under(this.#prefix).values()].flatMap((entry) =>
-      toResolved(entry, this.#prefix),
-    );
+    return [...this.#view.under(this.#prefix).values()].flatMap(toResolved);
   }
 }
 
-function toResolved({ key, value }: Entry, prefix: string): ResolvedEndpoint[] {
+function toResolved({ value }: Entry): ResolvedEndpoint[] {
   const endpoint = decodeEndpoint(value);
   if (endpoint === undefined) return [];
   const { address, metadata } = endpoint;
-  // The endpoints of "shop/orders" are also under the prefix of "shop".
-  if (key.slice(prefix.length).endsWith(`/${address}`)) return [];
   return [{ address, weight: weightOf(endpoint), attributes: { metadata } }];
 }
 

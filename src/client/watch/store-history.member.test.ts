@@ -41,6 +41,17 @@ test.each([
   },
 );
 
+test("a watch survives a reconnect after the application has overwritten a delivered value", async () => {
+  await using portal = await storeWith(["secret"]);
+  await using link = await FaultyLink.to(portal.endpoints[0]);
+  await using client = new Client({ endpoints: link.address });
+  const events = client.watch("key", { startRevision: 2 })[Symbol.asyncIterator]();
+  (await events.next()).value?.kv.value.fill(0);
+  link.cut();
+  await portal.client.put("key", "next");
+  expect((await events.next()).value?.kv.text).toBe("next");
+});
+
 test("a watch on a future revision survives a reconnect after a compaction", async () => {
   await using portal = await storeWith(["a", "b"]);
   await using link = await FaultyLink.to(portal.endpoints[0]);

@@ -32,10 +32,16 @@ export class StoreHistory {
     // Proxies omit the cluster ID from the responses that they create themselves.
     this.#clusterId ||= header?.clusterId ?? 0n;
     this.#revision = Math.max(this.#revision, header?.revision ?? 0);
-    if (kv && kv.modRevision > (this.#witness?.modRevision ?? 0)) this.#witness = kv;
+    if (kv === undefined || kv.modRevision <= (this.#witness?.modRevision ?? 0)) return;
+    // Copy the bytes, because the application receives the same arrays and may modify them.
+    const { key, modRevision, value } = kv;
+    this.#witness = { key: Buffer.from(key), modRevision, value: value && Buffer.from(value) };
   }
 
-  recordResponse({ header, events, fragment }: WatchResponse): void {
+  recordResponse({ header, events, fragment, created }: WatchResponse): void {
+    // When etcd's proxy confirms a watch itself, it reports the watch's start revision, which the
+    // store may not have reached.
+    if (created && !header?.clusterId) return;
     // Only the last change of a revision is certain to be its result. A deletion has no create revision.
     const kv = fragment ? undefined : events.at(-1)?.kv;
     this.record({ header, kv: kv?.createRevision ? kv : undefined });
@@ -51,10 +57,14 @@ export class StoreHistory {
    * Resolves to an error if the store no longer has the recorded history. `watchedKey` is any key
    * that the client may read. Rejects if the store cannot be read.
    */
-  async verify(caller: Caller, watchedKey: Uint8Array): Promise<RolledBackError | undefined> {
+  async verify(
+    caller: Caller,
+    watchedKey: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<RolledBackError | undefined> {
     const [reached, witness] = [this.#revision, this.#witness];
     const read = (request: Parameters<typeof caller.transport.kv.range>[0]) =>
-      caller.unary((rpc) => caller.transport.kv.range(request, rpc), "read");
+      caller.unary((rpc) => caller.transport.kv.range(request, rpc), "read", { signal });
     const { header } = await read({ key: watchedKey, countOnly: true });
     if (header === undefined) return undefined;
     const rolledBack = (why: string) => new RolledBackError(header.revision, why);

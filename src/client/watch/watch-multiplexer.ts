@@ -46,8 +46,8 @@ export class WatchMultiplexer {
   #history = new StoreHistory();
   /** The watches whose position belongs to `#history`, because the server has created them once. */
   readonly #positioned = new WeakSet<Subscription>();
-  /** Identifies the verification in progress. */
-  #verification: object | undefined;
+  /** Cancels the verification in progress, whose retries would otherwise outlive the stream. */
+  #verification: AbortController | undefined;
   /** True while the stream is open and watches may be created on it. */
   #isReady = false;
   #isProgressRequested = false;
@@ -117,14 +117,18 @@ export class WatchMultiplexer {
 
   /** Fails the watches that have a position if the store has lost the history that they followed. */
   async #verify(): Promise<void> {
-    const verification = {};
+    const verification = new AbortController();
     this.#verification = verification;
     const history = this.#history;
     const first = this.#all().find((subscription) => this.#positioned.has(subscription));
     const key = first?.createRequest().key;
     let failure: unknown;
     const rollback = await history
-      .verify(this.#caller, key?.length ? (key as Uint8Array) : Uint8Array.of(0))
+      .verify(
+        this.#caller,
+        key?.length ? (key as Uint8Array) : Uint8Array.of(0),
+        verification.signal,
+      )
       .catch((error: unknown) => {
         failure = error;
       });
@@ -153,6 +157,7 @@ export class WatchMultiplexer {
 
   #interrupt(failure: unknown): void {
     this.#isReady = false;
+    this.#verification?.abort();
     this.#verification = undefined;
     this.#live.clear();
     this.#ids.clear();

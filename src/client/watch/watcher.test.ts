@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
+import { patience } from "../../base/testing/patience.ts";
 import type { CallOptions } from "../../rpc/grpc/types.ts";
 import {
   type DeepPartial,
@@ -46,8 +47,8 @@ function watchServer(storeRevision = 1_000) {
   return { transport, stream, streams };
 }
 
-const created = (watchId: number, revision: number) =>
-  WatchResponse.fromPartial({ watchId, created: true, header: { revision } });
+const created = (watchId: number, revision: number, clusterId = 1n) =>
+  WatchResponse.fromPartial({ watchId, created: true, header: { revision, clusterId } });
 
 const put = (watchId: number, key: string, revision: number) =>
   WatchResponse.fromPartial({
@@ -114,16 +115,17 @@ test("resumes an idle watch from its creation or its last progress notification"
 });
 
 test.each([
-  ["continues on a lagging member", 20, "a@21"],
-  ["fails on a store that was rolled back", 12, "RolledBackError"],
-])("%s", async (_, storeRevision, outcome) => {
+  ["continues on a lagging member", 20, 1n, "a@21"],
+  ["fails on a store that was rolled back", 12, 1n, "RolledBackError"],
+  ["does not take the revision in a proxy's confirmation for the store's", 12, 0n, "a@21"],
+])("%s", async (_, storeRevision, clusterId, outcome) => {
   const server = watchServer(storeRevision);
   const { client, close } = testClient(server.transport);
   const watcher = client.watch("a");
   const events = take(watcher[Symbol.asyncIterator](), 1).catch((error: Error) => [error.name]);
   const first = await server.stream(0);
   await first.written(1);
-  first.respond(created(0, 20));
+  first.respond(created(0, 20, clusterId));
   await watcher.ready;
   first.fail(new StatusError(Status.UNAVAILABLE, "gone"));
   const second = await server.stream(1);
@@ -131,6 +133,25 @@ test.each([
   second.respond(created(0, 12));
   second.respond(put(0, "a", 21));
   expect(await events).toEqual([outcome]);
+  await close();
+});
+
+test("stops checking for a rollback when the last watch is cancelled", async () => {
+  const server = watchServer();
+  const signals: (AbortSignal | undefined)[] = [];
+  const { kv } = fakeTransport({
+    kv: { range: (_, options) => new Promise(() => signals.push(options?.signal)) },
+  });
+  const { client, close } = testClient({ ...server.transport, kv });
+  const watcher = client.watch("a");
+  const first = await server.stream(0);
+  await first.written(1);
+  first.respond(created(0, 20));
+  await watcher.ready;
+  first.fail(new StatusError(Status.UNAVAILABLE, "gone"));
+  await server.stream(1);
+  watcher.cancel();
+  await expect.poll(() => signals.map((signal) => signal?.aborted), patience).toEqual([true]);
   await close();
 });
 
