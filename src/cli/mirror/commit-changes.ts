@@ -1,6 +1,7 @@
 // Commits changes to a store in one transaction, and splits it if the server's limits are lower
 // than the defaults. Committing is idempotent.
 
+import { orderedWrite } from "../../client/call-options.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import { op } from "../../client/kv/operation.ts";
@@ -26,7 +27,7 @@ export async function commitChanges(
         : destination
             .txn()
             .do(...changes.map((change) => step(change, leaseFor)))
-            .commit({ repeatable: true }),
+            .commit(orderedWrite),
     );
   } catch (error) {
     if (changes.length === 1 || !isOverLimit(error)) throw error;
@@ -41,9 +42,9 @@ function commitOne(
   change: Change,
   leaseFor: (lease: bigint) => bigint | undefined,
 ): Promise<unknown> {
-  if (change.kind === "delete") return destination.delete(change.key, { repeatable: true });
+  if (change.kind === "delete") return destination.delete(change.key, orderedWrite);
   const lease = leaseFor(change.lease);
-  const options = { repeatable: true, ...(lease !== undefined && { lease }) };
+  const options = { ...orderedWrite, ...(lease !== undefined && { lease }) };
   return destination.put(change.key, change.value, options);
 }
 

@@ -98,7 +98,7 @@ export class Caller {
   ): Promise<Response> {
     const options = rules.read(rawOptions);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
-    let repeatable = kind === "read" || (options.repeatable ?? false);
+    const repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
     let lastFailure: StatusError | undefined;
@@ -107,6 +107,7 @@ export class Caller {
       if (this.closed)
         throw new ClosedError("Client", { notExecuted: lastFailure?.notExecuted ?? true });
       let token: string | undefined;
+      let isLeftBehind = false;
       try {
         token = options.token ?? this.#tokens?.current;
         if (token === undefined && this.#tokens)
@@ -116,8 +117,8 @@ export class Caller {
         return await failover.track(() => call(rpc), {
           patienceMs: patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY),
           shouldResend: () => {
-            repeatable &&= options.shouldResend?.() ?? true;
-            return repeatable;
+            isLeftBehind = !repeatable || options.shouldResend?.() === false;
+            return !isLeftBehind;
           },
         });
       } catch (error) {
@@ -133,7 +134,9 @@ export class Caller {
         if (lastFailure && error.notExecuted && error.code === Status.DEADLINE_EXCEEDED)
           throw toPortalError(lastFailure);
         retries ??= this.#newRetries();
-        if (!retries.allows(error, repeatable)) throw toPortalError(error);
+        // A silent member may still execute this attempt, unless the member has answered it after all.
+        const mayRepeat = repeatable && (!isLeftBehind || error.message.startsWith("etcdserver:"));
+        if (!retries.allows(error, mayRepeat)) throw toPortalError(error);
         const { signal } = options;
         // Once an attempt may have been executed, no later failure may claim the opposite.
         if (lastFailure?.notExecuted !== false || !error.notExecuted) lastFailure = error;
