@@ -124,6 +124,14 @@ describe("portal:/// and etcd:/// targets", () => {
     await instance.stop();
   });
 
+  test("include every record under the service's prefix, as in Go", async () => {
+    const instance = await startInstance("zoned/eu");
+    const resolvers = channelResolvers(portal.client);
+    await using channel = new Channel("portal:///zoned", { resolvers });
+    expect(await ask(channel)).toBe(instance.port);
+    await instance.stop();
+  });
+
   test("fail calls with the cause when the store is unreachable", async () => {
     const resolvers = channelResolvers(portal.client);
     const read = vi.spyOn(portal.client.kv, "pages").mockImplementation(() => {
