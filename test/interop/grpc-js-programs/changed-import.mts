@@ -75,5 +75,13 @@ export function createTransport(): GrpcTransport {
   return new GrpcTransport({ host, channelCredentials, callOptions: { credentials } });
 }
 
+/** A hand-written channel need not implement getChannelzRef, but callers can use it without a check. */
+export function wrap(channel: Omit<grpc.ChannelInterface, "getChannelzRef">): number {
+  const wrapped = new grpc.Client(host, grpc.credentials.createInsecure(), {
+    channelOverride: channel,
+  });
+  return wrapped.getChannel().getChannelzRef().id;
+}
+
 client.close();
 server.forceShutdown();

@@ -5,7 +5,7 @@ import { setMaxListeners } from "node:events";
 import type { ChannelState, Encoding } from "../../grpc/types.ts";
 import { type ChannelzRef, channelzIdOf } from "../channelz.ts";
 import { CompressionAlgorithms, ConnectivityState, Propagate } from "../constants.ts";
-import type { Deadline } from "../definitions.ts";
+import type { Deadline, Untyped } from "../definitions.ts";
 import { type ChannelOptions, numberOf } from "../options.ts";
 import type { ServerSurfaceCall } from "../server/surface-calls.ts";
 import { isEmpty } from "./call-credentials.ts";
@@ -15,7 +15,10 @@ import { shareTransport, type TransportShare } from "./shared-transport.ts";
 import { parseChannelTarget } from "./targets.ts";
 
 /** The channel methods that a client uses. Channel pools also implement this interface. */
-export type ChannelInterface = Pick<Channel, keyof Channel>;
+export interface ChannelInterface extends Omit<Channel, "getChannelzRef"> {
+  /** An implementation may omit this method. It is untyped so that callers need not check for it. */
+  getChannelzRef?: Untyped;
+}
 
 /** A logical connection to a target, which several clients can share. */
 export class Channel {
