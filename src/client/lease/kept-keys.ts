@@ -55,8 +55,8 @@ const rules = clientOptionRules<KeptKeysOptions>("KeptKeys", {
 
 /** Stays below etcd's default limit of 128 operations per transaction. */
 const maxTxnOperations = 100;
-/** Maximum time to wait for an unreachable store when revoking a lease. */
-const maxRevokeMs = 5_000;
+/** Maximum time to wait for an unreachable store when revoking a lease or finishing the last writes. */
+const maxCleanupMs = 5_000;
 
 /**
  * A set of keys that exist while this object is open and its process is alive.
@@ -84,7 +84,10 @@ export class KeptKeys implements AsyncDisposable {
   #hasStrayWrite = false;
   /** Replaced leases, which are revoked once all keys are attached to the current one. */
   readonly #replacedLeases: Lease[] = [];
+  /** Cancels the writes that `close` has stopped waiting for. */
+  readonly #givenUp = new AbortController();
   readonly #writeOptions: CallOptions = {
+    signal: this.#givenUp.signal,
     repeatable: true,
     shouldResend: () => {
       this.#hasStrayWrite = true;
@@ -154,7 +157,10 @@ export class KeptKeys implements AsyncDisposable {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timer?.cancel();
+    // Writes are retried until the client's time limit, which may be long or infinite.
+    const limit = this.#clock.setTimer(maxCleanupMs, () => this.#givenUp.abort());
     await this.#writeQueue.run(async () => {
+      limit.cancel();
       if (this.#lease !== undefined) this.#replacedLeases.push(this.#lease);
       this.#lease = undefined;
       await this.#revokeReplaced();
@@ -219,7 +225,7 @@ export class KeptKeys implements AsyncDisposable {
   async #revokeReplaced(): Promise<void> {
     for (const lease of this.#replacedLeases.splice(0)) {
       // After one TTL the lease has expired anyway.
-      const signal = AbortSignal.timeout(Math.min(this.#ttlMs, maxRevokeMs));
+      const signal = AbortSignal.timeout(Math.min(this.#ttlMs, maxCleanupMs));
       await cleanUpQuietly(() => lease.revoke({ signal }));
     }
   }
@@ -241,7 +247,7 @@ export class KeptKeys implements AsyncDisposable {
   }
 
   async #acquireLease(): Promise<Lease> {
-    const lease = await this.#client.lease({ ttlMs: this.#ttlMs });
+    const lease = await this.#client.lease({ ttlMs: this.#ttlMs, signal: this.#givenUp.signal });
     this.#lease = lease;
     lease.onLost((error) => {
       if (this.#lease !== lease) return;
