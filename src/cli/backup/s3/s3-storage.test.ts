@@ -166,6 +166,12 @@ describe("an upload", () => {
     expect([await upload(), await upload()]).toEqual([true, false]);
   });
 
+  test("needs no right to read, and still keeps existing objects", async () => {
+    mock.fault = ({ operation }) =>
+      operation === "get" ? refusal(403, "AccessDenied") : undefined;
+    expect([await upload(), await upload()]).toEqual([true, false]);
+  });
+
   test("is cleaned up only if it is an obsolete or old backup in this very folder", async () => {
     const keys = [name, "full-000000000009.db", "full-000000000008.db", "video.db", `q/${name}`];
     for (const [index, key] of keys.entries()) {

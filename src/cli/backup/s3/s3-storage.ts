@@ -137,7 +137,7 @@ export class S3Storage implements Storage {
   async #upload(file: DiskFile, path: string, replaces: boolean): Promise<boolean> {
     const { bucket, key } = this.#locate(path);
     // Some servers ignore the condition of a write, and others check it only after the last part.
-    if (!replaces && (await bucket.read(key, 0, 1)) !== undefined) return false;
+    if (!replaces && (await isKnownToExist(bucket, key))) return false;
     const sizeBytes = await file.size();
     const { partBytes: minPartBytes = defaultPartBytes } = this.#options;
     const partBytes = Math.max(minPartBytes, Math.ceil(sizeBytes / maxParts));
@@ -168,6 +168,16 @@ export class S3Storage implements Storage {
       this.#buckets.get(name) ?? new S3Bucket(name, this.#options, this.#closing.signal);
     this.#buckets.set(name, bucket);
     return { bucket, key };
+  }
+}
+
+/** S3 denies the read of a missing object unless the credentials may also list the bucket. */
+async function isKnownToExist(bucket: S3Bucket, key: string): Promise<boolean> {
+  try {
+    return (await bucket.read(key, 0, 1)) !== undefined;
+  } catch (error) {
+    if (error instanceof S3Error && error.reason === "AccessDenied") return false;
+    throw error;
   }
 }
 
