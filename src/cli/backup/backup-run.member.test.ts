@@ -6,7 +6,9 @@ import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 import { fullName, incrementName } from "./backup-names.ts";
+import { readBackup } from "./read-backups.ts";
 import { MockS3, refusal } from "./s3/testing/mock-s3.ts";
+import { localStorage } from "./storage.ts";
 
 const prefix = "s3://bucket/prod";
 const hourMs = 3_600_000;
@@ -211,6 +213,30 @@ test("a snapshot that is restored into the backup directory does not count as ne
   await ok("backup", backups);
   await ok("restore", backups, "--to", "2", "--snapshot", join(backups, "old.db"));
   expect((await restored(backups, "--to", "2999-01-01T00:00:00Z")).revision).toBe(3);
+});
+
+test("a restore finds an ended lease in an earlier increment, without holding all lists", async () => {
+  const [backups, dataDir] = [join(folder, "backups"), join(folder, "restored")];
+  const { client } = portal;
+  await ok("backup", backups);
+  const { id } = await client.leases.grant({ ttlMs: hourMs });
+  await client.put("leased", "value", { lease: id });
+  await ok("backup", backups);
+  await client.put("key", "second value");
+  await client.leases.revoke(id);
+  await ok("backup", backups);
+  const file = { storage: localStorage, path: join(backups, incrementName(2, 3)) };
+  expect(Object.keys(await readBackup(file))).toEqual([
+    "path",
+    "header",
+    "end",
+    "sha256",
+    "sizeBytes",
+  ]);
+  await ok("restore", backups, "--to", "4", "--data-dir", dataDir);
+  const copy = await Portal.start({ dataDir, flags: { "unsafe-no-fsync": "true" } });
+  members.push(copy);
+  expect((await copy.client.leases.timeToLive(id)).grantedTtlMs).toBe(hourMs);
 });
 
 test.each([

@@ -150,7 +150,6 @@ describe("chains", () => {
         previous: { kind: "full", file: previous, sha256: previous, time: "2026-01-01T00:00:00Z" },
       }),
     },
-    leases: [],
     end: { revision, time: `2026-01-01T00:01:${revision % 60}Z`, changes: 1, authRevision: 1 },
     sha256,
     sizeBytes: 1,

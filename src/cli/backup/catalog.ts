@@ -60,10 +60,8 @@ export class Catalog {
 
   #remember(file: StoredFile, result: Backup | DamagedBackup): Backup | DamagedBackup {
     if ("error" in result && !file.mayBeForeign) this.#warn(result.error.message);
-    // Only a restore needs the leases, of which each increment may list thousands.
-    const kept = "leases" in result ? { ...result, leases: [] } : result;
-    this.#known.set(keyOf(file), kept);
-    return kept;
+    this.#known.set(keyOf(file), result);
+    return result;
   }
 }
 

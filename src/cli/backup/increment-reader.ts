@@ -51,10 +51,13 @@ export interface IncrementRow {
 export interface IncrementInfo {
   readonly path: string;
   readonly header: IncrementHeader;
-  readonly leases: readonly BackupLease[];
   readonly end: IncrementEnd;
   readonly sha256: string;
   readonly sizeBytes: number;
+}
+
+export interface IncrementWithLeases extends IncrementInfo {
+  readonly leases: readonly BackupLease[];
 }
 
 /**
@@ -80,7 +83,7 @@ export async function readIncrement(
   disk: Disk,
   path: string,
   onRow: (row: IncrementRow) => void | Promise<void> = () => {},
-): Promise<IncrementInfo> {
+): Promise<IncrementWithLeases> {
   const file = await openBackup(disk, path);
   try {
     return await new IncrementReader(path, file, onRow).read();
@@ -116,7 +119,7 @@ class IncrementReader {
     this.#onRow = onRow;
   }
 
-  async read(): Promise<IncrementInfo> {
+  async read(): Promise<IncrementWithLeases> {
     const sizeBytes = await this.#file.size();
     const magic = await this.#bytes(0, incrementMagic.length);
     if (!magic.equals(incrementMagic))

@@ -13,7 +13,7 @@ import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Chain } from "./chain.ts";
 import { withDatabase } from "./full-backup.ts";
-import { decodeRowKey } from "./increment-format.ts";
+import { type BackupLease, decodeRowKey } from "./increment-format.ts";
 import { BackupError, readIncrement } from "./increment-reader.ts";
 
 export interface MergedBackup {
@@ -92,12 +92,14 @@ class Merge {
     const bucket = this.#writer.bucket(Bucket.key);
     await this.#copyHistory(bucket);
     let authIsOlder = false;
+    let lastLeases: readonly BackupLease[] | undefined;
     for (const { path, sha256 } of chain.increments) {
       const facts = await this.#addIncrement(bucket, path);
       if (facts.sha256 !== sha256) throw new BackupError(`${path} changed while it was being read`);
       authIsOlder ||= facts.end.authRevision > chain.full.authRevision;
+      lastLeases = facts.leases;
     }
-    const unknownLeases = await this.#writeLeases();
+    const unknownLeases = await this.#writeLeases(lastLeases);
     for (const name of this.#file.bucketNames()) {
       const text = name.toString("latin1");
       if (text !== Bucket.key && text !== Bucket.lease) await this.#copyBucket(text);
@@ -148,28 +150,32 @@ class Merge {
     else this.#leaseOfKey.set(key, lease);
   }
 
-  /** Writes the lease bucket. Returns the number of leases that no backup recorded. */
-  async #writeLeases(): Promise<number> {
-    const { increments } = this.#request.chain;
+  /**
+   * Writes the lease bucket, given the last increment's leases. Returns the number of leases that no
+   * backup recorded.
+   */
+  async #writeLeases(lastLeases: readonly BackupLease[] | undefined): Promise<number> {
     const fullBackupLeases = new Map<bigint, Buffer>();
     for await (const batch of this.#file.scan(Bucket.lease)) {
       for (let i = 0; i < batch.count; i++) {
         fullBackupLeases.set(batch.key(i).readBigInt64BE(0), Buffer.from(batch.value(i)));
       }
     }
-    const recorded = increments.map(
-      ({ leases }) =>
-        new Map(
-          leases.map(({ id, ttlSeconds }) => [signed(id), encodeLease(signed(id), ttlSeconds)]),
-        ),
+    const rows = new Map(
+      lastLeases?.map(({ id, ttlSeconds }) => [signed(id), encodeLease(signed(id), ttlSeconds)]) ??
+        fullBackupLeases,
     );
-    const rows = new Map(recorded.at(-1) ?? fullBackupLeases);
+    const missing = new Set([...this.#leaseOfKey.values()].filter((id) => !rows.has(id)));
+    // The earlier increments are read again, because their leases together may not fit in memory.
+    for (const { path } of this.#request.chain.increments.slice(0, -1).reverse()) {
+      if (missing.size === 0) break;
+      for (const { id, ttlSeconds } of (await readIncrement(this.#disk, path)).leases) {
+        if (missing.delete(signed(id))) rows.set(signed(id), encodeLease(signed(id), ttlSeconds));
+      }
+    }
     let unknown = 0;
-    for (const id of new Set(this.#leaseOfKey.values())) {
-      if (rows.has(id)) continue;
-      const earlier = [...recorded.map((list) => list.get(id)), fullBackupLeases.get(id)].find(
-        (row) => row,
-      );
+    for (const id of missing) {
+      const earlier = fullBackupLeases.get(id);
       if (earlier === undefined) unknown += 1;
       rows.set(id, earlier ?? encodeLease(id, unknownLeaseTtlSeconds));
     }

@@ -40,11 +40,12 @@ export async function readBackup(
   options = { verify: false },
 ): Promise<Backup | DamagedBackup> {
   try {
-    return await storage.read<Backup>(path, async (disk) =>
-      (await isIncrement(disk, path))
-        ? readIncrement(disk, path)
-        : readFullBackup(disk, path, options),
-    );
+    return await storage.read<Backup>(path, async (disk) => {
+      if (!(await isIncrement(disk, path))) return readFullBackup(disk, path, options);
+      // Every increment lists all leases, and a folder may hold tens of thousands of increments.
+      const { leases: _, ...info } = await readIncrement(disk, path);
+      return info;
+    });
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
     return { path, error };

@@ -26,7 +26,6 @@ function after(parent: Backup, revision: number, name?: string, clusterId = "c")
     sha256: `${parent.sha256} ${path}`,
     header: { format: 1, clusterId, since, previous },
     end: { revision, time: timeOf(revision), changes: 1, authRevision: 1 },
-    leases: [],
     sizeBytes: 1,
   };
 }
