@@ -4,7 +4,7 @@
 
 import { createRequire } from "node:module";
 import { basename } from "node:path";
-import { heapFlags, memoryLimitMiB } from "../io/runtime/heap-flags.ts";
+import { executableHeapFlags, memoryLimitMiB } from "../io/runtime/heap-flags.ts";
 import { ChunkLoader } from "./chunk-loader.ts";
 import { CodeCache } from "./code-cache.ts";
 import { installation, ownProgramFlag } from "./executable-installation.ts";
@@ -17,7 +17,7 @@ const resumed = resumeAfterRestart();
 const command = resumed ?? [process.argv0, ...process.argv.slice(2)];
 const program = chooseProgram(basename(command[0] ?? ""), process.argv);
 if (!resumed && program === "main" && servingCommands.includes(process.argv[2] ?? ""))
-  restartWithFlags(heapFlags(memoryLimitMiB(), process.env.NODE_OPTIONS), command);
+  restartWithFlags(executableHeapFlags(memoryLimitMiB(), process.env.NODE_OPTIONS), command);
 
 new ChunkLoader(
   { folder: process.execPath },

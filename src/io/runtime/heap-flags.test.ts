@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { heapFlags, memoryLimitMiB } from "./heap-flags.ts";
+import { executableHeapFlags, heapFlags, memoryLimitMiB } from "./heap-flags.ts";
 
 const sizesAt = (limitMiB: number, nodeOptions?: string) =>
   heapFlags(limitMiB, nodeOptions).map((flag) => Number(flag.split("=")[1]));
@@ -20,6 +20,14 @@ test.each([64, 128, 256, 300, 512, 1024, 4095])("fits the heap into a limit of %
 test("leaves out the sizes that NODE_OPTIONS sets", () => {
   expect(sizesAt(256, "--max_old_space_size=200")).toEqual([8, 32]);
   expect(sizesAt(256, "--no-warnings --max-semi-space-size=4")).toEqual([32, 128]);
+});
+
+test("the executable overrides its built-in young generation with the user's", () => {
+  expect(executableHeapFlags(256)).toEqual(heapFlags(256));
+  expect(executableHeapFlags(4096, "--no-warnings --max_semi_space_size=4")).toEqual([
+    "--initial-old-space-size=96",
+    "--max-semi-space-size=4",
+  ]);
 });
 
 const mebibytes = (count: number) => `${count * 1024 * 1024}\n`;

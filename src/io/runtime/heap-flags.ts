@@ -24,6 +24,15 @@ export function heapFlags(limitMiB: number, nodeOptions = ""): string[] {
 }
 
 /**
+ * Returns the flags for the executable. Its built-in size of the young generation takes precedence
+ * over NODE_OPTIONS, so the user's size is repeated as a flag.
+ */
+export function executableHeapFlags(limitMiB: number, nodeOptions = ""): string[] {
+  const chosen = nodeOptions.replaceAll("_", "-").match(/--max-semi-space-size=\d+/g) ?? [];
+  return [...heapFlags(limitMiB, nodeOptions), ...chosen];
+}
+
+/**
  * Returns the lowest memory limit of this process's cgroup and its ancestors, or Infinity. Under
  * cgroup v1, a container sees the host's path for its cgroup but has it mounted as the root, which
  * the walk also reaches.
