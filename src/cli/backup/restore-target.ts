@@ -45,7 +45,7 @@ export function chooseTarget(
       ExitCode.error,
       "no full backup found",
       name === undefined
-        ? "increments need the full backup that starts their chain; for a stopped member's data directory, use `portal snapshot restore`"
+        ? "check the directory or S3 prefix, which must hold the full backup that starts a chain; for a stopped member's data directory, use `portal snapshot restore`"
         : "--chain takes the name of a full backup, as `portal backup verify` lists it",
     );
   }
