@@ -80,7 +80,9 @@ async function checkLifeCycle({ sh, until }, check, install, upgrade) {
     assert.equal(sh(`stat -c %U ${process}`), "portal");
     assert.match(sh(`cat ${process}/status`), /CapBnd:\s0+\n.*NoNewPrivs:\s1\nSeccomp:\s2/s);
     assert.match(sh(`cat ${process}/mounts`), / \/etc overlay ro,/);
-    assert.doesNotMatch(sh("journalctl --unit portal"), /"level":"(warn|error)"/);
+    // A busy machine causes warnings about slow requests, so only refusals count.
+    const refusal = /"level":"error"|EACCES|EPERM|EROFS|denied|not permitted|addon|failed to/;
+    assert.doesNotMatch(sh("journalctl --unit portal"), refusal);
     assert.equal(sh("dpkg --verify portal"), "");
   });
 

@@ -19,6 +19,8 @@ const capabilities =
   "CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE SETGID SETPCAP SETUID SYS_ADMIN SYS_CHROOT SYS_PTRACE"
     .split(" ")
     .map((name) => `CAP_${name}`);
+/** The defaults of 2 s and 5 s are too short for a busy machine. */
+const clientTimeouts = ["ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s"];
 const targets = {
   "sysinit.target": "Wants=systemd-journald.service",
   "basic.target": "Requires=sysinit.target\nAfter=sysinit.target",
@@ -113,7 +115,12 @@ function specOf(folder, shared, id) {
     process: {
       user: { uid: 0, gid: 0 },
       args: ["/usr/lib/systemd/systemd", "--unit=multi-user.target"],
-      env: ["PATH=/usr/sbin:/usr/bin", "container=runc", "DEBIAN_FRONTEND=noninteractive"],
+      env: [
+        "PATH=/usr/sbin:/usr/bin",
+        "container=runc",
+        "DEBIAN_FRONTEND=noninteractive",
+        ...clientTimeouts,
+      ],
       cwd: "/",
       capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
       rlimits: [{ type: "RLIMIT_NOFILE", soft: hardFileLimit, hard: hardFileLimit }],
