@@ -7,6 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import { addressToBind } from "../../io/dns/host-names.ts";
 import { MetricRegistry, metricsContentType } from "../../store/api/metrics/metric-registry.ts";
+import { bindHost } from "../../store/config/bind-host.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 
 export interface LastBackup {
@@ -47,7 +48,7 @@ export function backupMetrics(status: () => BackupStatus): MetricRegistry {
 
 /** Serves /metrics with the text that `expose` resolves to, and /livez. */
 export async function serveMetrics(
-  { host, port }: HostPort,
+  address: HostPort,
   expose: () => Promise<string>,
 ): Promise<Disposable & { readonly url: string }> {
   const server = createServer(async (request, response) => {
@@ -57,7 +58,10 @@ export async function serveMetrics(
     response.setHeader("content-type", metricsContentType).end(await expose());
   });
   try {
-    await once(server.listen({ host: await addressToBind(host), port }), "listening");
+    // As for a member, 0.0.0.0 includes IPv6, which is all that some pods have.
+    await bindHost(address, async ({ host, port }) => {
+      await once(server.listen({ host: await addressToBind(host), port }), "listening");
+    });
   } catch (error) {
     const message = `cannot serve metrics: ${errorText(error)}`;
     throw new CommandError(ExitCode.error, message, "choose another address for --listen-metrics");
