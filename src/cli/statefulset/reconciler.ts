@@ -12,7 +12,7 @@ import { ConfigError } from "../../store/config/config-error.ts";
 import type { Replica } from "../../store/member/replica-types.ts";
 import type { PeerNetwork } from "../../store/server/peer-network.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
-import type { ControlPlane } from "./kubernetes-api.ts";
+import type { ClusterRecord, ControlPlane } from "./kubernetes-api.ts";
 import { type Change, isSurplus, type MemberView, nextChange } from "./next-change.ts";
 import { ordinalOf, ordinalsOf, type PodNames } from "./pod-names.ts";
 import { probePods } from "./pod-state.ts";
@@ -120,7 +120,7 @@ export class Reconciler {
       () => this.#rootStatus.report(undefined),
       (error: unknown) => this.#rootStatus.report(errorText(error)),
     );
-    await this.#checkRecord();
+    await this.#cancelRecovery(await this.#checkRecord());
     const replicas = await controlPlane.replicas();
     const term = replica.raftTerm;
     const members = this.#members();
@@ -139,18 +139,34 @@ export class Reconciler {
     return change !== undefined || members.some((one) => one.isLearner && one.isConnected);
   }
 
-  /** The leader fills an empty record, which follows a restore or a reinstall over old volumes. */
-  async #checkRecord(): Promise<void> {
+  /**
+   * The leader fills an empty record, which follows a restore or a reinstall over old volumes.
+   * Resolves to the record as it was read.
+   */
+  async #checkRecord(): Promise<ClusterRecord> {
     const { replica, controlPlane } = this.#dependencies;
     const { clusterId } = replica;
     const record = await controlPlane.readRecord();
     if (record.clusterId === undefined) {
-      if (!this.#isLeader()) return;
+      if (!this.#isLeader()) return record;
       await controlPlane.writeRecord({ ...record, clusterId });
     } else if (record.clusterId !== clusterId) {
       throw new ForeignVolumeError(clusterId, record.clusterId);
     }
     this.#isRecorded = true;
+    return record;
+  }
+
+  /**
+   * A cluster with a quorum needs no recovery. If the request stayed in the record, the next
+   * restart of the named pod would remove all other members and lose their newest writes.
+   */
+  async #cancelRecovery(record: ClusterRecord): Promise<void> {
+    const { replica, controlPlane, log } = this.#dependencies;
+    if (record.recoverFrom === undefined) return;
+    await replica.readIndexAsync();
+    await controlPlane.writeRecord({ ...record, recoverFrom: undefined });
+    log.warn("cleared recoverFrom, because the cluster has a quorum", { pod: record.recoverFrom });
   }
 
   async #apply(change: Exclude<Change, { kind: "keep" }>): Promise<void> {

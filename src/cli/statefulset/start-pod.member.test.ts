@@ -16,11 +16,15 @@ const range = (count: number) => Array.from({ length: count }, (_, ordinal) => o
 
 /** Waits until each of the first `count` pods knows exactly those pods as voters. */
 async function settled(count: number): Promise<Record<string, bigint>> {
-  for (const ordinal of range(count)) {
-    const names = async () => Object.keys(await set.votersAt(ordinal)).sort();
+  let voters: Record<string, bigint> = {};
+  for (const ordinal of range(count).reverse()) {
+    const names = async () => {
+      voters = await set.votersAt(ordinal);
+      return Object.keys(voters).sort();
+    };
     await expect.poll(names).toEqual(range(count).map((one) => `db-${one}`));
   }
-  return set.votersAt(0);
+  return voters;
 }
 
 async function call<Result>(
@@ -125,6 +129,23 @@ describe("the pods of a StatefulSet", () => {
     await settled(3);
     await hasKey(0);
     expect(set.api.record.recoverFrom).toBeUndefined();
+  });
+
+  it("cancel a recovery that the cluster does not need", async () => {
+    await install(1);
+    set.api.edit({ recoverFrom: "db-0" });
+    await logs(0, "cleared recoverFrom");
+    expect(set.api.record).toMatchObject({ clusterId: expect.any(BigInt), recoverFrom: undefined });
+  });
+
+  it("refuse to run a member at another peer URL", async () => {
+    await install(1);
+    await set.stop(0);
+    await rename(set.volumeOf(0), set.volumeOf(1));
+    await expect(set.start(1)).rejects.toThrow(`${set.peerUrlOf(0)}, not ${set.peerUrlOf(1)}`);
+    await rename(set.volumeOf(1), set.volumeOf(0));
+    await set.start(0);
+    await hasKey(0);
   });
 
   it("do not found over the volumes of an uninstalled release", async () => {

@@ -9,6 +9,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { ConfigError } from "../../store/config/config-error.ts";
 import type { ServerConfig } from "../../store/config/server-config.ts";
 import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
 import { clusterIdOf, memberIdOf } from "../../store/member/membership/identity.ts";
@@ -206,6 +207,7 @@ class PodStart {
       ...this.#reporting(() => (opened ? stateOf(opened.replica) : { kind: "starting" })),
       checkIdentity,
       onOpened: async (replica, network) => {
+        this.#checkPeerUrl(replica);
         opened = { replica, network };
         if (replica.raftStatus().role !== "leader") return;
         // A founded or restored cluster gets its users before any client can connect. After a
@@ -229,6 +231,20 @@ class PodStart {
     }
     const { replica, network } = opened as NonNullable<typeof opened>;
     return this.#supervise(server, replica, network);
+  }
+
+  /**
+   * Throws if the other members know this one under another URL. It could still become ready over
+   * its outgoing connections, so a rolling update would continue until no member can be reached.
+   */
+  #checkPeerUrl(replica: Replica): void {
+    const { names } = this.#options;
+    const url = names.peerUrlOf(names.own);
+    const known = replica.members().find(({ ID }) => ID === replica.memberId)?.peerURLs;
+    if (known === undefined || known.includes(url)) return;
+    throw new ConfigError(`the volume's member has the peer URL ${known.join()}, not ${url}`, {
+      hint: "Peer TLS and the cluster domain cannot change, so roll back the release. If the volume is another pod's, delete its claim and then this pod.",
+    });
   }
 
   #supervise(server: RunningServer, replica: Replica, network: PeerNetwork): RunningServer {
