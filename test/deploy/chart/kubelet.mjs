@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { chownSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { apiHost, apiPort, ip } from "./control-plane.mjs";
+import { apiHost, apiPort, eventually, ip } from "./control-plane.mjs";
 
 /** Mounts each pair of arguments before "--", hides the test's files, and runs the rest. */
 const enterContainer = `set -e
@@ -146,7 +146,8 @@ export class Kubelet {
   /** Returns a volume's directory. A claim that is deleted and created again gets an empty one. */
   async #volume({ metadata, spec }, { name, secret, persistentVolumeClaim }) {
     const claimPath = `/persistentvolumeclaims/${persistentVolumeClaim?.claimName}`;
-    const claim = persistentVolumeClaim && (await this.#call("GET", claimPath));
+    // A controller with a stale cache can create the pod before it creates the claim again.
+    const claim = persistentVolumeClaim && (await eventually(() => this.#call("GET", claimPath)));
     const files = secret ? await this.#secret(secret.secretName) : {};
     const chosen = secret?.items?.map(({ key, path }) => [path, files[key]]);
     const id = claim ? claim.metadata.uid : `${metadata.uid}-${name}`;
