@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
 import { Client } from "../../client/index.ts";
 import { Portal } from "../../portal.ts";
@@ -16,9 +16,12 @@ const get = async <Body>(url: string) => (await dashboard.request("GET", url)).b
 
 test("lists every member with samples from its metrics", async () => {
   const { client, prefix } = dashboard;
-  const first = await get<ClusterView>("/api/cluster");
-  expect(first.members.filter(({ isLeader }) => isLeader)).toHaveLength(1);
-  for (const member of first.members) expect(member.status?.version).toMatch(/^\d+\.\d+\.\d+/);
+  // A member has no status until it responds to one of the monitor's polls in time.
+  await vi.waitFor(async () => {
+    const { members } = await get<ClusterView>("/api/cluster");
+    expect(members.filter(({ isLeader }) => isLeader)).toHaveLength(1);
+    for (const member of members) expect(member.status?.version).toMatch(/^\d+\.\d+\.\d+/);
+  }, patience);
   const beat = setInterval(() => client.put(`${prefix}beat`, "1").catch(() => {}), 20);
   await expect
     .poll(
@@ -47,10 +50,11 @@ test("names the member that is out of space", async () => {
     const isWritten = await client.put(`fill/${index}`, "x".repeat(10_000)).catch(() => undefined);
     if (!isWritten) break;
   }
-  const { alarms } = await monitor.view("", 0);
-  expect(alarms).toEqual([
-    { member: "small", memberId: expect.stringMatching(/^[0-9a-f]+$/), alarm: "nospace" },
-  ]);
+  await expect
+    .poll(async () => (await monitor.view("", 0)).alarms)
+    .toEqual([
+      { member: "small", memberId: expect.stringMatching(/^[0-9a-f]+$/), alarm: "nospace" },
+    ]);
   await monitor.close();
   await portal.close();
 });
