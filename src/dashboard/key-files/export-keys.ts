@@ -31,6 +31,8 @@ export interface ExportChunk {
   readonly count: number;
 }
 
+/** A page of large values is split, because its text could exceed the heap or a string's limit. */
+const maxChunkLength = 1024 * 1024;
 /** Matches any control character except tab, CR and LF. */
 const controlCharacter = /[^\P{Cc}\t\r\n]/u;
 const invisibleCharacters = /[\p{C}\p{Zl}\p{Zp}]/gu;
@@ -59,12 +61,17 @@ export async function* exportKeys(
       totals = { revision: options.revision || revision, count };
       text = `{"format": "${formatName}", "version": ${formatVersion}, "revision": ${totals.revision}, ${field("prefix", prefix, escaped)}, "keys": [`;
     }
-    for (const { key, value, lease } of kvs) {
+    let start = 0;
+    for (const [index, { key, value, lease }] of kvs.entries()) {
+      if (text.length > maxChunkLength) {
+        yield { text, kvs: kvs.slice(start, index), ...totals };
+        [text, start] = ["", index];
+      }
       const leased = lease === 0n ? "" : ', "leased": true';
       text += `${separator}  {${field("key", key, escaped)}, ${field("value", value, escaped)}${leased}}`;
       separator = ",\n";
     }
-    yield { text: more ? text : `${text}\n]}\n`, kvs, ...totals };
+    yield { text: more ? text : `${text}\n]}\n`, kvs: kvs.slice(start), ...totals };
   }
 }
 

@@ -81,6 +81,17 @@ test("an export shrinks a page that exceeds the client's message limit", async (
   expect(parse(await exportText("wide/", {}, small)).entries).toHaveLength(40);
 });
 
+test("an export splits a page of large values into chunks", async () => {
+  await importFile(fileOf(numbered("large/", 5, "x".repeat(600_000))));
+  const [texts, counts]: [string[], number[]] = [[], []];
+  for await (const { text, kvs } of exportKeys(client, Buffer.from("large/"))) {
+    texts.push(text);
+    counts.push(kvs.length);
+  }
+  expect(counts).toEqual([2, 2, 1]);
+  expect(parse(texts.join("")).entries).toHaveLength(5);
+});
+
 test("a plan classifies every key and writes nothing", async () => {
   const lease = await client.leases.grant(600_000);
   await importFile(fileOf({ "plan/same": "1", "plan/other": "1", "plan/gone": "1" }));

@@ -163,5 +163,7 @@ function comparisonOf({ value }: Pair, current: KeyValue | undefined): Compariso
   if (before === value) return { modRevision };
   let at = 0;
   while (before[at] === value[at]) at++;
-  return { modRevision, difference: { before: excerpt(before, at), after: excerpt(value, at) } };
+  // The excerpt is copied, because V8 keeps a whole string in memory for as long as a slice of it.
+  const copy = Buffer.from(excerpt(before, at)).toString();
+  return { modRevision, difference: { before: copy, after: excerpt(value, at) } };
 }
