@@ -42,6 +42,8 @@ export async function bulkKeyRoutes(server: FastifyInstance, context: RouteConte
   const limited = scanLimiter();
 
   server.get("/api/search", async (request, reply): Promise<SearchView> => {
+    // The matches contain values, so the browser must not keep them in its disk cache.
+    reply.header("cache-control", "no-store");
     const cancelled = new AbortController();
     reply.raw.once("close", () => cancelled.abort());
     const query = parseInput(searchQuery, request.query);

@@ -86,3 +86,8 @@ test("rejects an empty or overlong text, and a position outside the prefix", asy
     expect(await search(query)).toMatchObject({ code: "invalid" });
   }
 });
+
+test("keeps the matches out of the browser's cache", async () => {
+  const { headers } = await dashboard.request("GET", urlOf({ text: "abc" }));
+  expect(headers["cache-control"]).toBe("no-store");
+});

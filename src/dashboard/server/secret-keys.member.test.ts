@@ -96,6 +96,7 @@ test.skipIf(isStoreShared)("acts with the user's permissions and reports refusal
   await auth.roleAdd("team");
   await auth.roleGrantPermission("team", "readwrite", { prefix: "team/" });
   await auth.roleGrantPermission("team", "read", { prefix: "public/" });
+  await auth.roleGrantPermission("team", "read", keys.webhook);
   await auth.userGrantRole("ann", "team");
   await auth.enable();
   const ask = (name: string, url: string, body?: object) =>
@@ -119,6 +120,8 @@ test.skipIf(isStoreShared)("acts with the user's permissions and reports refusal
   expect(token.body).toMatchObject({ current: { value: masked } });
   const plain = await ask("ann", "/api/key?mask=true&key=team/plain");
   expect(plain.body).toMatchObject({ current: { value: { text: "hunter2" } } });
-  const webhook = await ask("root", `/api/key?mask=true&key=${keys.webhook}`);
-  expect(webhook.body).toMatchObject({ current: { value: masked } });
+  for (const name of ["root", "ann"]) {
+    const webhook = await ask(name, `/api/key?mask=true&key=${keys.webhook}`);
+    expect(webhook.body).toMatchObject({ current: { value: masked } });
+  }
 });

@@ -26,7 +26,7 @@ export const noSecrets: Secrets = { revision: Number.POSITIVE_INFINITY, has: () 
 /** A user who may not read the workers cannot learn their secrets, so names decide instead. */
 const secretsByName: Secrets = {
   revision: Number.POSITIVE_INFINITY,
-  has: (key) => /secret|passw|token|credential/i.test(latin1(key)),
+  has: (key) => latin1(key) === keys.webhook || /secret|passw|token|credential/i.test(latin1(key)),
 };
 
 /** Only this field is parsed, so that records of other releases are understood too. */
