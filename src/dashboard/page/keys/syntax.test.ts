@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { detectSyntax, syntaxWarning } from "./syntax.ts";
+import { viewOfValue } from "../../value-view.ts";
+import { detectSyntax, syntaxWarning, uploadWarning } from "./syntax.ts";
 
 test.each([
   ["a.JSON", "", "json"],
@@ -31,4 +32,21 @@ test.each([
   ["yaml", "a: &x {b: 1}\nc:\n  <<: *x\n  d: !Ref e\n---\na: 2\n"],
 ] as const)("accepts the %s document %j", async (syntax, text) => {
   expect(await syntaxWarning(text, syntax)).toBeUndefined();
+});
+
+test("warns about an uploaded document that is broken, empty or in another encoding", async () => {
+  /** Each character of `bytes` is one byte of the file. */
+  const view = (bytes: string) =>
+    viewOfValue(
+      Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)),
+      () => "",
+    );
+  const json = view('{"a": 1}');
+  expect(await uploadWarning("a.json", view("\xff\xfe{\0}\0"))).toMatch(/not UTF-8/);
+  expect(await uploadWarning("a.yaml", view("a: größe"))).toMatch(/not UTF-8/);
+  expect(await uploadWarning("a", view("{\0}\0"), json)).toMatch(/not UTF-8/);
+  expect(await uploadWarning("a", view('"a": 1}'), json)).toMatch(/not valid JSON/);
+  expect(await uploadWarning("a.json", view(""))).toMatch(/not valid JSON/);
+  expect(await uploadWarning("a", json, json)).toBeUndefined();
+  expect(await uploadWarning("logo.png", view("\x89PNG"))).toBeUndefined();
 });

@@ -1,6 +1,7 @@
 // Guesses whether a value is meant to be JSON or YAML, and warns if it is broken. The parsers are
 // loaded only when there is something to check.
 
+import type { ShownValue, ValueView } from "../../api.ts";
 import { loadModule } from "../lib/use-module.ts";
 import { visibleText } from "../lib/visible-text.ts";
 import { isValidJson } from "./json-layout.ts";
@@ -35,4 +36,22 @@ export async function syntaxWarning(text: string, syntax: Syntax): Promise<strin
   const line = body.slice(0, error.offset).split("\n").length;
   const where = error.offset === undefined ? "" : ` (line ${line})`;
   return `The value is not valid ${syntaxLabels[syntax]}${where}: ${visibleText(error.message)}`;
+}
+
+/**
+ * Like `syntaxWarning`, for a file that is uploaded to `key`. The value that it replaces decides the
+ * syntax first, so that a file with a broken start is not mistaken for plain text.
+ */
+export async function uploadWarning(
+  key: string,
+  file: ValueView,
+  replaced?: ShownValue,
+): Promise<string | undefined> {
+  const syntaxOf = (value?: ShownValue) =>
+    detectSyntax(key, value && "text" in value ? value.text : "");
+  const stored = syntaxOf(replaced);
+  const syntax = stored === "text" ? syntaxOf(file) : stored;
+  if (syntax === "text" || file.truncated) return undefined;
+  if ("text" in file) return syntaxWarning(file.text, syntax);
+  return `The file is not UTF-8 text, so programs that expect ${syntaxLabels[syntax]} may fail to read it. If it is in UTF-16 or a legacy code page, save it as UTF-8 and choose it again.`;
 }

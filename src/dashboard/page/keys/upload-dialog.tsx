@@ -13,7 +13,7 @@ import { RequestFailure } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { canonicalKey } from "./key-listing.ts";
 import { putKey } from "./put-key.ts";
-import { detectSyntax, syntaxWarning } from "./syntax.ts";
+import { uploadWarning } from "./syntax.ts";
 import { ValueDiff } from "./value-diff.tsx";
 import { toBase64 } from "./value-text.ts";
 
@@ -119,8 +119,7 @@ function useUpload({ target, onChanged, onClose }: UploadDialogProps) {
       if (!bytes) return;
       const name = canonicalKey(key);
       const view = viewOfValue(bytes, toBase64, maxCheckedBytes);
-      const text = !warning && !view.truncated && "text" in view && view.text;
-      const problem = text && (await syntaxWarning(text, detectSyntax(name, text)));
+      const problem = !warning && (await uploadWarning(name, view, seen?.value));
       if (problem) return setWarning(problem);
       const value = { base64: toBase64(bytes) };
       await putKey({ key: name, value, seen, onChanged }, `Uploaded ${name}`);
