@@ -62,9 +62,14 @@ test("edits binary values as hexadecimal", () => {
   expect([fromHex("0"), fromHex("0g")]).toEqual([undefined, undefined]);
 });
 
+test("indents deeply nested JSON in linear space", () => {
+  const json = "[".repeat(30_000) + "]".repeat(30_000);
+  expect(toEditableText(viewOf(json)).length).toBeLessThan(100 * json.length);
+});
+
 test("indents JSON as JSON.stringify does", () => {
   fc.assert(
-    fc.property(fc.json(), (json) => {
+    fc.property(fc.json({ maxDepth: 20 }), (json) => {
       expect(indentJson(json)).toBe(JSON.stringify(JSON.parse(json), null, 2));
     }),
   );

@@ -2,6 +2,8 @@
 // numbers and drop duplicate property names.
 
 const tokenPattern = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
+/** Deeper levels are not indented further, or the result would grow with the square of the depth. */
+const maxIndentedDepth = 32;
 
 /** Indents `json` by two spaces, as JSON.stringify does. `json` must be valid. */
 export function indentJson(json: string): string {
@@ -12,7 +14,9 @@ export function indentJson(json: string): string {
     const isEnd = token === "}" || token === "]";
     if (isEnd) depth--;
     const isInside = before === "{" || before === "[";
-    if (before === "," || isInside !== isEnd) parts.push("\n", "  ".repeat(depth));
+    if (before === "," || isInside !== isEnd) {
+      parts.push("\n", "  ".repeat(Math.min(depth, maxIndentedDepth)));
+    }
     parts.push(token === ":" ? ": " : token);
     if (token === "{" || token === "[") depth++;
     before = token;
