@@ -105,6 +105,23 @@ describe.skipIf(!chromium)("the key browser", { timeout: 900_000 }, () => {
     await expect.poll(() => stored(syntax)).toBe(broken);
   });
 
+  test("keeps the edited text when another client deletes the key", async () => {
+    await dashboard.putAll({ deleted: "old" });
+    await openKey("deleted");
+    await click("Edit");
+    await editor().fill("mine");
+    // The panel's watch starts asynchronously, so the deletion is repeated until the panel sees one.
+    await expect
+      .poll(async () => {
+        if (await page.getByText("This key does not exist").count()) return true;
+        await dashboard.putAll({ deleted: "theirs" });
+        await dashboard.client.delete(`${root}deleted`);
+        return false;
+      })
+      .toBe(true);
+    expect(await editor().innerText()).toBe("mine");
+  });
+
   test("warns before it creates a broken document", async () => {
     await click("New key");
     await page.getByLabel("Key", { exact: true }).fill(`${root}new.yaml`);

@@ -37,6 +37,9 @@ export function KeyPanel({ name, listLink, onChanged }: KeyPanelProps) {
   const { view, failure, reload } = useKey(name, isRevealed);
   const mayWrite = usePermissions().mayWrite(name);
   const current = view?.current;
+  // The editor stays open if the key is deleted, because closing it would discard the user's text.
+  const shown = useRef(current);
+  if (current || mode !== "edit") shown.current = current;
   const reveal = () => setRevealed(true);
   const changeMode = (next: Mode) => {
     setMode(next);
@@ -80,15 +83,15 @@ export function KeyPanel({ name, listLink, onChanged }: KeyPanelProps) {
         <p class="hint">This key does not exist. Its history may contain earlier values.</p>
       )}
       {mode !== "history" &&
-        current &&
-        ("masked" in current.value ? (
+        shown.current &&
+        ("masked" in shown.current.value ? (
           <MaskedNotice onReveal={reveal} />
         ) : mode === "value" ? (
-          <ValueViewer name={name} value={current.value} />
+          <ValueViewer name={name} value={shown.current.value} />
         ) : (
           <ValueEditor
             name={name}
-            current={{ ...current, value: current.value }}
+            current={{ ...shown.current, value: shown.current.value }}
             onChanged={changed}
             onClose={() => setMode("value")}
           />
