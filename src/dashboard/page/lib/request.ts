@@ -48,6 +48,15 @@ export async function requestRaw(
 }
 
 export function failureOf(reply: ErrorReply | undefined, status: number): RequestFailure {
+  // Keys are sent in the URL, which counts toward the server's limit for headers.
+  if (status === 431) {
+    return new RequestFailure({
+      code: "too-large",
+      message:
+        "The key or prefix is too long for the dashboard, or this site has too many cookies.",
+      hint: "Use the command line for keys of several kilobytes.",
+    });
+  }
   const { code = "failed", message = `The server responded with status ${status}.` } = reply ?? {};
   const fields = reply?.fields?.map(({ field, message }) => `${field}: ${message}`) ?? [];
   const hint = [reply?.hint, ...fields].filter(Boolean).join(" ");
