@@ -15,28 +15,31 @@ const maxLookahead = 64;
 
 export class EntryPrefetch {
   readonly #prefetcher: Prefetcher;
+  readonly #queuedEntries: () => Iterable<Entry>;
   readonly #command = new CommandView();
   readonly #put = new PutView();
   readonly #txn = new FlatTxnView();
   /** Index of the last entry that has been prefetched. */
   #index = 0;
 
-  constructor(prefetcher: Prefetcher) {
+  /** `queuedEntries` lists the committed entries that have not been applied yet. */
+  constructor(prefetcher: Prefetcher, queuedEntries: () => Iterable<Entry>) {
     this.#prefetcher = prefetcher;
+    this.#queuedEntries = queuedEntries;
   }
 
-  /** Returns the load to wait for before entries[from] is applied. It covers later entries too. */
-  before(entries: readonly Entry[], from: number): PendingLoad {
-    if (!this.#prefetcher.isCold || (entries[from] as Entry).index <= this.#index) return undefined;
+  /** Returns the load to wait for before `next` is applied. It covers later entries too. */
+  before(next: Entry): PendingLoad {
+    if (!this.#prefetcher.isCold || next.index <= this.#index) return undefined;
     const keys = new Map<string, boolean>();
-    for (const { index, type, data } of entries.slice(from, from + maxLookahead)) {
+    for (const { index, type, data } of this.#queuedEntries()) {
       this.#index = index;
       try {
         if (type === EntryType.normal && data.length > 0) this.#addKeys(asBuffer(data), keys);
       } catch {
         // The state machine reports a malformed entry when it applies it.
       }
-      if (keys.size >= maxLookahead) break;
+      if (keys.size >= maxLookahead || index + 1 >= next.index + maxLookahead) break;
     }
     return allOf(
       [...keys].map(([key, needsValue]) => this.#prefetcher.loadForWrite(key, needsValue)),

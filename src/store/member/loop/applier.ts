@@ -132,7 +132,7 @@ export class Applier {
   constructor(options: ApplierOptions, dependencies: ApplierDependencies) {
     this.#pauseMs = options.applyPauseMs;
     this.#dependencies = dependencies;
-    this.#prefetch = new EntryPrefetch(dependencies.store.prefetcher);
+    this.#prefetch = new EntryPrefetch(dependencies.store.prefetcher, () => this.#queuedEntries());
     this.index = dependencies.store.consistentIndex;
     dependencies.stateMachine.isAwaited = (idPrefix, idCounter) =>
       dependencies.proposals.has(idPrefix, idCounter);
@@ -161,9 +161,23 @@ export class Applier {
   }
 
   #runSlice(ms: number): void {
-    const { clock, metrics } = this.#dependencies;
-    const nowMs = clock.now();
+    const { clock } = this.#dependencies;
+    let nowMs = clock.now();
     this.#sliceEndMs = this.isTimeSliced ? nowMs + ms : Number.POSITIVE_INFINITY;
+    // A batch can arrive in every turn of the event loop, so a queue would never shrink if a slice
+    // applied only one.
+    const isResuming = this.#steps !== undefined;
+    while (this.#continueBatch(nowMs) && !this.isIdle && !isResuming) {
+      nowMs = clock.now();
+      if (nowMs >= this.#sliceEndMs) break;
+    }
+    if (!this.isIdle) this.#scheduleSlice();
+    else while (this.#idleWaiters.length > 0) this.#idleWaiters.pop()?.();
+  }
+
+  /** Works on the first batch. Returns true if that has finished it. */
+  #continueBatch(nowMs: number): boolean {
+    const { clock, metrics } = this.#dependencies;
     const { entries, onDone } = this.#batches[0] as Batch;
     if (this.#steps) {
       // Start no further entry in this slice, so that a flush gets a chance to run between two long
@@ -178,13 +192,11 @@ export class Applier {
       metrics.applyTimes.end(clock.now());
       this.#dependencies.onApplied();
     }
-    if (this.#position === entries.length) {
-      this.#position = 0;
-      onDone();
-      this.#batches.shift();
-    }
-    if (!this.isIdle) this.#scheduleSlice();
-    else while (this.#idleWaiters.length > 0) this.#idleWaiters.pop()?.();
+    if (this.#position < entries.length) return false;
+    this.#position = 0;
+    onDone();
+    this.#batches.shift();
+    return true;
   }
 
   #applySome(entries: readonly Entry[]): void {
@@ -193,7 +205,7 @@ export class Applier {
     while (this.#position < entries.length) {
       const entry = entries[this.#position] as Entry;
       assert(entry.index === this.index + 1, "a committed entry arrived out of order");
-      if (this.isTimeSliced) this.#load = this.#prefetch.before(entries, this.#position);
+      if (this.isTimeSliced) this.#load = this.#prefetch.before(entry);
       if (this.#load) return;
       if (this.isTimeSliced && !delivery.admitsEntry(entry.index, entry.data.length)) return;
       const result = stateMachine.apply(entry, term);
@@ -202,6 +214,15 @@ export class Applier {
       if (this.#steps) return;
       const checksLimits = result !== undefined || this.#position % entriesPerClockCheck === 0;
       if (checksLimits && (this.#isTimeUp() || store.isBacklogged)) return;
+    }
+  }
+
+  /** Yields the queued entries, starting with the current one. */
+  *#queuedEntries(): Generator<Entry> {
+    let position = this.#position;
+    for (const { entries } of this.#batches) {
+      for (; position < entries.length; position++) yield entries[position] as Entry;
+      position = 0;
     }
   }
 
