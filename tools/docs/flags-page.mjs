@@ -41,7 +41,8 @@ function flagRow({ name, defaultText, help }) {
 }
 
 function legacyEffect({ kind, successor, migrationHint }) {
-  if (successor === undefined) return `Ignored. ${migrationHint?.("on") ?? ""}`.trim();
+  if (migrationHint !== undefined) return `Refused on the command line. ${migrationHint("on")}`;
+  if (successor === undefined) return "Ignored.";
   const [name, value] = successor("true");
   return `Same as ${code(kind === "boolean" ? `--${name}=${value}` : `--${name}`)}.`;
 }
