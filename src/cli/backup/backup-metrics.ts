@@ -58,7 +58,7 @@ export async function serveMetrics(
     response.setHeader("content-type", metricsContentType).end(await expose());
   });
   try {
-    // As for a member, 0.0.0.0 includes IPv6, which is all that some pods have.
+    // 0.0.0.0 also binds IPv6, as it does for a member, because some pods have no IPv4 address.
     await bindHost(address, async ({ host, port }) => {
       await once(server.listen({ host: await addressToBind(host), port }), "listening");
     });

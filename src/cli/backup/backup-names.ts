@@ -1,7 +1,7 @@
 // The names that `portal backup` gives to the files in a directory or under an S3 prefix. Retention
 // deletes only files with these names.
 
-/** What a generated name says about its file. */
+/** The fields that are encoded in a generated backup file name. */
 export interface BackupName {
   readonly kind: "full" | "increment";
   /** The revision that an increment follows, or the revision of a full backup. */

@@ -20,7 +20,7 @@ export function listenForShortcuts(actions: Readonly<Record<string, () => void>>
   let [first, firstAt] = ["", 0];
   const onKey = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
-    // For the editor, `event.target` is only the host of its shadow tree.
+    // The editor is in a shadow tree, so `event.target` would be its host and not the focused field.
     if (isTyping(event.composedPath()[0]) || document.querySelector("dialog[open]")) return;
     const isSecond = first !== "" && event.timeStamp - firstAt < chordMs;
     const chord = isSecond ? `${first} ${event.key}` : event.key;
