@@ -20,12 +20,14 @@ import type { InstanceTraffic } from "../traffic/instance-traffic.ts";
 import type { Traffic } from "../traffic/traffic.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
+import { EnvironmentWait } from "./environment-wait.ts";
 import { finishOrder } from "./finish-order.ts";
 import { hasExitedBefore } from "./has-exited-before.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { LogTails } from "./log-tails.ts";
+import { SlotChannel } from "./slot-channel.ts";
 import { type ReleaseStatus, SlotRelease } from "./slot-release.ts";
-import type { OpenChannel, WorkerChannel } from "./worker-channel.ts";
+import type { OpenChannel } from "./worker-channel.ts";
 
 export interface AssignmentOptions {
   readonly agent: string;
@@ -84,6 +86,8 @@ export class Assignment {
   readonly #wakeup: AutoResetEvent;
   readonly #release: SlotRelease;
   readonly #traffic: InstanceTraffic;
+  readonly #channel: SlotChannel;
+  readonly #wait = new EnvironmentWait();
   #order: OrderRecord;
   /** The order that `#instance` was created for. */
   #instanceOrder: OrderRecord;
@@ -96,9 +100,6 @@ export class Assignment {
   #isStopping = false;
   /** Deadline by which the processes of a held assignment must be dead. */
   #killAtMs = Number.POSITIVE_INFINITY;
-  #channel: WorkerChannel | undefined;
-  #isChannelForOthers = false;
-  #unwatch: (() => void) | undefined;
   /** Explains why the instance has not been started. */
   #message = "";
   readonly #detached = new AbortController();
@@ -119,6 +120,10 @@ export class Assignment {
     this.#traffic = dependencies.traffic.track(options.order, options.createRevision, onChange);
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
+    const name = `${this.id}/${this.createRevision}`;
+    this.#channel = new SlotChannel(name, dependencies, (message) =>
+      this.#instance?.receive(message),
+    );
     if (options.order.stop) this.#desired = "stop";
     this.finished = this.#run();
   }
@@ -227,10 +232,7 @@ export class Assignment {
         await this.#wakeup.wait(retryMs);
       }
     }
-    this.#unwatch?.();
-    // The slot's next assignment waits for this one, so a socket that cannot be removed must not
-    // block it.
-    await this.#channel?.close().catch(() => undefined);
+    await this.#channel.close();
     const { worker, slot } = this.#order;
     if (this.#isDetached) return;
     this.#release.close();
@@ -248,9 +250,10 @@ export class Assignment {
     if (this.#desired === "run") {
       const release = this.#release.require(this.#order);
       if (release.state !== "ready") return this.#stepWithoutRelease(release);
-      if (this.#instance === undefined) await this.#start();
-      else if (isCurrent) await this.#wakeup.wait();
-      else await (this.#instance.canReload(this.#order.spec) ? this.#start() : this.#stop());
+      if (this.#instance === undefined) return this.#start();
+      if (isCurrent) await this.#wakeup.wait();
+      else if (this.#instance.canReload(this.#order.spec)) return this.#start();
+      else await this.#stop();
       return false;
     }
     if (this.#mayHaveProcesses) {
@@ -268,8 +271,7 @@ export class Assignment {
     if (this.#outcome !== undefined || (isJob && state === "failed" && this.#mayHaveProcesses)) {
       await this.#stop();
     } else if (isJob && state === "failed") {
-      const endedAt = Math.round(this.#dependencies.clock.wallNow());
-      return this.#finish({ succeeded: false, message, endedAt });
+      return this.#failUnstarted(message);
     } else {
       this.#changed();
       await this.#wakeup.wait();
@@ -279,20 +281,28 @@ export class Assignment {
 
   /**
    * Adopts the process that an earlier agent left running, or starts a new one. If there is an
-   * instance, the new one takes over its cluster and reloads it.
+   * instance, the new one takes over its cluster and reloads it. Returns true if the job has
+   * failed instead, because its environment was unavailable for its whole time limit.
    */
-  async #start(): Promise<void> {
+  async #start(): Promise<boolean> {
     const order = this.#order;
-    let environment: Record<string, string>;
+    let environment: Record<string, string> = {};
+    let failure: string | undefined;
     try {
       environment = await this.#environment(order);
+      this.#wait.end();
     } catch (error) {
-      if (!(error instanceof EnvironmentError)) throw error;
-      this.#setMessage(error.message);
-      return this.#wakeup.wait(retryMs);
+      failure = this.#wait.noteFailure(order, error, this.#dependencies.clock.now());
+      if (failure === undefined) {
+        if (!(error instanceof EnvironmentError)) throw error;
+        this.#setMessage(error.message);
+        await this.#wakeup.wait(retryMs);
+        return false;
+      }
     }
-    if (this.#desired !== "run" || this.#isDetached) return;
-    const instance = await this.#create(order, environment);
+    if (this.#desired !== "run" || this.#isDetached) return false;
+    // Even an overdue job adopts first, because an earlier agent may have started it.
+    const instance = await this.#create(order, environment, failure === undefined);
     this.#mayHaveProcesses = true;
     const { store } = this.#dependencies;
     const isAdopted = await instance.adopt(true).catch((error) => {
@@ -301,13 +311,18 @@ export class Assignment {
     });
     if (!isAdopted && (await hasExitedBefore(order, this.createRevision, store))) {
       // Release the order. The planner's record of the exit keeps the slot empty.
-      return this.follow({ ...this.#order, stop: true });
+      this.follow({ ...this.#order, stop: true });
+      return false;
     }
-    if (this.#isDetached) return;
+    if (this.#isDetached) return false;
+    if (failure !== undefined && !isAdopted) {
+      this.#mayHaveProcesses = false;
+      return this.#order === order && this.#desired === "run" && this.#failUnstarted(failure);
+    }
     this.#instance = instance;
     this.#instanceOrder = order;
     this.#message = "";
-    this.#followConfiguration(instance, order, environment);
+    if (failure === undefined) this.#channel.followConfiguration(instance, order, environment);
     this.#dependencies.tails.follow(order, instance);
     this.#isAdoptionUnlogged = isAdopted;
     if (this.#desired === "run") {
@@ -323,36 +338,28 @@ export class Assignment {
       this.#wakeup.set();
     });
     this.#changed();
+    return false;
+  }
+
+  #failUnstarted(message: string): Promise<true> {
+    const endedAt = Math.round(this.#dependencies.clock.wallNow());
+    return this.#finish({ succeeded: false, message, endedAt });
   }
 
   async #environment(order: OrderRecord): Promise<Record<string, string>> {
     const { agent, endpoints } = this.#options;
-    const channel = (await this.#openChannel(order.spec.user !== undefined)).path;
+    const channel = await this.#channel.open(order.spec.user !== undefined);
     return resolveEnvironment(
       { order, fencingToken: this.createRevision, agent, endpoints, channel },
       this.#dependencies.store,
     );
   }
 
-  /**
-   * Opens the instance's socket. Reopens it if a new generation runs as another user and needs
-   * other permissions.
-   */
-  async #openChannel(isForOthers: boolean): Promise<WorkerChannel> {
-    if (this.#channel !== undefined && this.#isChannelForOthers !== isForOthers) {
-      await this.#channel.close();
-      this.#channel = undefined;
-    }
-    this.#isChannelForOthers = isForOthers;
-    this.#channel ??= await this.#dependencies.openChannel({
-      name: `${this.id}/${this.createRevision}`,
-      isForOthers,
-      onMessage: (message) => this.#instance?.receive(message),
-    });
-    return this.#channel;
-  }
-
-  async #create(order: OrderRecord, environment: Record<string, string>): Promise<Instance> {
+  async #create(
+    order: OrderRecord,
+    environment: Record<string, string>,
+    mayStart = true,
+  ): Promise<Instance> {
     const { worker, slot, generation, restarts: restartsAsked } = order;
     const spec = this.#release.use(order);
     const { folder, createInstance } = this.#dependencies;
@@ -367,29 +374,11 @@ export class Assignment {
           if (this.#instance === instance) this.#changed();
         },
         warn: (message, eventKind) => this.#dependencies.onWarning(this, message, eventKind),
-        mayBegin: () => !this.stopsWhenCutOff || this.#dependencies.isSafe(),
-        send: (message) => this.#channel?.send(message),
+        mayBegin: () => mayStart && (!this.stopsWhenCutOff || this.#dependencies.isSafe()),
+        send: (message) => this.#channel.send(message),
       },
     );
     return instance;
-  }
-
-  #followConfiguration(
-    instance: Instance,
-    order: OrderRecord,
-    values: Record<string, string>,
-  ): void {
-    this.#unwatch?.();
-    const { configuration } = order.spec;
-    const names = Object.keys(configuration);
-    if (names.length === 0) return;
-    // An adopted process may have been started with older values.
-    const current = Object.fromEntries(names.map((name) => [name, values[name] ?? ""]));
-    this.#channel?.configure(current);
-    this.#unwatch = this.#dependencies.keyWatches.follow(configuration, values, (changed) => {
-      this.#channel?.configure(changed);
-      instance.configure(changed);
-    });
   }
 
   #restart(restartsAsked: number): void {

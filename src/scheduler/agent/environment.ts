@@ -26,6 +26,13 @@ const keysPerRead = 100;
  */
 export class EnvironmentError extends Error {
   override readonly name = "EnvironmentError";
+  /** The cause alone, for callers that do not wait for the key. */
+  readonly problem: string;
+
+  constructor(message: string, problem: string) {
+    super(message);
+    this.problem = problem;
+  }
 }
 
 /** Returns the instance's variables. Rejects with an EnvironmentError or with the store's error. */
@@ -74,12 +81,14 @@ function toText(variable: string, key: string, value: Uint8Array | undefined): s
     const hint = `Create it with \`portal put ${key} VALUE\`, and the worker will start`;
     throw new EnvironmentError(
       `Waiting for the key ${key}, which provides the variable ${variable}. ${hint}`,
+      `the key ${key}, which provides the variable ${variable}, does not exist`,
     );
   }
   const problem = findValueProblem(value);
   if (problem !== undefined) {
     throw new EnvironmentError(
       `Cannot use the key ${key} for the variable ${variable}: its value ${problem}. Store a different value`,
+      `the value of the key ${key}, which provides the variable ${variable}, ${problem}`,
     );
   }
   return Buffer.from(value).toString("utf8");

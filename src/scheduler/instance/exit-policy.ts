@@ -24,7 +24,7 @@ interface ExitPolicyDependencies extends TimeLimitDependencies {
 const machineRetryMs = 10_000;
 /**
  * After this many failed starts, a service is given up so that it can move to another machine. A
- * job keeps retrying, because giving up would be stored as its result.
+ * job keeps retrying until its time limit, because giving up would be stored as its result.
  */
 const maxMachineRetries = 18;
 
@@ -63,7 +63,7 @@ export class ExitPolicy {
     const spec = this.#spec;
     if (end.lacksResources) {
       const isOver = ++this.#machineRetries > maxMachineRetries && spec.kind === "service";
-      return isOver ? undefined : machineRetryMs;
+      return isOver ? undefined : this.#timeLimit.admit(machineRetryMs);
     }
     const policy = restartPolicy(spec);
     if (policy === "never" || (end.succeeded && (policy === "on-failure" || spec.kind === "job"))) {

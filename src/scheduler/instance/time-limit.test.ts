@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { resourceExhausted } from "../../io/testing/memory-processes.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 
 const job = { kind: "job", timeLimitMs: 2_000 } as const;
@@ -29,6 +30,15 @@ test("covers all attempts together", async () => {
   world.processes.started[1]?.end({ exitCode: 1 });
   await world.during(instance.ended, 400);
   expect(outcome()?.message).toBe("exited with code 1; its time limit allows no further restart");
+});
+
+test("covers attempts that cannot create a process", async () => {
+  const world = new InstanceWorld();
+  world.processes.fault = () => resourceExhausted("ENOSPC: no space left on device");
+  const { instance, outcome } = await world.create({ ...job, timeLimitMs: 25_000 });
+  instance.start();
+  await world.advance(25_000);
+  expect(outcome()?.message).toMatch(/on device; its time limit allows no further restart$/);
 });
 
 test("starts again after a requested restart", async () => {

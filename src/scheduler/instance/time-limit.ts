@@ -43,8 +43,11 @@ export class TimeLimit {
 
   /** Returns the delay before a restart, or undefined if the restart would come too late. */
   admit(delayMs: number | undefined): number | undefined {
-    if (delayMs === undefined || this.#endMs === undefined) return delayMs;
-    this.#hasRefused = this.#dependencies.clock.now() + delayMs >= this.#endMs;
+    if (delayMs === undefined || this.#limitMs === undefined) return delayMs;
+    const nowMs = this.#dependencies.clock.now();
+    // An attempt that could not create a process starts the time too.
+    this.#endMs ??= nowMs + this.#limitMs;
+    this.#hasRefused = nowMs + delayMs >= this.#endMs;
     return this.#hasRefused ? undefined : delayMs;
   }
 
