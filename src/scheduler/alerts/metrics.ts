@@ -110,7 +110,7 @@ const jobFamilies: readonly Family<Job>[] = [
   ],
   [
     "portal_job_missed_runs",
-    "Consecutive scheduled runs that were skipped, replaced or too late.",
+    "Consecutive scheduled runs that were skipped, replaced, too late or held by a dependency.",
     ({ view, misses }) => view.spec.schedule && misses,
   ],
 ];

@@ -5,7 +5,7 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { jsonOf } from "../planner/cluster-state.ts";
 import { runOf } from "../planner/replica-set.ts";
-import { activeRuns, maxRuns, slotsOfRun } from "../planner/schedules.ts";
+import { activeRuns, describeUnstarted, maxRuns, slotsOfRun } from "../planner/schedules.ts";
 import type { RunView } from "../transfer/api.ts";
 import { readClusterState } from "../view/read-cluster-state.ts";
 import { ControlError } from "./control-error.ts";
@@ -37,10 +37,13 @@ export async function runSchedule(author: Author, name: string): Promise<Request
     const active = overlap === "replace" ? [] : activeRuns(worker, spec.count);
     if (active.length >= (overlap === "allow" ? maxRuns : 1)) {
       const id = instanceId(name, `at-${active[0]}`);
-      throw refuse(
-        `the run ${id} is still active`,
-        `wait for it, or run \`portal worker restart ${id}\``,
-      );
+      const unstarted = describeUnstarted(worker, active[0]);
+      throw unstarted
+        ? refuse(`the run ${id} ${unstarted}`, `\`portal worker why ${name}\` explains that`)
+        : refuse(
+            `the run ${id} is still active`,
+            `wait for it, or run \`portal worker restart ${id}\``,
+          );
     }
     // A run is named after its second, which an earlier run may already have used.
     const used = new Set([

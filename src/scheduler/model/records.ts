@@ -136,10 +136,16 @@ export const scheduleRecordSchema = z.object({
   runs: z.array(time),
   /**
    * Counts the consecutive runs that did not take place or finish. The last one was left out for
-   * an `overlap`, was too `late` to be started, or was `replaced` by its successor.
+   * an `overlap`, was too `late` to be started, was `replaced` by its successor, or waits for a
+   * `dependency`.
    */
   misses: z
-    .object({ count: z.number().int().min(1), cause: z.enum(["overlap", "late", "replaced"]) })
+    .object({
+      count: z.number().int().min(1),
+      cause: z.enum(["overlap", "late", "replaced", "dependency"]),
+      /** The due time of the last run that was counted while it waited for a dependency. */
+      until: time.optional(),
+    })
     .optional(),
 });
 

@@ -234,7 +234,8 @@ test("a schedule that has run continues after its setup job is deleted", () => {
   expect(world.view("tick")?.runs).toHaveLength(3);
   world.worker(tick);
   world.run(2, 60_000);
-  expect(world.view("tick")).toMatchObject({ status: "starting", runs: { length: 3 } });
+  expect(world.view("tick")).toMatchObject({ status: "degraded", runs: { length: 3 } });
+  expect(world.explain("tick")).toContain("it depends on release, which does not exist");
 });
 
 test("a run of a schedule's earlier generation does not count", () => {

@@ -103,6 +103,15 @@ export function isReady({ state, order }: Allocation): boolean {
   return state?.ready === true && state.generation === order?.value.generation;
 }
 
+/** Whether an instance still waits on its agent for its first process. */
+export function isUnstarted(state: {
+  readonly phase: string;
+  readonly pid?: number | undefined;
+  readonly restarts: number;
+}): boolean {
+  return state.phase === "starting" && state.pid === undefined && state.restarts === 0;
+}
+
 /** Describes an instance's state, for example "demo/0 on agent a: exited with code 1". */
 export function describeAllocation({ worker, slot, state }: Allocation): string {
   const where = state ? ` on agent ${state.agent}` : "";

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { keys } from "../model/keys.ts";
+import { runSchedule } from "../control/run-schedule.ts";
+import { keys, prefixes } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpecInput } from "../model/worker-spec.ts";
 import { PlanWorld } from "./testing/plan-world.ts";
@@ -57,7 +58,6 @@ test.each([
   ["replace", [1200], "replaces the previous run"],
 ] as const)("applies the overlap policy %s", (overlap, expected, event) => {
   const made = world({ overlap });
-  made.outcomes.set("tick", "starting");
   pass(made, 10);
   pass(made, 10);
   expect(made.placed).toEqual(expected.map((at) => `tick/at-${noon + at}@a:1`));
@@ -150,4 +150,73 @@ test("shows a run that cannot be placed", () => {
   made.put(keys.drain("a"), { since: 0, by: "anna" });
   pass(made, 10);
   expect(made.view("tick")).toMatchObject({ status: "degraded", runs: [{ state: "waiting" }] });
+});
+
+function alerts(made: PlanWorld): string[] {
+  const { entries } = made.store.read([prefixes.alerts]);
+  return entries.map(({ value }) => JSON.parse(Buffer.from(value).toString()).message);
+}
+
+test.each<[string, (made: PlanWorld) => void]>([
+  ["has not started (it is blocked)", (made) => made.outcomes.set("tick", "blocked")],
+  ["has not started (it is starting)", (made) => made.outcomes.set("tick", "starting")],
+  ["is waiting to be placed on an agent", (made) => made.loseAgent("a")],
+  ["is on agent a, which does not report its state", (made) => made.idle.add("a")],
+])("reports that the run that blocks the others %s", async (text, prepare) => {
+  const made = world();
+  made.alertsSince = 0;
+  prepare(made);
+  made.run(3, 600_000);
+  expect(alerts(made)).toEqual([expect.stringContaining(`the previous run ${text}`)]);
+  expect(made.explain("tick")).toContain(`because tick/at-${noon + 600} ${text}`);
+  expect(made.view("tick")).toMatchObject({ status: "degraded", runs: [{ state: "waiting" }] });
+  await expect(runSchedule(made.author, "tick")).rejects.toThrow(text);
+});
+
+test.each([
+  ["blocked", 2],
+  ["ready", 1],
+] as const)("after a change, a run that was %s has generation %i", (outcome, generation) => {
+  const made = world();
+  made.outcomes.set("tick/1", outcome);
+  pass(made, 10);
+  made.worker({ name: "tick", schedule: { cron: "*/10 * * * *" }, secrets: { KEY: "right" } });
+  made.settle();
+  expect(made.placed).toEqual([`tick/at-${noon + 600}@a:${generation}`]);
+});
+
+function waitingWorld(makeUpMs: number): PlanWorld {
+  const made = new PlanWorld();
+  made.alertsSince = 0;
+  made.agent("a");
+  made.outcomes.set("tick", "done");
+  made.worker({ name: "db" }, { stopped: true });
+  made.worker({ name: "tick", schedule: { cron: "*/10 * * * *", makeUpMs }, dependsOn: ["db"] });
+  made.settle();
+  return made;
+}
+
+test("reports runs that wait for a dependency, and makes up the latest one", () => {
+  const made = waitingWorld(3_600_000);
+  pass(made, 11);
+  expect([made.view("tick")?.status, alerts(made)]).toEqual(["starting", []]);
+  made.run(3, 60_000);
+  expect(alerts(made)).toEqual([
+    expect.stringMatching(/T12:10\S+ has not started: it depends on db, which is stopped$/),
+  ]);
+  expect(made.view("tick")?.status).toBe("degraded");
+  pass(made, 10);
+  expect(made.explain("tick")).toContain("The last 2 runs were not started");
+  made.change("db", (record) => ({ ...record, stopped: false }));
+  made.settle();
+  expect(runs(made)).toEqual([1200]);
+  expect(made.view("tick")).toMatchObject({ status: "scheduled", problems: [] });
+});
+
+test("counts a run only once if its dependency is met too late", () => {
+  const made = waitingWorld(60_000);
+  pass(made, 15);
+  made.change("db", (record) => ({ ...record, stopped: false }));
+  made.settle();
+  expect(made.explain("tick")).toContain("The last run was missed");
 });

@@ -5,13 +5,14 @@ import { Cron } from "croner";
 import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { ScheduleRecord } from "../model/records.ts";
+import { isCurrent, type ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { WorkerState } from "./cluster-state.ts";
+import { type Allocation, agentOf, type WorkerState } from "./cluster-state.ts";
+import { blockingDependency } from "./dependencies.ts";
 import { pruneResults } from "./jobs.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
-import { type ReplicaSet, runOf } from "./replica-set.ts";
+import { isUnstarted, type ReplicaSet, runOf } from "./replica-set.ts";
 
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
 
@@ -21,6 +22,8 @@ export const maxRuns = 100;
 const clockCheckMs = 10_000;
 /** A record that is further in the future than this was written by a machine with a wrong clock. */
 const maxAheadSeconds = 3_600;
+/** A run may wait this long for a dependency, for example during its update, without an alert. */
+const dependencyGraceMs = 60_000;
 
 /** A schedule's cached next due time. Computing it takes most of a millisecond. */
 interface CachedTimes {
@@ -44,6 +47,10 @@ export function planSchedule(
   for (const allocation of [...replicaSet.fresh, ...replicaSet.stale]) {
     if (record.stopped) builder.stop(allocation, "the worker is stopped");
     else if (!isOfRun(allocation)) builder.stop(allocation, "a later run replaces it");
+    else if (isBlocked(allocation) && !isCurrent(record, allocation.order?.value.generation)) {
+      // The run has not started, and the change may be its remedy. It is placed again afterwards.
+      builder.stop(allocation, `generation ${record.generation} replaces it`);
+    }
   }
   if (record.stopped) {
     // Delete the record, so that runs that are due while the worker is stopped are not made up
@@ -59,6 +66,11 @@ export function planSchedule(
   if (misses) builder.addReason(worker.name, `${misses}.`);
   decide(builder, replicaSet, schedule);
   return replicaSet.isWaiting ? [] : pendingPlacementsOf(replicaSet, runs);
+}
+
+/** Whether the agent cannot start the instance, for example because a secret is missing. */
+function isBlocked({ state }: Allocation): boolean {
+  return state?.isBlocked === true && isUnstarted(state);
 }
 
 /** Lists the due times of the runs that were started and still lack a result for some slot. */
@@ -83,29 +95,35 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
   if (!stored || isNew || stored.value.decidedUntil > nowSeconds + maxAheadSeconds) {
     const runs = stored?.value.runs ?? [];
     // A new generation does not end a run that blocks the others.
-    const misses = runs.length > 0 ? stored?.value.misses : undefined;
+    const earlier = stored?.value.misses;
+    const misses = runs.length > 0 && earlier?.cause !== "dependency" ? earlier : undefined;
     write(builder, replicaSet, { generation, decidedUntil: nowSeconds, runs, misses });
     return;
   }
-  const { decidedUntil } = stored.value;
-  const times = timesOf(schedule, decidedUntil);
+  const { decidedUntil, misses: before } = stored.value;
+  const { isWaiting } = replicaSet;
+  const times = timesOf(schedule, (isWaiting ? before?.until : undefined) ?? decidedUntil);
   if (typeof times === "string") {
     builder.addReason(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
     return;
   }
   const runs = activeRuns(worker, record.spec.count);
   const hasFinished = runs.length < stored.value.runs.length;
-  // Runs that are due while a dependency is unmet count as missed, so only the latest one is made
-  // up afterwards.
-  const nextMs = replicaSet.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
-  builder.wakeAt(ms + Math.min(clockCheckMs, Math.max(1, nextMs - wallMs)));
-  if (nextMs <= wallMs) {
-    // Search backwards from the next second, to include a run that is due in the current second.
-    const [last] = times.cron.previousRuns(1, new Date((nowSeconds + 1) * 1000));
-    const due = Math.floor((last?.getTime() ?? times.nextMs) / 1000);
-    const { next, cause, what } = admitRun({ due, runs, nowSeconds, schedule });
-    const earlier = hasFinished ? 0 : (stored.value.misses?.count ?? 0);
-    const misses = cause && { count: earlier + 1, cause };
+  const horizonMs = isWaiting ? wallMs - dependencyGraceMs - 1 : wallMs;
+  builder.wakeAt(ms + Math.min(clockCheckMs, Math.max(1, times.nextMs - horizonMs)));
+  if (times.nextMs <= horizonMs && isWaiting) {
+    // The run is counted but stays undecided, so that it is made up once the dependency is met.
+    const until = lastDue(times, horizonMs);
+    const misses = { count: (before?.count ?? 0) + 1, cause: "dependency" as const, until };
+    const why = blockingDependency(builder.cluster, worker)?.text;
+    const message = `The run due at ${iso(until * 1000)} has not started: ${why}`;
+    write(builder, replicaSet, { generation, decidedUntil, runs, misses }, message);
+  } else if (times.nextMs <= horizonMs) {
+    const due = lastDue(times, horizonMs);
+    const { next, cause, what } = admitRun({ worker, due, runs, nowSeconds, schedule });
+    const earlier = hasFinished ? 0 : (before?.count ?? 0);
+    const isCounted = earlier > 0 && before?.until === due;
+    const misses = cause && { count: earlier + (isCounted ? 0 : 1), cause };
     const sentences = [
       times.nextMs < due * 1000 &&
         `The runs due from ${iso(times.nextMs)} until before ${iso(due * 1000)} were missed`,
@@ -114,8 +132,16 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     const message = sentences.filter(Boolean).join(". ") || undefined;
     write(builder, replicaSet, { generation, decidedUntil: due, runs: next, misses }, message);
   } else if (hasFinished) {
-    write(builder, replicaSet, { generation, decidedUntil, runs });
+    const misses = before?.cause === "dependency" ? before : undefined;
+    write(builder, replicaSet, { generation, decidedUntil, runs, misses });
   }
+}
+
+/** Returns the second of the latest run that was due by `atMs`. */
+function lastDue({ cron, nextMs }: CachedTimes, atMs: number): number {
+  // Search backwards from the next second, to include a run that is due in the current second.
+  const [last] = cron.previousRuns(1, new Date((Math.floor(atMs / 1000) + 1) * 1000));
+  return Math.floor((last?.getTime() ?? nextMs) / 1000);
 }
 
 interface Admission {
@@ -129,12 +155,13 @@ interface Admission {
 
 /** Applies the overlap and make-up rules to a due run. */
 function admitRun(now: {
+  readonly worker: WorkerState;
   readonly due: number;
   readonly runs: readonly number[];
   readonly nowSeconds: number;
   readonly schedule: Schedule;
 }): Admission {
-  const { due, runs, nowSeconds, schedule } = now;
+  const { worker, due, runs, nowSeconds, schedule } = now;
   // A user has requested a run in the same second.
   if (runs.includes(due)) return { next: runs };
   if ((nowSeconds - due) * 1000 > schedule.makeUpMs) {
@@ -146,7 +173,7 @@ function admitRun(now: {
       return {
         next: runs,
         cause: "overlap",
-        what: "is left out: the previous run is still active",
+        what: `is left out: the previous run ${describeUnstarted(worker, runs[0]) ?? "is still active"}`,
       };
     case "replace":
       return { next: [due], cause: "replaced", what: "replaces the previous run" };
@@ -161,18 +188,38 @@ function admitRun(now: {
 }
 
 /** Describes the most recent runs if they did not take place or finish, with the remedy. */
-export function describeMisses({ name, schedule }: WorkerState): string | undefined {
+export function describeMisses(worker: WorkerState): string | undefined {
+  const { name, schedule } = worker;
   if (!schedule?.value.misses) return undefined;
   const { misses, runs } = schedule.value;
   const last = misses.count === 1 ? "The last run was" : `The last ${misses.count} runs were`;
   switch (misses.cause) {
-    case "overlap":
-      return `${last} skipped, because ${instanceId(name, `at-${runs[0]}`)} is still active. Stopping and starting the worker ends that run, and timeLimitMs ends later ones that hang`;
+    case "overlap": {
+      const state =
+        describeUnstarted(worker, runs[0]) ??
+        "is still active. Stopping and starting the worker ends that run, and timeLimitMs ends later ones that hang";
+      return `${last} skipped, because ${instanceId(name, `at-${runs[0]}`)} ${state}`;
+    }
+    case "dependency":
+      return `${last} not started, because a dependency was not met`;
     case "late":
       return `${last} missed by more than schedule.makeUpMs. \`portal worker run ${name}\` starts one now`;
     case "replaced":
       return `${last} stopped unfinished, because the next one was due`;
   }
+}
+
+/** Says what an unfinished run waits for. Returns undefined if any of its instances has started. */
+export function describeUnstarted(
+  worker: WorkerState,
+  run: number | undefined,
+): string | undefined {
+  const placed = [...worker.slots.values()].filter(({ slot }) => runOf(slot) === run);
+  const [first] = placed;
+  if (!first) return "is waiting to be placed on an agent";
+  if (placed.some(({ state }) => state && !isUnstarted(state))) return undefined;
+  if (!first.state) return `is on agent ${agentOf(first)}, which does not report its state`;
+  return `has not started${first.state.message && ` (${first.state.message})`}`;
 }
 
 function iso(ms: number): string {

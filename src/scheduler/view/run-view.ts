@@ -1,6 +1,7 @@
 // Builds the API views of the active and finished runs of a job or schedule.
 
 import type { ResultRecord } from "../model/records.ts";
+import { isUnstarted } from "../planner/replica-set.ts";
 import type { InstanceView, RunView } from "../transfer/api.ts";
 
 /** Returns the runs, newest first. */
@@ -14,7 +15,10 @@ export function runViews(
 
 function runOfInstance(instance: InstanceView): RunView {
   const { slot, agent, generation, startedAt, exitCode, signal, progress, message } = instance;
-  const isWaiting = ["waiting", "placed", "lost"].includes(instance.phase) || instance.isBlocked;
+  const isWaiting =
+    ["waiting", "placed", "lost"].includes(instance.phase) ||
+    instance.isBlocked ||
+    isUnstarted(instance);
   const state = instance.phase === "failed" ? "failed" : isWaiting ? "waiting" : "running";
   return {
     slot,

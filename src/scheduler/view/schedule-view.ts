@@ -27,7 +27,9 @@ export function scheduleProblems(
 ): string[] {
   if (!schedule || stopped) return [];
   const { misses, decidedUntil = 0 } = worker.schedule?.value ?? {};
-  const isRepeated = misses !== undefined && (misses.count > 1 || misses.cause === "late");
+  const isRepeated =
+    misses !== undefined &&
+    (misses.count > 1 || misses.cause === "late" || misses.cause === "dependency");
   const problems = isRepeated ? [describeMisses(worker) ?? ""] : [];
   const since = Math.max(decidedUntil * 1000, changedAt);
   if (now - since <= overdueMs || blockingDependency(cluster, worker)) return problems;

@@ -33,6 +33,7 @@ export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInp
 export type ScriptedOutcome =
   | "ready"
   | "starting"
+  | "blocked"
   | "failed"
   | "exited"
   | "done"
@@ -42,6 +43,7 @@ export type ScriptedOutcome =
 const maxRounds = 200;
 const phases: Partial<Record<ScriptedOutcome, string>> = {
   ready: "running",
+  blocked: "starting",
   restarting: "backoff",
   exited: "stopping",
 };
@@ -269,6 +271,7 @@ export class PlanWorld {
         message: isReady ? "" : `it is ${fate}`,
         cpuUsed: 0,
         memoryBytes: 0,
+        ...(fate === "blocked" && { isBlocked: true }),
         ...(fate === "exited" && { isDone: true }),
         ...(["failed", "backoff"].includes(phase) && { lastLines: [`words of ${generation}`] }),
       };
