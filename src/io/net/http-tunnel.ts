@@ -22,6 +22,14 @@ export interface HttpProxy extends HostPort {
   readonly source: string;
 }
 
+/** The proxy could not be reached, or did not open the tunnel. */
+export class TunnelError extends Error {
+  /** The HTTP status with which the proxy refused the tunnel, if it did. */
+  get status(): number | undefined {
+    return (this.cause as { status?: number }).status;
+  }
+}
+
 const maxResponseBytes = 16_384;
 
 export function tunnelledNetwork(proxy: HttpProxy, direct: Network): Network {
@@ -55,10 +63,18 @@ async function openTunnel(
   } catch (cause) {
     connection?.destroy();
     const { message, code } = cause as NodeJS.ErrnoException;
-    throw new Error(`proxy ${formatAddress(host, port)} (from ${source}): ${message || code}`, {
-      cause,
-    });
+    throw new TunnelError(
+      `proxy ${formatAddress(host, port)} (from ${source}): ${message || code}`,
+      {
+        cause,
+      },
+    );
   }
+}
+
+function refusal(statusLine: string): Error {
+  const status = Number.parseInt(statusLine, 10);
+  return Object.assign(new Error(`it answered ${statusLine}`), { status });
 }
 
 function readResponse(connection: Connection): Promise<Duplex> {
@@ -74,7 +90,7 @@ function readResponse(connection: Connection): Promise<Duplex> {
       if (end === null && isIncomplete) return;
       const status = /^HTTP\/1\.[01] (\d{3}[\x20-\x7e]{0,80})/.exec(text)?.[1];
       if (end === null || status === undefined) reject(new Error("its response is not HTTP"));
-      else if (!status.startsWith("2")) reject(new Error(`it answered ${status}`));
+      else if (!status.startsWith("2")) reject(refusal(status));
       // The target server may already have sent data, which follows the proxy's response.
       else resolve(connection.handOver(seen.subarray(end.index + end[0].length)));
     };

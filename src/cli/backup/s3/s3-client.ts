@@ -1,7 +1,7 @@
 // Creates a client of the AWS SDK from the usual variables and files. The SDK finds credentials in
 // profiles, web identity tokens, containers and EC2 instances. This module adds what the AWS command
-// line does and the SDK does not: AWS_CA_BUNDLE, AWS_DEFAULT_REGION, and keys in the environment that
-// take precedence over AWS_PROFILE.
+// line does and the SDK does not: AWS_CA_BUNDLE, AWS_DEFAULT_REGION, HTTPS_PROXY, and keys in the
+// environment that take precedence over AWS_PROFILE.
 //
 // The SDK reads `process.env`, so this module does too, instead of the command's `io.env`.
 
@@ -12,8 +12,8 @@ import { errorText } from "../../../base/error-text.ts";
 import { decodeTextFile, parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { readSmallFile } from "../../../io/disk/text-file.ts";
-import { normalizeTlsOptions } from "../../../io/net/tls-trust.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
+import { ProxyAgent } from "./proxy-agent.ts";
 
 export interface S3Connection {
   readonly client: S3Client;
@@ -65,7 +65,8 @@ export async function connectS3(options: S3ClientOptions): Promise<S3Connection>
     requestHandler: {
       connectionTimeout: options.stallTimeoutMs,
       socketTimeout: options.stallTimeoutMs,
-      ...(ca && { httpsAgent: normalizeTlsOptions({ ca }) }),
+      // The SDK's own timeout fires first, so that a silent proxy counts as a stall.
+      httpsAgent: new ProxyAgent({ ca, timeoutMs: options.stallTimeoutMs + 500 }, process.env),
     },
   });
   return { client, region, server: endpoint?.origin ?? `Amazon S3 in ${region}` };

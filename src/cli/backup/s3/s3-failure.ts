@@ -1,6 +1,7 @@
 // Classifies the failures of S3 requests, and words them for users. Servers quote access keys and
 // tokens in their errors, so every message is redacted.
 
+import { TunnelError } from "../../../io/net/http-tunnel.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
 
 /** The fields of the errors that the SDK and Node's sockets raise. */
@@ -41,6 +42,7 @@ const certificateCode = /CERT|SELF_SIGNED|UNABLE_TO_/;
 
 export function isTransient(error: SdkError): boolean {
   if (transientReasons.has(error.name)) return true;
+  if (error instanceof TunnelError) return error.status === undefined || error.status >= 500;
   const status = statusOf(error) ?? 0;
   if (status >= 300) return status === 408 || status === 429 || (status >= 500 && status !== 501);
   // The connection failed, or a successful response was cut off.
@@ -90,6 +92,7 @@ function redact(text: string, secrets: readonly string[]): string {
 }
 
 function hintFor(error: SdkError): string | undefined {
+  if (error instanceof TunnelError) return "check HTTPS_PROXY, or add the server to NO_PROXY";
   if (certificateCode.test(error.code ?? "")) {
     return "check the name in AWS_ENDPOINT_URL, and set AWS_CA_BUNDLE to the CA that signed the server's certificate";
   }

@@ -58,14 +58,14 @@ export class MockS3 {
   });
 
   /**
-   * Starts a server, and replaces all AWS variables with ones that lead only to it. The shared files
-   * are looked up in `home`.
+   * Starts a server, and replaces all AWS and proxy variables with ones that lead only to it. The
+   * shared files are looked up in `home`.
    */
   static async start(home: string): Promise<MockS3> {
     const mock = new MockS3();
     await once(mock.#server.listen(0, "127.0.0.1"), "listening");
     for (const name of Object.keys(process.env)) {
-      if (name.startsWith("AWS_")) vi.stubEnv(name, undefined);
+      if (/^AWS_|_PROXY$/i.test(name)) vi.stubEnv(name, undefined);
     }
     const variables = {
       AWS_ENDPOINT_URL: mock.url,
