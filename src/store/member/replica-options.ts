@@ -36,6 +36,8 @@ export interface ReplicaOptions extends ApplierOptions {
    * still be applied.
    */
   readonly requestTimeoutMs: number;
+  /** Longest time that a closing cluster member waits for its pending proposals. Default: 2 s. */
+  readonly drainTimeoutMs?: number;
   readonly quotaBytes: number;
   /**
    * Interval between checks for a due flush. Reaching `flushChanges` or `flushBytes` makes a flush

@@ -70,7 +70,7 @@ export function createPipeline(
       onRunDone: () => drain.check(),
     },
   });
-  const drain = new ProposalDrain({ clock, loop, proposals });
+  const drain = new ProposalDrain(options, { clock, loop, proposals });
   const ticker = new Ticker(options.heartbeatMs, {
     clock,
     ticksUntilWork: () => dependencies.raw.ticksUntilWork,

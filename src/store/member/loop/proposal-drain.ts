@@ -11,13 +11,18 @@ export interface ProposalDrainDependencies {
 }
 
 /** Longest time that a cluster member waits. Its proposals depend on peers that may be down. */
-const maxDrainMs = 2000;
+const defaultTimeoutMs = 2000;
 
 export class ProposalDrain {
+  readonly #timeoutMs: number;
   readonly #dependencies: ProposalDrainDependencies;
   #resolve: (() => void) | undefined;
 
-  constructor(dependencies: ProposalDrainDependencies) {
+  constructor(
+    options: { readonly drainTimeoutMs?: number },
+    dependencies: ProposalDrainDependencies,
+  ) {
+    this.#timeoutMs = options.drainTimeoutMs ?? defaultTimeoutMs;
     this.#dependencies = dependencies;
   }
 
@@ -28,7 +33,9 @@ export class ProposalDrain {
   async wait(): Promise<void> {
     if (this.#isDrained()) return;
     const { clock, loop } = this.#dependencies;
-    const timer = loop.isSingleMember ? undefined : clock.setTimer(maxDrainMs, () => this.cancel());
+    const timer = loop.isSingleMember
+      ? undefined
+      : clock.setTimer(this.#timeoutMs, () => this.cancel());
     await new Promise<void>((resolve) => {
       this.#resolve = resolve;
     });
