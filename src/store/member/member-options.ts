@@ -21,6 +21,11 @@ export interface MemberOptions
   /** Restarts a surviving member as a single-member cluster. */
   readonly forceNewCluster: boolean;
   /**
+   * Makes `forceNewCluster` refuse a member that is missing from its own membership, such as one
+   * that was still joining. A learner is always refused.
+   */
+  readonly forcesOnlyVoter?: boolean;
+  /**
    * Runs a pre-vote before each election, so that a member that cannot win does not raise the term.
    */
   readonly preVote: boolean;

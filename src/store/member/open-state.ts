@@ -24,7 +24,7 @@ import { lastSegmentIn } from "./member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { etcdServerVersion } from "./member-status.ts";
 import { type BootstrapState, bootstrapMember } from "./membership/bootstrap.ts";
-import { forceNewCluster } from "./membership/force-new-cluster.ts";
+import { forceNewCluster, NotVoterError } from "./membership/force-new-cluster.ts";
 import { Membership } from "./membership/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
 import { adoptEtcdData, type Takeover, TakeoverLog } from "./snapshot/adopt-etcd-data.ts";
@@ -159,7 +159,10 @@ async function openFiles(
         ? state
         : { ...state, hardState: { ...hardState, commit: 0 } };
     }
-    return await restartedState(options, databases, backend, opened);
+    return await restartedState(options, databases, backend, opened).catch(async (error) => {
+      if (error instanceof NotVoterError) await opened.wal.close();
+      throw error;
+    });
   } catch (error) {
     await backend.close();
     throw error;
@@ -242,7 +245,9 @@ async function restartedState(
   const { voters, learners, votersOutgoing } = confStateOfStore(store, membership);
   const forced = forceNewCluster({
     ...state,
-    memberIds: [...new Set([...voters, ...learners, ...votersOutgoing])],
+    voterIds: [...voters, ...votersOutgoing],
+    learnerIds: learners,
+    requiresVoter: options.forcesOnlyVoter === true,
   });
   await wal.append(forced.added, forced.hardState, true);
   return { ...state, hardState: forced.hardState, entries: forced.entries };

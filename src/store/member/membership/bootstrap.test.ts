@@ -6,7 +6,7 @@ import type { PeerClient, RemoteCluster, RemoteVersions } from "../../peer/peer-
 import { EntryType } from "../../raft/types.ts";
 import { noPeerClient } from "../no-peers.ts";
 import { type BootstrapOptions, bootstrapMember } from "./bootstrap.ts";
-import { forceNewCluster } from "./force-new-cluster.ts";
+import { type ForcedLog, forceNewCluster, NotVoterError } from "./force-new-cluster.ts";
 import { sameUrls } from "./same-urls.ts";
 
 const three = [
@@ -182,7 +182,9 @@ test("forceNewCluster drops uncommitted entries and removes the other members", 
   const forced = forceNewCluster({
     memberId: 2n,
     applied: { index: 10, term: 2 },
-    memberIds: [1n, 2n, 3n],
+    voterIds: [1n, 2n],
+    learnerIds: [3n],
+    requiresVoter: true,
     hardState: { term: 5, vote: 1n, commit: 9 },
     entries: [entry(11, { type: ConfChangeKind.addNode, nodeId: 4n }), entry(12)],
   });
@@ -199,11 +201,30 @@ test("forceNewCluster drops uncommitted entries and removes the other members", 
   ]);
 });
 
+test("forceNewCluster refuses a learner until its promotion is committed", () => {
+  const force = (commit: number, more: Partial<ForcedLog> = {}) =>
+    forceNewCluster({
+      memberId: 2n,
+      applied: { index: 10, term: 2 },
+      voterIds: [1n],
+      learnerIds: [2n],
+      requiresVoter: false,
+      hardState: { term: 5, vote: 1n, commit },
+      entries: [entry(11, { type: ConfChangeKind.addNode, nodeId: 2n })],
+      ...more,
+    });
+  expect(() => force(10)).toThrow(NotVoterError);
+  expect(force(11).added).toHaveLength(1);
+  expect(() => force(10, { learnerIds: [], requiresVoter: true })).toThrow(NotVoterError);
+});
+
 test("forceNewCluster honors committed configuration changes and re-adds this member if necessary", () => {
   const forced = forceNewCluster({
     memberId: 2n,
     applied: { index: 10, term: 2 },
-    memberIds: [2n, 3n],
+    voterIds: [2n, 3n],
+    learnerIds: [],
+    requiresVoter: false,
     hardState: { term: 5, vote: 1n, commit: 12 },
     entries: [
       entry(11, { type: ConfChangeKind.addLearnerNode, nodeId: 9n }),
