@@ -107,6 +107,8 @@ backup:
     endpoint: ""
     # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
     secretName: ""
+    # A Secret whose ca.crt has signed the service's certificate, if that CA is not a public one.
+    caSecretName: ""
   volume:
     size: 20Gi
     storageClass: ""
@@ -118,6 +120,7 @@ backup:
   tlsSecretName: ""
   # An existing service account, for example one with a workload identity for S3.
   serviceAccountName: ""
+  # Further variables for backups and restores, such as HTTPS_PROXY.
   extraEnv: []
   resources:
     requests:

@@ -73,6 +73,18 @@ export async function checkTemplates(checks, helmPath, folder) {
     assert.equal(find("PersistentVolumeClaim"), undefined);
   });
 
+  await checks.check("chart: gives the CA of an S3 server to backups and to restores", () => {
+    const backup = { enabled: true, s3: { url: "s3://bucket", caSecretName: "own-ca" } };
+    const restore = { replicas: 1, backup, restore: { enabled: true } };
+    for (const object of [render({ backup })("Deployment"), render(restore)("StatefulSet")]) {
+      const { initContainers, containers, volumes } = object.spec.template.spec;
+      const [{ env, volumeMounts }] = initContainers ?? containers;
+      const volume = volumes.find(({ secret }) => secret?.secretName === "own-ca");
+      const { mountPath } = volumeMounts.find(({ name }) => name === volume.name);
+      assert.equal(env.find(({ name }) => name === "AWS_CA_BUNDLE").value, `${mountPath}/ca.crt`);
+    }
+  });
+
   await checks.check("chart: spreads the members and limits their disruption", () => {
     const find = render({ antiAffinity: { mode: "hard" } });
     const { selector, template } = find("StatefulSet").spec;

@@ -88,6 +88,10 @@ $(POD_NAME).{{ include "portal.name" . }}-headless.{{ .Release.Namespace }}.svc.
 - name: AWS_ENDPOINT_URL
   value: {{ include "portal.literal" . }}
 {{- end }}
+{{- if .Values.backup.s3.caSecretName }}
+- name: AWS_CA_BUNDLE
+  value: /run/secrets/portal/s3-ca/ca.crt
+{{- end }}
 {{- range .Values.backup.extraEnv }}
 - {{ toJson . }}
 {{- end }}
@@ -104,6 +108,11 @@ $(POD_NAME).{{ include "portal.name" . }}-headless.{{ .Release.Namespace }}.svc.
 {{- define "portal.backupMounts" -}}
 - name: tmp
   mountPath: /var/lib/portal-tmp
+{{- if .Values.backup.s3.caSecretName }}
+- name: s3-ca
+  mountPath: /run/secrets/portal/s3-ca
+  readOnly: true
+{{- end }}
 {{- if not .Values.backup.s3.url }}
 - name: backup
   mountPath: /var/lib/portal-backup
@@ -113,6 +122,12 @@ $(POD_NAME).{{ include "portal.name" . }}-headless.{{ .Release.Namespace }}.svc.
 {{- define "portal.backupVolumes" -}}
 - name: tmp
   emptyDir: {}
+{{- with .Values.backup.s3.caSecretName }}
+- name: s3-ca
+  secret:
+    secretName: {{ quote . }}
+    items: [{ key: ca.crt, path: ca.crt }]
+{{- end }}
 {{- if not .Values.backup.s3.url }}
 - name: backup
   persistentVolumeClaim:
@@ -129,7 +144,7 @@ $(POD_NAME).{{ include "portal.name" . }}-headless.{{ .Release.Namespace }}.svc.
 {{- if and $v.backup.enabled $v.tls.client.requireCertificate (not $v.backup.tlsSecretName) -}}
 {{- fail "Backups need a client certificate, because tls.client.requireCertificate is set. Set backup.tlsSecretName." -}}
 {{- end -}}
-{{- if and (not $v.backup.s3.url) (or $v.backup.s3.endpoint $v.backup.s3.region $v.backup.s3.secretName) -}}
+{{- if and (not $v.backup.s3.url) (or $v.backup.s3.endpoint $v.backup.s3.region $v.backup.s3.secretName $v.backup.s3.caSecretName) -}}
 {{- fail "backup.s3 has settings but no location. Set backup.s3.url to s3://BUCKET/PREFIX." -}}
 {{- end -}}
 {{- if and $v.restore.enabled (ne (int $v.replicas) 1) -}}
