@@ -61,6 +61,18 @@ test("writes the record on the condition that it is unchanged", async () => {
   });
 });
 
+test("finds a claim's volume, and does not take a refusal for a missing claim", async () => {
+  const hasVolume = (...answer: typeof reply) => {
+    reply = answer;
+    return api.hasVolume("data-db-1");
+  };
+  expect(await hasVolume(200, { spec: { volumeName: "disk" } })).toBe(true);
+  expect(received.line).toBe("GET /api/v1/namespaces/shop/persistentvolumeclaims/data-db-1");
+  expect(await hasVolume(200, { spec: {} })).toBe(false);
+  expect(await hasVolume(404, { message: "not found" })).toBe(false);
+  await expect(hasVolume(403, { message: "forbidden" })).rejects.toThrow("status 403");
+});
+
 test.each([
   ["a missing ConfigMap", 404, { message: "not found" }, "status 404: not found"],
   ["a refusal", 403, { message: "forbidden" }, "Cannot read configmaps/db-cluster"],

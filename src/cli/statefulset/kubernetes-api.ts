@@ -1,5 +1,5 @@
-// Reads the StatefulSet's size and keeps the cluster record, through the Kubernetes API with the
-// pod's service account. Three requests do not justify the official client and its dependencies.
+// Reads the StatefulSet's size and claims, and keeps the cluster record, through the Kubernetes API
+// with the pod's service account. Four requests do not justify the official client's dependencies.
 
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage } from "node:http";
@@ -20,6 +20,8 @@ export interface ClusterRecord {
 /** Each method rejects if the API server does not reply in time or refuses the request. */
 export interface ControlPlane {
   replicas(): Promise<number>;
+  /** Resolves to true if the PersistentVolumeClaim exists and a volume is assigned to it. */
+  hasVolume(claim: string): Promise<boolean>;
   readRecord(): Promise<ClusterRecord>;
   /** Replaces the record. Rejects if it has changed since `record.version`. */
   writeRecord(record: ClusterRecord): Promise<void>;
@@ -38,7 +40,7 @@ export interface KubernetesApiOptions {
 interface ApiObject {
   readonly message?: string;
   readonly metadata: { readonly resourceVersion: string };
-  readonly spec: { readonly replicas?: number };
+  readonly spec: { readonly replicas?: number; readonly volumeName?: string };
   readonly data?: Readonly<Record<string, string | undefined>>;
 }
 
@@ -56,6 +58,16 @@ export class KubernetesApi implements ControlPlane {
     const resource = `statefulsets/${encodeURIComponent(this.#options.statefulSet)}/scale`;
     // The API omits a count of zero.
     return (await this.#call("apis/apps/v1", resource)).spec.replicas ?? 0;
+  }
+
+  async hasVolume(claim: string): Promise<boolean> {
+    const resource = `persistentvolumeclaims/${encodeURIComponent(claim)}`;
+    try {
+      return Boolean((await this.#call("api/v1", resource)).spec.volumeName);
+    } catch (error) {
+      if ((error as Error).cause instanceof NotFoundError) return false;
+      throw error;
+    }
   }
 
   async readRecord(): Promise<ClusterRecord> {
@@ -112,6 +124,8 @@ export class KubernetesApi implements ControlPlane {
   }
 }
 
+class NotFoundError extends Error {}
+
 async function parseReply(response: IncomingMessage): Promise<ApiObject> {
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -123,5 +137,6 @@ async function parseReply(response: IncomingMessage): Promise<ApiObject> {
   const text = Buffer.concat(chunks).toString();
   if (response.statusCode === 200) return JSON.parse(text) as ApiObject;
   const message = text.startsWith("{") ? (JSON.parse(text) as ApiObject).message : undefined;
-  throw new Error(`status ${response.statusCode}: ${message ?? text.slice(0, 200).trim()}`);
+  const cause = `status ${response.statusCode}: ${message ?? text.slice(0, 200).trim()}`;
+  throw response.statusCode === 404 ? new NotFoundError(cause) : new Error(cause);
 }

@@ -6,7 +6,8 @@
 // - The cluster record names no cluster. The record is outside the volumes, so it still protects a
 //   cluster whose pods are all unreachable, or whose data is on volumes that no pod mounts.
 // - Every other pod replies that its volume is empty. This protects the volumes of an uninstalled
-//   release, whose record was deleted with it.
+//   release, whose record was deleted with it. The caller also checks that no volume exists beyond
+//   the replicas, where no pod could reply.
 
 import { ordinalsOf, type PodNames } from "./pod-names.ts";
 import type { PodState, PodStates, RosterEntry, VacantVolume } from "./pod-state.ts";

@@ -1,4 +1,4 @@
-// Keeps authentication enabled, and the password of `root` equal to the contents of a file. The leader
+// Keeps authentication enabled, and the password of `root` equal to the contents of a file. A member
 // proposes the changes itself, so it needs neither the old password nor a client certificate.
 
 import { readFile } from "node:fs/promises";

@@ -1,3 +1,4 @@
+import { rmSync } from "node:fs";
 import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -131,6 +132,24 @@ describe("the pods of a StatefulSet", () => {
     expect(set.api.record.recoverFrom).toBeUndefined();
   });
 
+  it("do not recover from a learner, which stays a member", async () => {
+    const voters = await install(1);
+    set.api.count = 2;
+    // The leader promotes no learner while it cannot reach the API.
+    set.onLog = (line) => {
+      if (line.includes("joining as a learner")) set.api.isDown = true;
+    };
+    await set.start(1);
+    await set.stop(0, 1);
+    set.api.isDown = false;
+    set.api.edit({ recoverFrom: "db-1" });
+    const started = set.start(1);
+    await logs(1, "is not a voting member");
+    await Promise.all([started, set.start(0)]);
+    expect(await settled(2)).toMatchObject(voters);
+    expect(set.api.record.recoverFrom).toBeUndefined();
+  });
+
   it("cancel a recovery that the cluster does not need", async () => {
     await install(1);
     set.api.edit({ recoverFrom: "db-0" });
@@ -154,7 +173,10 @@ describe("the pods of a StatefulSet", () => {
     await set.stop(1, 2);
     await set.loseVolumes(0);
     set.api.edit({ clusterId: undefined });
+    set.api.count = 1;
     const started = set.start(0);
+    await logs(0, "may hold a cluster (data-db-1, data-db-2). Scale to 3 replicas");
+    set.api.count = 3;
     await logs(0, "only when every pod is empty");
     await Promise.all([started, set.start(1, 2)]);
     await hasKey(0);
@@ -215,6 +237,40 @@ describe("the pods of a StatefulSet", () => {
     await setPassword("rotated-secret");
     await hasKey(1, "rotated-secret");
     expect(log()).not.toContain("rotated-secret");
+  });
+
+  it("accept no client until authentication is enabled", async () => {
+    set.api.count = 1;
+    const file = join(set.folder, "password");
+    set.rootPasswordFile = file;
+    await writeFile(file, "secret");
+    set.onLog = (line) => {
+      if (line.includes("founding the cluster")) rmSync(file);
+    };
+    const refusesClients = async () => {
+      await logs(0, "refusing clients until authentication is enabled");
+      const refusal = { cause: { code: "ECONNREFUSED" } };
+      await expect(fetch(`${set.clientUrlOf(0)}/version`)).rejects.toMatchObject(refusal);
+    };
+    void set.start(0);
+    await refusesClients();
+    await set.stop(0);
+    const started = set.start(0);
+    await refusesClients();
+    await writeFile(file, "secret");
+    await started;
+    await expect(call(0, (client) => client.get("key"))).rejects.toThrow("user name is empty");
+  });
+
+  it("enable authentication from a follower, as in a rolling update", async () => {
+    await install(2);
+    await set.stop(1);
+    set.rootPasswordFile = join(set.folder, "password");
+    await writeFile(set.rootPasswordFile, "secret");
+    await set.start(1);
+    const read = call(1, (client) => client.get("key", { serializable: true }));
+    await expect(read).rejects.toThrow("user name is empty");
+    await hasKey(0, "secret");
   });
 
   it("do not found a cluster with an unusable password", async () => {

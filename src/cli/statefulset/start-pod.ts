@@ -12,8 +12,9 @@ import { delay } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { ServerConfig } from "../../store/config/server-config.ts";
 import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
+import { NotVoterError } from "../../store/member/membership/force-new-cluster.ts";
 import { clusterIdOf, memberIdOf } from "../../store/member/membership/identity.ts";
-import type { TransportIdentity } from "../../store/member/open-member.ts";
+import type { MemberOptions, TransportIdentity } from "../../store/member/open-member.ts";
 import type { Replica } from "../../store/member/replica-types.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import { type PeerExtension, PeerNetwork } from "../../store/server/peer-network.ts";
@@ -42,6 +43,8 @@ export interface PodOptions extends ReconcilerOptions {
   readonly config: ServerConfig;
   /** The file with the password of root, or "" to leave authentication alone. */
   readonly rootPasswordFile: string;
+  /** The name of the StatefulSet's volume claim template, or "" to ignore the claims. */
+  readonly claimTemplate: string;
 }
 
 export interface PodDependencies {
@@ -55,7 +58,7 @@ export interface PodDependencies {
 
 /** How to open the member, and a check of its ids before it contacts any peer. */
 interface Launch {
-  readonly member: Partial<ServerConfig["member"]>;
+  readonly member: Partial<ServerConfig["member"]> & Pick<MemberOptions, "forcesOnlyVoter">;
   readonly checkIdentity?: (identity: TransportIdentity) => void;
 }
 
@@ -91,6 +94,11 @@ class PodStart {
       try {
         return await this.#launch(launch);
       } catch (error) {
+        if (error instanceof NotVoterError) {
+          this.#log.error("ignoring recoverFrom", { reason: error.message, hint: error.hint });
+          launch = await this.#restart();
+          continue;
+        }
         // A member bootstraps only if its log has no entry, so that error proves the volume empty.
         const isEmpty = error instanceof BootstrapError;
         if (!isEmpty && !(error instanceof MemberRemovedError)) throw error;
@@ -118,7 +126,7 @@ class PodStart {
     const recordedId = record?.clusterId;
     return {
       // With no peer to ask, a member whose log is empty fails to bootstrap instead of founding.
-      member: { clusterState: "existing", forceNewCluster },
+      member: { clusterState: "existing", forceNewCluster, forcesOnlyVoter: true },
       checkIdentity: ({ clusterId }) => {
         if (recordedId !== undefined && recordedId !== clusterId)
           throw new ForeignVolumeError(clusterId, recordedId);
@@ -175,11 +183,28 @@ class PodStart {
     // A cluster that is meant to have users must not come up without them.
     if (rootPasswordFile !== "") await readRootPassword(rootPasswordFile);
     const isResuming = record.clusterId !== undefined && pendingToken !== undefined;
+    if (!isResuming) await this.#checkSpareClaims(replicas);
     const clusterToken = isResuming ? pendingToken : await this.#volume.beginFounding();
     const clusterId = this.#clusterIdOf(clusterToken);
     await controlPlane.writeRecord({ ...record, clusterId });
     this.#log.info("founding the cluster", { "cluster-id": clusterId.toString(16) });
     return { member: { clusterState: "new", clusterToken } };
+  }
+
+  /** Rejects if a volume beyond the replicas exists, because no pod can report that it is empty. */
+  async #checkSpareClaims(replicas: number): Promise<void> {
+    const { names, claimTemplate } = this.#options;
+    if (claimTemplate === "") return;
+    const spare = ordinalsOf(maxPods).slice(replicas);
+    const claims = spare.map((ordinal) => `${claimTemplate}-${names.nameOf(ordinal)}`);
+    const { controlPlane } = this.#dependencies;
+    const isBound = await Promise.all(claims.map((claim) => controlPlane.hasVolume(claim)));
+    if (!isBound.includes(true)) return;
+    const bound = claims.filter((_, at) => isBound[at]).join(", ");
+    const needed = replicas + isBound.lastIndexOf(true) + 1;
+    throw new ConfigError(
+      `volumes beyond the replicas may hold a cluster (${bound}). Scale to ${needed} replicas to continue it, or delete those claims`,
+    );
   }
 
   #join({ clusterId, memberId, roster }: Extract<Start, { kind: "join" }>): Launch {
@@ -209,12 +234,7 @@ class PodStart {
       onOpened: async (replica, network) => {
         this.#checkPeerUrl(replica);
         opened = { replica, network };
-        if (replica.raftStatus().role !== "leader") return;
-        // A founded or restored cluster gets its users before any client can connect. After a
-        // failure, the reconciler tries again and logs the cause.
-        const rootUser = this.#rootUserOf(replica);
-        await rootUser?.ensure().catch(() => undefined);
-        await rootUser?.close();
+        await this.#awaitAuthentication(replica);
       },
     };
     // A learner whose pod is down must not use up the only place for learners.
@@ -245,6 +265,34 @@ class PodStart {
     throw new ConfigError(`the volume's member has the peer URL ${known.join()}, not ${url}`, {
       hint: "Peer TLS and the cluster domain cannot change, so roll back the release. If the volume is another pod's, delete its claim and then this pod.",
     });
+  }
+
+  /**
+   * Keeps the client listeners closed until this member enforces authentication. A follower also
+   * enables it, because in a rolling update the leader may still run without the password file.
+   */
+  async #awaitAuthentication(replica: Replica): Promise<void> {
+    const rootUser = this.#rootUserOf(replica);
+    if (rootUser === undefined) return;
+    const status = new StatusLog("refusing clients until authentication is enabled", this.#log);
+    try {
+      do {
+        try {
+          // A member that is still catching up must not mistake its own state for the cluster's.
+          if (!replica.auth.enabled) await replica.readIndexAsync();
+          // A restored leader also replaces the backup's password before any client can use it.
+          const isLeader = replica.raftStatus().role === "leader";
+          if (isLeader || !replica.auth.enabled) await rootUser.ensure();
+        } catch (error) {
+          if (replica.isStopped) throw error;
+          if (replica.auth.enabled) return;
+          status.report(errorText(error));
+          await delay(this.#dependencies.clock, this.#options.intervalMs / 2);
+        }
+      } while (!replica.auth.enabled);
+    } finally {
+      await rootUser.close();
+    }
   }
 
   #supervise(server: RunningServer, replica: Replica, network: PeerNetwork): RunningServer {

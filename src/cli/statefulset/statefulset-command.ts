@@ -29,7 +29,12 @@ export const statefulSetFlags = {
   rootPasswordFile: text(
     "root-password-file",
     "",
-    "File with the password of root. If set, the leader creates root, keeps its password equal to the file, and enables authentication.",
+    "File with the password of root. If set, the pods create root, keep its password equal to the file, and serve clients only after authentication is enabled.",
+  ),
+  claimTemplate: text(
+    "volume-claim-template",
+    "",
+    "Name of the StatefulSet's volume claim template. If set, no cluster is founded while a claim beyond the replicas has a volume.",
   ),
   leaveTimeoutMs: duration(
     "leave-timeout",

@@ -45,7 +45,7 @@ export interface PeerExtension {
   readonly checkIdentity?: ((identity: TransportIdentity) => void) | undefined;
   /**
    * Called once the member is open, which can be long before it has a quorum. The client listeners
-   * open after it has resolved.
+   * open after it has resolved. An aborted or failed start closes the member without waiting for it.
    */
   onOpened?(replica: Replica, network: PeerNetwork): Promise<void>;
 }

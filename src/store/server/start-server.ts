@@ -147,7 +147,9 @@ export async function startServer(
       versions: services.versions,
       isDowngrading: () => replica.downgrade.enabled,
     });
-    if (components.network) await options.peerExtension?.onOpened?.(replica, components.network);
+    const extending =
+      components.network && options.peerExtension?.onOpened?.(replica, components.network);
+    if (extending) await Promise.race([extending, failure, abortOf(signal)]);
     const metrics = components.network?.metrics;
     if (metrics !== undefined) {
       const { memberId } = replica;

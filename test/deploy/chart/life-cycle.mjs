@@ -127,6 +127,13 @@ async function prepare() {
   void kubelet.run();
 }
 
+/** Creates a claim with a volume, as an uninstalled release leaves it. */
+function createClaim(name) {
+  const resources = { requests: { storage: "1Gi" } };
+  const spec = { accessModes: ["ReadWriteOnce"], resources, volumeName: "old" };
+  return api("POST", `${base}/persistentvolumeclaims`, { metadata: { name }, spec });
+}
+
 let firstIds;
 let clusterId;
 
@@ -134,7 +141,11 @@ const steps = {
   async "installs three members with TLS and users in a restricted namespace"() {
     await prepare();
     await helm("install", "plain", chart, "--dry-run=server");
+    await createClaim("data-portal-8");
     await release("replicas=3");
+    const log = () => readFileSync(join(folder, "pod-portal-0.log"), "utf8");
+    await eventually(() => assert.match(log(), /may hold a cluster \(data-portal-8\)/));
+    await api("DELETE", `${base}/persistentvolumeclaims/data-portal-8`);
     await write("installed");
     firstIds = await settled(3);
     clusterId = await recordedId();

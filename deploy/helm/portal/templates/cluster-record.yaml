@@ -24,6 +24,14 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ printf "%s-cluster" $name | quote }}]
     verbs: [get, patch]
+  # Pod 0 founds no cluster while a claim beyond the replicas may hold one.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames:
+      {{- range untilStep 1 9 1 }}
+      - data-{{ $name }}-{{ . }}
+      {{- end }}
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

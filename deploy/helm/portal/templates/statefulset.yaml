@@ -83,6 +83,7 @@ spec:
             - statefulset
             - start
             - --cluster-record={{ $name }}-cluster
+            - --volume-claim-template=data
             {{- if .Values.auth.secretName }}
             - --root-password-file=/run/secrets/portal/auth/password
             {{- end }}

@@ -5,6 +5,8 @@ import type { ClusterRecord, ControlPlane } from "../kubernetes-api.ts";
 export class FakeControlPlane implements ControlPlane {
   count = 0;
   record: ClusterRecord = { clusterId: undefined, recoverFrom: undefined, version: "0" };
+  /** The claims that have a volume. */
+  claims = new Set<string>();
   isDown = false;
   /** If set, the next write takes effect but its reply is lost. */
   losesNextReply = false;
@@ -12,6 +14,11 @@ export class FakeControlPlane implements ControlPlane {
   async replicas(): Promise<number> {
     this.#checkUp();
     return this.count;
+  }
+
+  async hasVolume(claim: string): Promise<boolean> {
+    this.#checkUp();
+    return this.claims.has(claim);
   }
 
   async readRecord(): Promise<ClusterRecord> {

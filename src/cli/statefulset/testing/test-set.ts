@@ -28,6 +28,8 @@ export class TestSet {
   readonly folder: string;
   rootPasswordFile = "";
   leaveTimeoutMs = Number.POSITIVE_INFINITY;
+  /** Called synchronously with each line that any pod logs. */
+  onLog: (line: string) => void = () => {};
   readonly #ports: readonly number[];
   readonly #pods = new Map<number, Pod>();
 
@@ -106,15 +108,22 @@ export class TestSet {
       "strict-reconfig-check": "false",
     };
     const texts = new Map(Object.entries(flags) as [FlagName, string][]);
-    const { config } = buildServerConfig("portal", texts);
+    const parsed = buildServerConfig("portal", texts).config;
+    // Many pods stop without a quorum, and would wait 2 s for proposals that cannot commit.
+    const member = { ...parsed.member, drainTimeoutMs: 50 };
+    const config = { ...parsed, member };
     const names = { own, nameOf, peerUrlOf: (ordinal: number) => this.peerUrlOf(ordinal) };
     const lines: string[] = [];
-    const write = (line: string) => void lines.push(line);
+    const write = (line: string) => {
+      lines.push(line);
+      this.onLog(line);
+    };
     const log = createLogger({ level: "info", format: "json", write, now: () => 0 });
     const starting = new AbortController();
     const { rootPasswordFile, leaveTimeoutMs, api: controlPlane } = this;
+    controlPlane.claims.add(`data-${nameOf(own)}`);
     const server = startPod(
-      { config, names, rootPasswordFile, intervalMs: 100, leaveTimeoutMs },
+      { config, names, rootPasswordFile, claimTemplate: "data", intervalMs: 100, leaveTimeoutMs },
       { controlPlane, disk: systemDisk, clock: systemClock, log, signal: starting.signal },
     );
     this.#pods.set(own, { starting, server, lines });
