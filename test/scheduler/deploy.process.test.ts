@@ -46,12 +46,15 @@ function ask(port: number, agent: Agent | false): Promise<string> {
   }).then((body) => /^hello from version (\w+)\n$/.exec(body)?.[1] ?? `body: ${body}`, String);
 }
 
-/** Sends requests from clients with and without keep-alive, and collects the distinct answers. */
+/**
+ * Sends requests from clients with and without keep-alive, and collects the distinct answers. The
+ * clients share no pool, because any HTTP server may close a spare connection just as it is reused.
+ */
 function startLoad(port: number) {
   const answers = new Set<string>();
-  const keepAlive = new Agent({ keepAlive: true });
+  const pools = [new Agent({ keepAlive: true }), new Agent({ keepAlive: true })];
   let isStopped = false;
-  const clients = [keepAlive, keepAlive, false as const].map(async (agent) => {
+  const clients = [...pools, false as const].map(async (agent) => {
     for (; !isStopped; await sleep(20)) answers.add(await ask(port, agent));
   });
   return {
@@ -59,7 +62,7 @@ function startLoad(port: number) {
     async [Symbol.asyncDispose]() {
       isStopped = true;
       await Promise.all(clients);
-      keepAlive.destroy();
+      for (const pool of pools) pool.destroy();
     },
   };
 }

@@ -20,10 +20,16 @@ export interface BackendPoolDependencies {
   readonly onDrained: () => void;
 }
 
+export interface InstanceRef {
+  /** The key of the instance's endpoint record. */
+  readonly id: string;
+  readonly agent: string;
+}
+
 /** A connection to an instance. Its user must set the handler at once, and call `release`. */
 export interface Upstream {
   readonly connection: Connection;
-  readonly id: string;
+  readonly instance: InstanceRef;
   /** Whether the instance is no longer ready. */
   readonly isWithdrawn: () => boolean;
   /** Closes the connection. */
@@ -32,14 +38,17 @@ export interface Upstream {
 
 export interface ConnectOptions {
   readonly signal: AbortSignal;
-  /** An instance to try last, because it has just closed a connection. */
-  readonly avoid: string | undefined;
+  /**
+   * An instance to try last, because it has just dropped a request. Other agents' instances are
+   * tried first, because those of a lost agent all stop at the same moment, and a process that is
+   * exiting still accepts connections.
+   */
+  readonly avoid: InstanceRef | undefined;
   /** Called if the instance is withdrawn while it has this connection. */
   readonly onWithdrawn: () => void;
 }
 
-interface Backend {
-  readonly id: string;
+interface Backend extends InstanceRef {
   readonly address: HostPort;
   /** One element for each connection, including those that are being dialled. */
   readonly users: Set<ConnectOptions>;
@@ -76,13 +85,13 @@ export class BackendPool {
   }
 
   /** Sets the address of a ready instance, or withdraws the instance if `address` is undefined. */
-  set(id: string, address: HostPort | undefined): void {
+  set({ id, agent }: InstanceRef, address: HostPort | undefined): void {
     const before = this.#ready.get(id);
     if (before?.address.host === address?.host && before?.address.port === address?.port) return;
     this.#ready.delete(id);
     if (address) {
       const unused = { isWithdrawn: false, failures: 0, suspectUntilMs: 0, lastTurn: 0 };
-      this.#ready.set(id, { id, address, users: new Set(), ...unused });
+      this.#ready.set(id, { id, agent, address, users: new Set(), ...unused });
       this.#added.wake();
     }
     if (!before) return;
@@ -111,11 +120,14 @@ export class BackendPool {
     return undefined;
   }
 
-  #pick(tried: ReadonlySet<Backend>, avoid: string | undefined): Backend | undefined {
+  #pick(tried: ReadonlySet<Backend>, avoid: InstanceRef | undefined): Backend | undefined {
     const nowMs = this.#dependencies.clock.now();
-    const isSuspect = ({ id, suspectUntilMs }: Backend) => id === avoid || suspectUntilMs > nowMs;
+    const isSuspect = ({ id, suspectUntilMs }: Backend) =>
+      id === avoid?.id || suspectUntilMs > nowMs;
+    const isSibling = ({ agent }: Backend) => agent === avoid?.agent;
     const compare = (a: Backend, b: Backend) =>
       Number(isSuspect(a)) - Number(isSuspect(b)) ||
+      Number(isSibling(a)) - Number(isSibling(b)) ||
       a.users.size - b.users.size ||
       a.lastTurn - b.lastTurn;
     let best: Backend | undefined;
@@ -146,7 +158,7 @@ export class BackendPool {
     }
     backend.failures = 0;
     backend.suspectUntilMs = 0;
-    return { connection, id: backend.id, isWithdrawn: () => backend.isWithdrawn, release };
+    return { connection, instance: backend, isWithdrawn: () => backend.isWithdrawn, release };
   }
 
   #noteFailure(backend: Backend, error: unknown): undefined {

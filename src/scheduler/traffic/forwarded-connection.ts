@@ -12,7 +12,7 @@
 
 import type { Connection } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import type { BackendPool, Upstream } from "./backend-pool.ts";
+import type { BackendPool, InstanceRef, Upstream } from "./backend-pool.ts";
 import { HttpExchanges } from "./http-exchanges.ts";
 
 export interface ForwardedConnectionDependencies {
@@ -110,7 +110,7 @@ export class ForwardedConnection {
     else if (!this.#isDialling) this.#end();
   }
 
-  async #dial(avoid?: string): Promise<void> {
+  async #dial(avoid?: InstanceRef): Promise<void> {
     if (this.#isDialling) return;
     this.#isDialling = true;
     this.#idleTimer?.cancel();
@@ -158,7 +158,7 @@ export class ForwardedConnection {
   }
 
   /** Continues without an upstream that has closed. Returns false if the client has to notice. */
-  #recover({ id }: Upstream): boolean {
+  #recover({ instance }: Upstream): boolean {
     if (this.#exchanges.isIdle) {
       this.#rest(closedIdleMs);
       return true;
@@ -168,7 +168,7 @@ export class ForwardedConnection {
     this.#unsent = this.#repeatable;
     this.#repeatable = undefined;
     this.#client.pause();
-    void this.#dial(id);
+    void this.#dial(instance);
     return true;
   }
 

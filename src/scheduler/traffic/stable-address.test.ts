@@ -35,9 +35,10 @@ async function open(wantedPort?: number) {
     while (!isDone()) await changed.wait();
   };
   const common = { generation: 1, fencingToken: 1, machine: "here", host, keys: [] };
+  /** An id is "agent/slot", or just the agent's name. */
   const set = (id: string, target: number, more: Partial<EndpointRecord> = {}) =>
     address.update(
-      id,
+      { id, agent: id.split("/")[0] as string },
       { ...common, state: "ready", expose: { host, port }, port: target, ...more },
       7,
     );
@@ -107,6 +108,20 @@ test("repeats an unanswered GET once, and never a POST", async () => {
   for (const id of ["b", "c"]) set(id, 1, { state: "unready" });
   set("good", await answer("good"));
   expect(await ask("GET")).toBe("good");
+});
+
+test("repeats a request on another agent, because a lost agent's instances stop together", async () => {
+  const { set, ask } = await open();
+  const seen: string[] = [];
+  for (const id of ["lost/0", "lost/1"]) {
+    const exiting: RequestListener = ({ socket }) => {
+      seen.push(id);
+      socket.destroy();
+    };
+    set(id, await serve(exiting));
+  }
+  set("healthy/2", await answer("healthy"));
+  expect([await ask(), seen]).toEqual(["healthy", ["lost/0"]]);
 });
 
 test("forwards another protocol in both directions, with a greeting and a half-close", async () => {

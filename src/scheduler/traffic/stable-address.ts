@@ -14,7 +14,7 @@ import type { Connection, Network, NetworkListener } from "../../io/net/network.
 import type { Clock } from "../../io/time/clock.ts";
 import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
 import { loopback } from "../model/ports.ts";
-import { BackendPool } from "./backend-pool.ts";
+import { BackendPool, type InstanceRef } from "./backend-pool.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
 
 export interface StableAddressOptions {
@@ -77,12 +77,12 @@ export class StableAddress {
     return { machine, addresses, revision: this.#revision, busy: this.#pool.busy };
   }
 
-  /** Applies the new record of an instance, or its deletion. `id` is the record's key. */
-  update(id: string, record: EndpointRecord | undefined, modRevision: number): void {
-    if (record?.expose) this.#endpoints.set(id, record);
-    else this.#endpoints.delete(id);
+  /** Applies the new record of an instance, or its deletion. */
+  update(instance: InstanceRef, record: EndpointRecord | undefined, modRevision: number): void {
+    if (record?.expose) this.#endpoints.set(instance.id, record);
+    else this.#endpoints.delete(instance.id);
     if (record?.state === "draining") this.#revision = Math.max(this.#revision, modRevision);
-    this.#pool.set(id, record && this.#targetOf(record));
+    this.#pool.set(instance, record && this.#targetOf(record));
     this.#wakeup.set();
     if (!this.#isClosed) this.#binding ??= this.#keepBound();
     this.#dependencies.onChange();

@@ -139,12 +139,12 @@ export class Traffic {
   #apply(changes: readonly KeyChange[]): void {
     for (const { type, entry } of changes) {
       const { key, modRevision } = entry;
-      const [, worker, slot] = key.slice(prefixes.endpoints.length).split("/");
+      const [agent = "", worker, slot] = key.slice(prefixes.endpoints.length).split("/");
       if (worker === undefined || slot === undefined) continue;
       this.#publishIfOurs(key);
       const record = type === "put" ? recordOf(endpointRecordSchema, entry) : undefined;
       if (record?.expose && !this.#addresses.has(worker)) this.#addAddress(worker);
-      this.#addresses.get(worker)?.update(key, record, modRevision);
+      this.#addresses.get(worker)?.update({ id: key, agent }, record, modRevision);
     }
   }
 
