@@ -46,6 +46,8 @@ export interface ConnectOptions {
   readonly avoid: InstanceRef | undefined;
   /** Called if the instance is withdrawn while it has this connection. */
   readonly onWithdrawn: () => void;
+  /** Called after `onWithdrawn` if the instance no longer exists. */
+  readonly onLost: () => void;
 }
 
 interface Backend extends InstanceRef {
@@ -98,6 +100,13 @@ export class BackendPool {
     before.isWithdrawn = true;
     if (before.users.size > 0) this.#withdrawn.add(before);
     for (const user of [...before.users]) user.onWithdrawn();
+  }
+
+  /** Withdraws an instance that no longer exists. If its machine died, its connections stay open. */
+  delete(instance: InstanceRef): void {
+    this.set(instance, undefined);
+    const lost = [...this.#withdrawn].filter(({ id }) => id === instance.id);
+    for (const user of lost.flatMap(({ users }) => [...users])) user.onLost();
   }
 
   /** Resolves to undefined if no instance accepts the connection in time, or the signal aborts. */

@@ -6,9 +6,10 @@
 // connection to the instance is replaced. That happens while `HttpExchanges` reports no request in
 // flight, so no byte is lost or changed.
 //
-// An instance can also close a connection just as a request is sent, or crash. If it has sent
-// nothing of the response and the request has no side effects, the request is sent again. That
-// happens only once, so that a request that crashes instances does not crash all of them.
+// An instance can also close a connection just as a request is sent, crash, or vanish with its
+// machine. If it has sent nothing of the response and the request has no side effects, the request
+// is sent again. That happens only once, so that a request that crashes instances does not crash
+// all of them.
 
 import type { Connection } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -115,8 +116,12 @@ export class ForwardedConnection {
     this.#isDialling = true;
     this.#idleTimer?.cancel();
     const { signal } = this.#closed;
-    const onWithdrawn = () => this.#leaveIfIdle();
-    const upstream = await this.#dependencies.pool.connect({ signal, avoid, onWithdrawn });
+    const upstream = await this.#dependencies.pool.connect({
+      signal,
+      avoid,
+      onWithdrawn: () => this.#leaveIfIdle(),
+      onLost: () => this.#repeat(),
+    });
     this.#isDialling = false;
     if (upstream === undefined) return this.destroy();
     if (signal.aborted || this.#isEnding) return upstream.release();
@@ -130,14 +135,14 @@ export class ForwardedConnection {
       onData: (chunk) => this.#onServerData(chunk),
       onWritable: () => this.#client.resume(),
       onEnd: () => {
-        if (this.#recover(upstream)) return;
+        if (this.#recover()) return;
         this.#isEnding = true;
         this.#client.end();
       },
       onClose: (error) => {
         if (this.#isEnding && !error) return this.#detach();
         if (this.#isEnding) this.#end();
-        else if (!this.#recover(upstream)) this.destroy();
+        else if (!this.#recover()) this.destroy();
       },
     };
     if (this.#isClientBlocked) connection.pause();
@@ -158,12 +163,18 @@ export class ForwardedConnection {
   }
 
   /** Continues without an upstream that has closed. Returns false if the client has to notice. */
-  #recover({ instance }: Upstream): boolean {
+  #recover(): boolean {
     if (this.#exchanges.isIdle) {
       this.#rest(closedIdleMs);
       return true;
     }
-    if (this.#repeatable === undefined || !this.#exchanges.isRepeatable) return false;
+    return this.#repeat();
+  }
+
+  /** Sends the requests in flight to another instance. Returns false if that is not safe. */
+  #repeat(): boolean {
+    const instance = this.#upstream?.instance;
+    if (!instance || !this.#repeatable || !this.#exchanges.isRepeatable) return false;
     this.#detach();
     this.#unsent = this.#repeatable;
     this.#repeatable = undefined;

@@ -124,6 +124,21 @@ test("repeats a request on another agent, because a lost agent's instances stop 
   expect([await ask(), seen]).toEqual(["healthy", ["lost/0"]]);
 });
 
+test("repeats a GET when the record of its silent instance expires, and lets a POST wait", async () => {
+  const { address, set, ask } = await open();
+  const good = await answer("good");
+  const expiring = await serve(({ method }, response) => {
+    set("good", good);
+    address.update({ id: "lost", agent: "lost" }, undefined, 8);
+    if (method === "POST") response.end("late");
+  });
+  set("lost", expiring);
+  expect(await ask("GET")).toBe("good");
+  set("lost", expiring);
+  set("good", 1, { state: "unready" });
+  expect(await ask("POST")).toBe("late+");
+});
+
 test("forwards another protocol in both directions, with a greeting and a half-close", async () => {
   const { port, set } = await open();
   const echo = net.createServer({ allowHalfOpen: true }, (socket) => {

@@ -82,7 +82,8 @@ export class StableAddress {
     if (record?.expose) this.#endpoints.set(instance.id, record);
     else this.#endpoints.delete(instance.id);
     if (record?.state === "draining") this.#revision = Math.max(this.#revision, modRevision);
-    this.#pool.set(instance, record && this.#targetOf(record));
+    if (record) this.#pool.set(instance, this.#targetOf(record));
+    else this.#pool.delete(instance);
     this.#wakeup.set();
     if (!this.#isClosed) this.#binding ??= this.#keepBound();
     this.#dependencies.onChange();
