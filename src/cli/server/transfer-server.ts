@@ -16,7 +16,7 @@ import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
-import { httpGet } from "../../store/proxy/fetch-metrics.ts";
+import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
 import { limitBodies } from "./request-bodies.ts";
 
 export interface TransferServerOptions {
@@ -92,7 +92,8 @@ export async function openTransferServer(
   // token.
   const anonymous = client.as("");
   await server.register(transferRoutes, { store: new ClientStore(anonymous), client, hosts, log });
-  const fetchText = (url: string, timeoutMs: number) => fetchMetrics(url, client, timeoutMs);
+  const fetchText = (url: string, timeoutMs: number) =>
+    httpGetText(url, client.tls ?? {}, timeoutMs);
   if (hasDashboard) await server.register(dashboardPlugin, { client, hosts, fetchText, log, tool });
   else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
   const rejections = new RejectionLog(log, "rejected connection", systemClock);
@@ -109,11 +110,4 @@ export async function openTransferServer(
       await anonymous.close();
     },
   };
-}
-
-/** Fetches a member's metrics over HTTP, using the client's TLS settings. */
-async function fetchMetrics(url: string, { tls }: Client, timeoutMs: number): Promise<string> {
-  const { status, body } = await httpGet(url, tls ?? {}, timeoutMs);
-  if (status !== 200) throw new Error(`${url} returned status ${status}`);
-  return body.toString();
 }

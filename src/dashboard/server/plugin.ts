@@ -13,7 +13,6 @@ import { bulkKeyRoutes } from "./bulk-key-routes.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
 import { clusterRoutes } from "./cluster-routes.ts";
 import { Downloads } from "./downloads.ts";
-import { fetchText } from "./fetch-text.ts";
 import { keyFileRoutes } from "./key-file-routes.ts";
 import { keyRoutes } from "./key-routes.ts";
 import { maintenanceRoutes } from "./maintenance-routes.ts";
@@ -39,11 +38,8 @@ export interface DashboardOptions {
    * machine's own name.
    */
   readonly hosts?: readonly string[];
-  /**
-   * Fetches a member's /metrics. If the members use TLS, pass a function that has the necessary
-   * certificates.
-   */
-  readonly fetchText?: (url: string, timeoutMs: number) => Promise<string>;
+  /** Fetches a member's /metrics, with the certificates that the members require. */
+  readonly fetchText: (url: string, timeoutMs: number) => Promise<string>;
   /** Name of the CLI in the commands that the page suggests. The default is "portal". */
   readonly tool?: string | undefined;
   /** The logger for unexpected errors. */
@@ -64,7 +60,7 @@ const securityHeaders = {
 /**
  * Registers the dashboard's page and API on a Fastify server:
  *
- *     await server.register(dashboardPlugin, { client });
+ *     await server.register(dashboardPlugin, { client, fetchText });
  */
 export async function dashboardPlugin(
   server: FastifyInstance,
@@ -73,7 +69,7 @@ export async function dashboardPlugin(
   const { client, log = silentLogger } = options;
   const tokens = new RequestTokens(client);
   const hostGuard = new HostGuard(options);
-  const monitor = new ClusterMonitor({ client, fetchText: options.fetchText ?? fetchText });
+  const monitor = new ClusterMonitor({ client, fetchText: options.fetchText });
   const tokenOf = (request: FastifyRequest) => tokens.of(request.headers, request.ip);
   const context: RouteContext = {
     client,

@@ -9,6 +9,7 @@ import { Client, op } from "../../client/index.ts";
 import { Portal, type PortalOptions } from "../../portal.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
+import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
 import { dashboardPlugin } from "../index.ts";
 
 /**
@@ -51,7 +52,8 @@ export async function startTestDashboard(
   });
   const server = Fastify({ forceCloseConnections: true });
   await server.register(transferRoutes, { client, store: new ClientStore(client.as("")) });
-  await server.register(dashboardPlugin, { client });
+  const fetchText = (url: string, timeoutMs: number) => httpGetText(url, {}, timeoutMs);
+  await server.register(dashboardPlugin, { client, fetchText });
   const prefix = `test-${randomBytes(6).toString("hex")}/`;
   const name = `secrets-${prefix.slice(5, -1)}`;
   const workerUrl = `/manage/workers/${name}`;

@@ -29,7 +29,17 @@ export async function fetchMetrics(
   const socketPath = endpoint.kind === "unix" ? endpoint.path : undefined;
   const authority = socketPath === undefined ? formatEndpoint(endpoint) : "localhost";
   const url = `${isSecure ? "https" : "http"}://${authority}/metrics`;
-  const { status, body } = await httpGet(url, tls ?? {}, timeoutMs, socketPath);
+  return httpGetText(url, tls ?? {}, timeoutMs, socketPath);
+}
+
+/** Like `httpGet`, but returns the body as text, and rejects unless the status is 200. */
+export async function httpGetText(
+  url: string,
+  tls: ConnectionOptions,
+  timeoutMs: number,
+  socketPath?: string,
+): Promise<string> {
+  const { status, body } = await httpGet(url, tls, timeoutMs, socketPath);
   if (status !== 200) throw new Error(`${url} returned HTTP status ${status}`);
   return body.toString();
 }
