@@ -1,6 +1,6 @@
 // Reads the metadata of stored backups, and sorts them into full backups, increments and damaged files.
 
-import { forEachConcurrently } from "../../base/async/for-each-concurrently.ts";
+import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import type { Backups, DamagedBackup } from "./chain.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";
 import { BackupError, type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
@@ -18,10 +18,9 @@ export async function readBackups(
   files: readonly StoredFile[],
   read: (file: StoredFile) => Promise<Backup | DamagedBackup> = readBackup,
 ): Promise<Backups> {
-  const results: (Backup | DamagedBackup | undefined)[] = files.map(() => undefined);
-  await forEachConcurrently(files, maxConcurrentReads, async (file, index) => {
+  const results = await mapConcurrently(files, maxConcurrentReads, async (file) => {
     const result = await read(file);
-    if (!("error" in result && file.mayBeForeign)) results[index] = result;
+    return "error" in result && file.mayBeForeign ? undefined : result;
   });
   const all = results.filter((result) => result !== undefined);
   return {

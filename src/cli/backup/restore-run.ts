@@ -3,7 +3,7 @@
 
 import { utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { forEachConcurrently } from "../../base/async/for-each-concurrently.ts";
+import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import {
@@ -113,7 +113,7 @@ function merge(
   return withBackupErrors(async () => {
     const { full, increments } = request.chain;
     const copies = new Map<string, string>();
-    await forEachConcurrently([full, ...increments], maxConcurrentDownloads, async ({ path }) => {
+    await mapConcurrently([full, ...increments], maxConcurrentDownloads, async ({ path }) => {
       copies.set(path, await (await storages.of(path)).fetch(path, copy));
     });
     const merged = await mergeBackups(diskWithCopies(copies), request);

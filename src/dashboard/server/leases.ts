@@ -3,13 +3,14 @@
 // lease, and the oldest key holds the lock. The leases therefore lead to every lock without a scan
 // of the key space.
 
+import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import { type Client, hasReason, type LeaseTimeToLive } from "../../client/index.ts";
 import type { Contender, LeasesView, LeaseView, LocksView, LockView } from "../api.ts";
 import { keyText } from "../key-text.ts";
-import { inParallel } from "./in-parallel.ts";
 import { leaseText, valueView } from "./values.ts";
 
 const maxLeases = 2_000;
+const maxConcurrentReads = 32;
 const maxKeysPerLease = 100;
 const maxPreviewBytes = 256;
 
@@ -32,7 +33,7 @@ export async function readLocks(client: Client): Promise<LocksView> {
   const lockKeys = leases.flatMap((lease) =>
     lease.keys.flatMap((key) => (isLockKey(key, lease.id) ? [{ key, lease }] : [])),
   );
-  const contenders = await inParallel(lockKeys, async ({ key, lease }) => {
+  const contenders = await mapConcurrently(lockKeys, maxConcurrentReads, async ({ key, lease }) => {
     const kv = await client.get(key);
     if (!kv) return undefined;
     const value = valueView(kv.value, maxPreviewBytes);
@@ -77,7 +78,9 @@ function isLockKey(key: Uint8Array, lease: bigint): boolean {
 
 async function inspectLeases(client: Client) {
   const { ids } = await client.leases.list();
-  const found = await inParallel(ids.slice(0, maxLeases), (id) => timeToLive(client, id));
+  const found = await mapConcurrently(ids.slice(0, maxLeases), maxConcurrentReads, (id) =>
+    timeToLive(client, id),
+  );
   // A lease that expired after it was listed reports a negative TTL.
   const leases = found.filter((lease) => lease.ttlMs >= 0);
   return { leases, count: ids.length - (found.length - leases.length) };

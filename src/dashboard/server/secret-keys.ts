@@ -9,10 +9,12 @@
 // in the same transaction as the worker, so the worker's mod revision covers them too.
 
 import { z } from "zod";
+import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { keys, prefixes } from "../../scheduler/model/keys.ts";
-import { inParallel } from "./in-parallel.ts";
+
+const maxConcurrentReads = 32;
 
 export interface Secrets {
   /** The store's revision up to which changes to workers are reflected. */
@@ -50,7 +52,7 @@ export class SecretKeys {
       .getAll({ prefix: prefixes.workers }, { keysOnly: true })
       .catch(undefinedIfDenied);
     if (!listing) return secretsByName;
-    const workers = await inParallel(listing.kvs, async (worker) => {
+    const workers = await mapConcurrently(listing.kvs, maxConcurrentReads, async (worker) => {
       const id = latin1(worker.key);
       const known = this.#workers.get(id);
       const isCurrent = known?.isComplete && known.modRevision === worker.modRevision;

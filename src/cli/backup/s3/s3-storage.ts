@@ -6,7 +6,7 @@
 // predecessor by hash. Two commands that write at once can therefore only fork a chain, and both
 // branches are valid.
 
-import { forEachConcurrently } from "../../../base/async/for-each-concurrently.ts";
+import { mapConcurrently } from "../../../base/async/map-concurrently.ts";
 import { type Disk, type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
@@ -148,7 +148,7 @@ export class S3Storage implements Storage {
       const tags: string[] = Array.from({ length: Math.ceil(sizeBytes / partBytes) });
       // Reusing the buffers keeps the peak memory from depending on the garbage collector.
       const spare: Buffer[] = [];
-      await forEachConcurrently([...tags.keys()], maxPartsInFlight, async (index) => {
+      await mapConcurrently([...tags.keys()], maxPartsInFlight, async (index) => {
         const buffer = spare.pop() ?? Buffer.allocUnsafe(partBytes);
         const bytes = buffer.subarray(0, await file.read(buffer, index * partBytes));
         tags[index] = await bucket.putPart(upload, index + 1, bytes);
