@@ -9,7 +9,6 @@ import {
   latin1Key,
   prefixEnd,
   readUint64,
-  readUint64Big,
   writeUint64,
   writeUint64Big,
 } from "./bytes.ts";
@@ -41,7 +40,7 @@ test("uint64 round trips, big-endian", () => {
       expect(readUint64(target, 3)).toBe(n);
       expect(target.readBigUInt64BE(3)).toBe(BigInt(n));
       writeUint64Big(target, 5, big);
-      expect(readUint64Big(target, 5)).toBe(big);
+      expect(target.readBigUInt64BE(5)).toBe(big);
     }),
     { seed: 2, numRuns: 300 },
   );

@@ -46,11 +46,6 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && Buffer.compare(a, b) === 0;
 }
 
-/** Copies all parts into one new buffer. */
-export function concatBytes(parts: readonly Uint8Array[]): Buffer {
-  return Buffer.concat(parts);
-}
-
 /** Returns a Buffer that shares memory with `bytes`. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   if (bytes instanceof Buffer) return bytes;
@@ -79,6 +74,13 @@ export function writeUint64(target: Uint8Array, at: number, value: number): numb
   return writeUint32(target, at + 4, low);
 }
 
+/** Like `writeUint64`, but returns a new buffer. */
+export function encodeUint64(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(8);
+  writeUint64(bytes, 0, value);
+  return bytes;
+}
+
 /** Reads a big-endian uint64. Asserts that it is at most 2^53 - 1. */
 export function readUint64(source: Uint8Array, at: number): number {
   const high = readUint32(source, at);
@@ -98,10 +100,6 @@ export function writeUint64Big(target: Uint8Array, at: number, value: bigint): n
   const bits = BigInt.asUintN(64, value);
   writeUint32(target, at, Number(bits >> 32n));
   return writeUint32(target, at + 4, Number(bits & 0xffff_ffffn));
-}
-
-export function readUint64Big(source: Uint8Array, at: number): bigint {
-  return (BigInt(readUint32(source, at)) << 32n) | BigInt(readUint32(source, at + 4));
 }
 
 /** Writes the low 32 bits of `value` in big-endian order and returns the offset after them. */

@@ -9,7 +9,7 @@
 // A comparison on a range detects new and modified keys but not deleted ones. Each source key
 // therefore has its own comparison too, or a key deleted meanwhile would reappear under its new name.
 
-import { compareBytes, concatBytes, equalBytes } from "../../base/bytes.ts";
+import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { type Client, compare, hasReason, type KeyValue, op } from "../../client/index.ts";
 import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
 import type { CopyPreview, CopyReply, CopyRequest } from "../api.ts";
@@ -197,7 +197,7 @@ function spanOf(keys: readonly Uint8Array[]): KeySpan {
 }
 
 function destinationOf(kv: KeyValue, { from, to, isPrefix }: CopyPaths): Uint8Array {
-  const key = concatBytes([to, kv.key.subarray(from.length)]);
+  const key = Buffer.concat([to, kv.key.subarray(from.length)]);
   // A later batch would pick up such a key and process it a second time.
   if (isPrefix && equalBytes(key.subarray(0, from.length), from)) {
     throw invalid(

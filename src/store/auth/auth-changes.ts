@@ -4,6 +4,7 @@
 
 import type { Steps } from "../../base/async/steps.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
+import { partitionPoint } from "../../base/collections/sorted-keys.ts";
 import { Status } from "../../base/status.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import type { Permission } from "../../wire/generated/auth.ts";
@@ -141,7 +142,7 @@ export function grantPermission(
   const role = store.role(name);
   if (!role) return EtcdErrors.roleNotFound;
   const permissions = [...role.permissions];
-  const at = firstAtOrAbove(permissions, perm.key);
+  const at = partitionPoint(permissions, ({ key }) => compareBytes(key, perm.key) < 0);
   // Like etcd, compare only the first permission with this key. A range that shares its start key
   // with another range can therefore be stored twice.
   const existing = permissions[at];
@@ -191,18 +192,6 @@ function decodePasswordHash(request: {
 
 function isTooLong(name: string): boolean {
   return Buffer.byteLength(name) > maxNameBytes;
-}
-
-/** Returns the position of the first permission whose key is at or above `key`. */
-function firstAtOrAbove(sorted: readonly Permission[], key: Uint8Array): number {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (compareBytes((sorted[middle] as Permission).key, key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /**

@@ -1,7 +1,7 @@
 // Encodes and decodes the persisted auth state. The rows are byte-compatible with etcd's `auth`,
 // `authUsers` and `authRoles` buckets.
 
-import { readUint64, writeUint64 } from "../../base/bytes.ts";
+import { readUint64 } from "../../base/bytes.ts";
 import { type Permission, Role, User } from "../../wire/generated/auth.ts";
 
 export type AuthTable = "auth" | "authUsers" | "authRoles";
@@ -50,12 +50,6 @@ export const AuthKey = {
 
 export function encodeEnabled(enabled: boolean): Buffer {
   return Buffer.from([enabled ? 1 : 0]);
-}
-
-export function encodeRevision(revision: number): Buffer {
-  const bytes = Buffer.alloc(8);
-  writeUint64(bytes, 0, revision);
-  return bytes;
 }
 
 export function decodeRevision(bytes: Uint8Array): number {

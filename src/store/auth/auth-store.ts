@@ -7,6 +7,7 @@
 // its writes.
 
 import type { Steps } from "../../base/async/steps.ts";
+import { encodeUint64 } from "../../base/bytes.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import { AuthInfo, anonymous } from "./auth-info.ts";
 import {
@@ -20,7 +21,6 @@ import {
   decodeRole,
   decodeUser,
   encodeEnabled,
-  encodeRevision,
   encodeRole,
   encodeUser,
   withoutRole,
@@ -263,7 +263,7 @@ export class AuthStore {
 
   bumpRevision(): void {
     this.#revision++;
-    this.#rows.stage("auth", AuthKey.revision, encodeRevision(this.#revision));
+    this.#rows.stage("auth", AuthKey.revision, encodeUint64(this.#revision));
   }
 
   /**
@@ -327,7 +327,7 @@ export class AuthStore {
     });
     if (this.#revision === 0) {
       this.#revision = firstRevision;
-      this.#rows.stage("auth", AuthKey.revision, encodeRevision(firstRevision));
+      this.#rows.stage("auth", AuthKey.revision, encodeUint64(firstRevision));
     }
     this.#invalidatePermissions();
   }

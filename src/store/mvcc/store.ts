@@ -8,7 +8,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { runSteps, type Steps } from "../../base/async/steps.ts";
-import { asBuffer, latin1Bytes } from "../../base/bytes.ts";
+import { asBuffer, encodeUint64, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import { MvccCompactor } from "./compaction/mvcc-compactor.ts";
@@ -35,7 +35,7 @@ import { type BytesVisitor, copyInto } from "./reader.ts";
 import { type StoreOptions, withDefaults } from "./store-options.ts";
 import { type LeaseChangeListener, StoreState } from "./store-state.ts";
 import { rowNameOf } from "./tables/folded-keys.ts";
-import { metaKeys, readMetadata, type StoreMetadata, uint64 } from "./tables/meta-table.ts";
+import { metaKeys, readMetadata, type StoreMetadata } from "./tables/meta-table.ts";
 import { WriteTxn } from "./write-txn.ts";
 
 export interface StoreDependencies {
@@ -349,7 +349,7 @@ export class Store {
     assert(!this.#txn.isOpen, "cannot compact during a write transaction");
     failpoints.compactBeforeCommitScheduledCompact?.reachSync();
     state.compactRevision = revision;
-    state.active.stage("meta", metaKeys.scheduledCompaction, uint64(revision));
+    state.active.stage("meta", metaKeys.scheduledCompaction, encodeUint64(revision));
     this.#compactor.schedule(revision, previous, true);
     failpoints.compactAfterCommitScheduledCompact?.reachSync();
     return {};

@@ -3,6 +3,7 @@
 // stream interface and delivers the server's output synchronously to a listener.
 
 import type { PeerCertificate } from "node:tls";
+import { asBuffer } from "../../../base/bytes.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { causeTrailer } from "../../../rpc/grpc/failure-cause.ts";
@@ -211,14 +212,14 @@ export class LocalCall implements Http2Stream {
     if (this.#listener.onFrames) return this.#listener.onFrames(source, start, end);
     this.#reader ??= new MessageReader(maxReplyBytes, new ByteBudget(maxReplyBytes));
     const reader = this.#reader;
-    reader.push(bufferOf(source), start, end);
+    reader.push(asBuffer(source), start, end);
     while (!this.#ended && reader.next()) {
       this.#listener.onMessage(reader.message, reader.start, reader.end);
     }
   }
 
   sendMessage(source: Uint8Array, start: number, end: number): void {
-    if (!this.#ended) this.#listener.onMessage(bufferOf(source), start, end);
+    if (!this.#ended) this.#listener.onMessage(asBuffer(source), start, end);
   }
 
   sendUnary(
@@ -267,10 +268,4 @@ const noBytes = Buffer.alloc(0);
 
 function listOf(headers: HeaderList | PreparedHeaders): HeaderList {
   return "list" in headers ? headers.list : headers;
-}
-
-function bufferOf(source: Uint8Array): Buffer {
-  return Buffer.isBuffer(source)
-    ? source
-    : Buffer.from(source.buffer, source.byteOffset, source.byteLength);
 }

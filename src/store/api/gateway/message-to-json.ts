@@ -3,6 +3,7 @@
 // default values are omitted.
 
 import { unreachable } from "../../../base/assert.ts";
+import { asBuffer } from "../../../base/bytes.ts";
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
 
@@ -13,8 +14,7 @@ export function jsonOfMessage(
   start: number,
   end: number,
 ): string {
-  const bytes = Buffer.from(source.buffer, source.byteOffset, source.byteLength);
-  return writeMessage(table, bytes, start, end);
+  return writeMessage(table, asBuffer(source), start, end);
 }
 
 function writeMessage(table: MessageTable, source: Buffer, start: number, end: number): string {

@@ -1,6 +1,7 @@
 // Tests the takeover of a data directory from etcd 3.4, which stores less metadata than later
 // versions. Also tests that etcd's data stays usable if the member never serves. The tests build
 // the directory in etcd's format themselves.
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -19,6 +20,7 @@ import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { encodeUint64 } from "../../../base/bytes.ts";
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
 import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { prefix } from "../../../client/kv/key-range.ts";
@@ -38,7 +40,6 @@ import { CommandField } from "../replica-types.ts";
 import { adoptEtcdData } from "./adopt-etcd-data.ts";
 import { databasePath, indexOf } from "./database-swap.ts";
 import { isPlaceholder } from "./db-placeholder.ts";
-import { encodeNumber } from "./schema.ts";
 
 const term = 2;
 const member = { ID: 7n, name: "n1", peerURLs: ["http://127.0.0.1:2380"], clientURLs: [] };
@@ -62,7 +63,7 @@ async function writeDatabase(index: number): Promise<void> {
   await mkdir(dirname(path), { recursive: true });
   const writer = await BboltWriter.create({ disk, path });
   writer.bucket("members").add(Buffer.from("7"), Buffer.from(memberJson(member)));
-  writer.bucket("meta").add(Buffer.from("consistent_index"), encodeNumber(index));
+  writer.bucket("meta").add(Buffer.from("consistent_index"), encodeUint64(index));
   await writer.finish();
 }
 

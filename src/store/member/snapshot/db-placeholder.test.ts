@@ -1,6 +1,7 @@
 // Tests when the placeholder at member/snap/db exists, and how readers of etcd's format treat it.
 
 import { expect, test } from "vitest";
+import { encodeUint64 } from "../../../base/bytes.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
@@ -9,7 +10,6 @@ import { confStateOf } from "../membership/conf-state.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { buildDatabase } from "./build-database.ts";
 import { ensurePlaceholder, isPlaceholder } from "./db-placeholder.ts";
-import { encodeNumber } from "./schema.ts";
 
 const path = "/data/member/snap/db";
 
@@ -74,7 +74,7 @@ test("the placeholder has an index but no freelist, and cannot be imported", asy
   const disk = new MemoryDisk(1);
   await ensurePlaceholder(disk, "/data/member");
   const file = await BboltFile.open({ disk, path });
-  expect(await file.get("meta", Buffer.from("consistent_index"))).toEqual(encodeNumber(1));
+  expect(await file.get("meta", Buffer.from("consistent_index"))).toEqual(encodeUint64(1));
   await expect(file.check()).rejects.toThrow("page 2");
   await file.close();
   const confState = confStateOf([]);

@@ -16,13 +16,14 @@
 //   has an invalid lease row.
 
 import { dirname, join } from "node:path";
+import { encodeUint64 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { isDirectory } from "../../../io/disk/directory-access.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { firstDataPage, pageSizeBytes } from "../../storage/bbolt/format.ts";
-import { Bucket, encodeNumber, MetaRow } from "./schema.ts";
+import { Bucket, MetaRow } from "./schema.ts";
 
 const title = "Portal placeholder\n";
 const text = `${title}
@@ -88,7 +89,7 @@ async function writePlaceholder(disk: Disk, path: string): Promise<void> {
   const writer = await BboltWriter.create({ disk, path, chunkBytes: pageSizeBytes });
   try {
     writer.bucket(Bucket.lease).add(Buffer.from("invalid"), Buffer.alloc(0));
-    writer.bucket(Bucket.meta).add(Buffer.from(MetaRow.consistentIndex), encodeNumber(1));
+    writer.bucket(Bucket.meta).add(Buffer.from(MetaRow.consistentIndex), encodeUint64(1));
     await writer.finish();
   } catch (error) {
     await writer.abort().catch(() => {});

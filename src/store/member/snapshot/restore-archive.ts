@@ -5,11 +5,11 @@
 // the same state.
 
 import { assert } from "../../../base/assert.ts";
-import { emptyBytes, latin1Bytes } from "../../../base/bytes.ts";
+import { emptyBytes, encodeUint64, latin1Bytes } from "../../../base/bytes.ts";
 import { withoutDeadline } from "../../lease/lease.ts";
 import { leaseClockRows } from "../../lease/lessor.ts";
 import { ChunkWriter } from "../../mvcc/import-export/chunk-writer.ts";
-import { metaKeys, readMetadata, uint64 } from "../../mvcc/tables/meta-table.ts";
+import { metaKeys, readMetadata } from "../../mvcc/tables/meta-table.ts";
 import { type Backend, WriteBatch } from "../../storage/backend.ts";
 import { type ArchiveLocation, inspectArchive } from "../../storage/lsm/archive.ts";
 import { MetaKey } from "../apply/state-machine.ts";
@@ -55,7 +55,7 @@ function replaceCluster(backend: Backend, batch: WriteBatch, { members, point }:
   batch.put("meta", latin1Bytes(MetaKey.members), membership.encode());
   batch.put("meta", latin1Bytes(MetaKey.term), Buffer.from(String(point.term)));
   batch.put("meta", latin1Bytes(MetaKey.confState), encodeConfState(point.confState));
-  batch.put("meta", metaKeys.consistentIndex, uint64(point.index));
+  batch.put("meta", metaKeys.consistentIndex, encodeUint64(point.index));
 }
 
 /**
@@ -79,6 +79,6 @@ function raiseRevision(batch: WriteBatch, revision: number): void {
   chunks.add(emptyBytes, 0, 0, revision, 0, false, undefined);
   chunks.close();
   for (const { key, value } of chunks.take()) batch.put("history", key, value);
-  batch.put("meta", metaKeys.revision, uint64(revision));
-  batch.put("meta", metaKeys.scheduledCompaction, uint64(revision));
+  batch.put("meta", metaKeys.revision, encodeUint64(revision));
+  batch.put("meta", metaKeys.scheduledCompaction, encodeUint64(revision));
 }

@@ -36,12 +36,6 @@ export const ClusterRow = { version: "clusterVersion", downgrade: "downgrade" } 
 const revisionBytes = 17;
 const underscore = 0x5f;
 
-export function encodeNumber(value: number): Buffer {
-  const bytes = Buffer.alloc(8);
-  writeUint64(bytes, 0, value);
-  return bytes;
-}
-
 export function decodeNumber(bytes: Buffer, row: string): number {
   if (bytes.length !== 8 || bytes.readUInt32BE(0) >= 0x20_0000) throw damagedRow(row);
   return readUint64(bytes, 0);

@@ -2,7 +2,7 @@
 // point-in-time view of the database in small chunks, so the member keeps serving and memory use
 // does not grow with the data.
 
-import { latin1Bytes } from "../../../base/bytes.ts";
+import { encodeUint64, latin1Bytes } from "../../../base/bytes.ts";
 import { storageVersionIn } from "../../../base/versions.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -17,14 +17,7 @@ import { MetaKey } from "../apply/state-machine.ts";
 import { storedConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
 import { memberRows, type Row } from "./member-rows.ts";
-import {
-  authTables,
-  Bucket,
-  confStateJson,
-  encodeNumber,
-  encodeRevision,
-  MetaRow,
-} from "./schema.ts";
+import { authTables, Bucket, confStateJson, encodeRevision, MetaRow } from "./schema.ts";
 import type { SnapshotInfo, SnapshotPoint } from "./snapshot-files.ts";
 import type { SnapshotFormat } from "./snapshot-reader.ts";
 
@@ -83,7 +76,7 @@ export async function writeDatabaseFile(
  * Writes an archive of the database's own files. Falls back to `writeDatabaseFile` for an in-memory
  * database.
  */
-export async function writeArchiveFile(
+async function writeArchiveFile(
   dependencies: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileInfo> {
   const { snapshot, disk, path, signal } = dependencies;
@@ -117,8 +110,8 @@ function metaRows(
     [Buffer.from(MetaRow.confState), Buffer.from(confStateJson(confState))],
     [Buffer.from(MetaRow.storageVersion), Buffer.from(storageVersionIn(clusterVersion))],
   ];
-  if (index > 0) rows.push([Buffer.from(MetaRow.consistentIndex), encodeNumber(index)]);
-  if (term > 0) rows.push([Buffer.from(MetaRow.term), encodeNumber(term)]);
+  if (index > 0) rows.push([Buffer.from(MetaRow.consistentIndex), encodeUint64(index)]);
+  if (term > 0) rows.push([Buffer.from(MetaRow.term), encodeUint64(term)]);
   const { finishedCompaction: finished, scheduledCompaction: scheduled } = marks;
   const mark = (name: string, revision: number) => {
     if (revision >= 0) rows.push([Buffer.from(name), encodeRevision(revision)]);

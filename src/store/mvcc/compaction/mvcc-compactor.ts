@@ -8,12 +8,13 @@
 // that a flush modifies. Its commits and the flushes can therefore interleave in any order.
 
 import type { Steps } from "../../../base/async/steps.ts";
+import { encodeUint64 } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
 import { walkHistory } from "../history.ts";
 import { isAnyLive, type KeyValueHash } from "../history-hash.ts";
 import type { StoreState } from "../store-state.ts";
-import { metaKeys, readMetadata, uint64 } from "../tables/meta-table.ts";
+import { metaKeys, readMetadata } from "../tables/meta-table.ts";
 import { type CompactedSpan, HistoryPasses } from "./history-passes.ts";
 import { maxDropsPerStep, RemovalBatcher, type Work } from "./removal-batcher.ts";
 import { dropVersions } from "./versions-pass.ts";
@@ -119,7 +120,7 @@ export class MvccCompactor {
     };
     yield* history.drop(dropsOldFirst ? "young" : "all", job.canHash ? keepHash : undefined);
     yield* dropVersions(reader, job.revision, removal);
-    removal.batch.put("meta", metaKeys.finishedCompaction, uint64(job.revision));
+    removal.batch.put("meta", metaKeys.finishedCompaction, encodeUint64(job.revision));
     this.#isLastBatch = true;
     yield removal.take();
   }

@@ -8,14 +8,14 @@
 //
 // A partly built database is not valid. The caller must rename it into place only after `finish`.
 
-import { readUint32, readUint64 } from "../../../base/bytes.ts";
+import { encodeUint64, readUint32, readUint64 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import { type Backend, type TableName, WriteBatch } from "../../storage/backend.ts";
 import { CurrentTable, encodeFolded, encodeMeta } from "../tables/current-table.ts";
 import { isFolded, rowNameOf } from "../tables/folded-keys.ts";
 import { CountsBuilder } from "../tables/key-counts.ts";
-import { metaKeys, type StoreMetadata, uint64 } from "../tables/meta-table.ts";
+import { metaKeys, type StoreMetadata } from "../tables/meta-table.ts";
 import { compareRevisions, type KeyMeta, RowArena } from "../tables/row-codec.ts";
 import { type VersionSection, VersionsTable } from "../tables/versions-table.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
@@ -134,10 +134,10 @@ export class StoreImporter {
     await this.#writeCounts();
     const { scheduledCompaction: scheduled, finishedCompaction: finished } = metadata;
     const batch = this.#batch;
-    batch.put("meta", metaKeys.consistentIndex, uint64(metadata.consistentIndex));
-    batch.put("meta", metaKeys.revision, uint64(revisionOf(metadata, this.#main)));
-    if (scheduled >= 0) batch.put("meta", metaKeys.scheduledCompaction, uint64(scheduled));
-    if (finished >= 0) batch.put("meta", metaKeys.finishedCompaction, uint64(finished));
+    batch.put("meta", metaKeys.consistentIndex, encodeUint64(metadata.consistentIndex));
+    batch.put("meta", metaKeys.revision, encodeUint64(revisionOf(metadata, this.#main)));
+    if (scheduled >= 0) batch.put("meta", metaKeys.scheduledCompaction, encodeUint64(scheduled));
+    if (finished >= 0) batch.put("meta", metaKeys.finishedCompaction, encodeUint64(finished));
     await this.#commit();
     await this.#awaitCommits();
   }

@@ -28,7 +28,7 @@
 // order. They still commit atomically.
 
 import { StepCounter, type Steps } from "../../../base/async/steps.ts";
-import { latin1Bytes } from "../../../base/bytes.ts";
+import { encodeUint64, latin1Bytes } from "../../../base/bytes.ts";
 import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { WriteBatch } from "../../storage/backend.ts";
@@ -37,7 +37,7 @@ import type { ImmutableMemtable, StoreState } from "../store-state.ts";
 import { encodeFolded, encodeMeta } from "../tables/current-table.ts";
 import { foldedKeyBytes, rowNameOf } from "../tables/folded-keys.ts";
 import type { Chunk } from "../tables/history-chunk.ts";
-import { metaKeys, uint64 } from "../tables/meta-table.ts";
+import { metaKeys } from "../tables/meta-table.ts";
 import { isWorthPacking, packChunk } from "../tables/packed-chunk.ts";
 import { compareRevisions, type KeyMeta, RowArena, revisionKey } from "../tables/row-codec.ts";
 import { type KeyVersion, type VersionSection, versionAt } from "../tables/versions-table.ts";
@@ -73,8 +73,8 @@ export function* flushBatch(state: StoreState, immutable: ImmutableMemtable): St
       if (work.endsStep()) yield;
     }
   }
-  batch.put("meta", metaKeys.consistentIndex, uint64(index));
-  batch.put("meta", metaKeys.revision, uint64(revision));
+  batch.put("meta", metaKeys.consistentIndex, encodeUint64(index));
+  batch.put("meta", metaKeys.revision, encodeUint64(revision));
   return batch;
 }
 

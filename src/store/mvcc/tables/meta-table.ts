@@ -1,7 +1,7 @@
 // The rows that the store keeps in the `meta` table: its position in the Raft log, its revision
 // and the progress of MVCC compaction. Each value is a big-endian 64-bit integer.
 
-import { latin1Bytes, readUint64, writeUint64 } from "../../../base/bytes.ts";
+import { latin1Bytes, readUint64 } from "../../../base/bytes.ts";
 import type { BackendSnapshot } from "../../storage/backend.ts";
 
 export const metaKeys = {
@@ -36,10 +36,4 @@ export function readMetadata(source: Pick<BackendSnapshot, "get">): StoreMetadat
     scheduledCompaction: number(metaKeys.scheduledCompaction, finishedCompaction),
     finishedCompaction,
   };
-}
-
-export function uint64(value: number): Buffer {
-  const bytes = Buffer.allocUnsafe(8);
-  writeUint64(bytes, 0, value);
-  return bytes;
 }

@@ -1,7 +1,7 @@
 // Encoding helpers shared by the MVCC tables: revision keys, a varint reader, and an arena for rows
 // that are waiting to be written.
 
-import { readUint32, readUint64, writeUint32, writeUint64 } from "../../../base/bytes.ts";
+import { asBuffer, readUint32, readUint64, writeUint32, writeUint64 } from "../../../base/bytes.ts";
 
 /**
  * The location of a change in history: its revision, and the revision that identifies its chunk.
@@ -100,15 +100,10 @@ export class RowReader {
   }
 
   text(bytes: number): string {
-    const text = asNodeBuffer(this.source).latin1Slice(this.at, this.at + bytes);
+    const text = asBuffer(this.source).latin1Slice(this.at, this.at + bytes);
     this.at += bytes;
     return text;
   }
-}
-
-function asNodeBuffer(source: Uint8Array): Buffer {
-  if (source instanceof Buffer) return source;
-  return Buffer.from(source.buffer as ArrayBuffer, source.byteOffset, source.length);
 }
 
 const blockBytes = 64 * 1024;
