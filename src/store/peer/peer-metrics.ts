@@ -26,7 +26,6 @@ export class PeerCounters {
   snapshotSendsInFlight = 0;
   snapshotReceivesInFlight = 0;
   snapshotSendDoneBytes = 0;
-  snapshotSendTotalBytes = 0;
   snapshotReceiveDoneBytes = 0;
 
   constructor(id: bigint) {

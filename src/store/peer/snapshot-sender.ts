@@ -58,7 +58,6 @@ export class SnapshotSender {
     const startMs = clock.now();
     log.info("sending database snapshot", fields);
     counters.snapshotSendsInFlight++;
-    counters.snapshotSendTotalBytes = file.sizeBytes;
     counters.snapshotSendDoneBytes = 0;
     const failure = await this.#attempt(message, file, fields).catch((error) => String(error));
     counters.snapshotSendsInFlight--;

@@ -46,8 +46,6 @@ export interface WalRecovered {
   readonly entries: readonly WalEntry[];
   /** The index of the last entry, or of a snapshot record if that is higher. */
   readonly lastIndex: number;
-  /** The size of the torn write at the end of the WAL, or 0 if there is none. */
-  readonly tornBytes: number;
 }
 
 /** The state that the writer needs to resume appending. */
@@ -107,7 +105,7 @@ export async function recover(
       await file.close();
     }
   }
-  const recovered = replayer.result(path, position, tornEnd - position);
+  const recovered = replayer.result(path, position);
   return { recovered, tail: { segments, position, tornEnd, crc: crc ?? 0 } };
 }
 
@@ -260,7 +258,7 @@ class RecordReplayer {
     }
   }
 
-  result(path: string, position: number, tornBytes: number): WalRecovered {
+  result(path: string, position: number): WalRecovered {
     const commit = this.#hardState?.commit ?? 0;
     if (commit > this.lastIndex) {
       const text = `expected entries up to ${commit}, which were committed, but the log ends at ${this.lastIndex}`;
@@ -279,7 +277,6 @@ class RecordReplayer {
       startTerm: this.#termAtStart,
       entries: this.#entries,
       lastIndex: this.lastIndex,
-      tornBytes,
     };
   }
 

@@ -49,7 +49,7 @@ test("recovers appended entries across segments", async () => {
   await wal.close();
   const { wal: again, recovered } = await open(disk);
   expectSame(recovered.entries, log);
-  expect(recovered).toMatchObject({ ...ids, tornBytes: 0, lastIndex: log.length });
+  expect(recovered).toMatchObject({ ...ids, lastIndex: log.length });
   await appendBatch(again, random, log, 3);
   await again.saveSnapshot({ index: 150, term: 1, confState: Buffer.from([8, 7]) });
   const before = again.segmentCount;
