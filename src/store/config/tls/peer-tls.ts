@@ -1,8 +1,6 @@
 // TLS between members: the options for listening and dialing, and the checks on a peer's
 // certificate.
 
-import { hostname } from "node:os";
-import { join } from "node:path";
 import type {
   ConnectionOptions,
   DetailedPeerCertificate,
@@ -13,7 +11,6 @@ import { firstMatch } from "../../../base/async/first-match.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { canonicalAddress } from "../../../base/text/address.ts";
 import { fingerprintOf } from "../file-reloader.ts";
-import { isWildcard } from "../listen-url.ts";
 import type { ServerConfig } from "../server-config.ts";
 import {
   type CertificateNames,
@@ -26,6 +23,7 @@ import { isMistakenForSelfSigned, readPair } from "./pem-files.ts";
 import {
   caOptions,
   checkContext,
+  ensureAutoCertificate,
   readRules,
   readServerOptions,
   versionsAndCiphers,
@@ -88,7 +86,9 @@ export class PeerTls {
   static async load(config: ServerConfig): Promise<PeerTls> {
     const { peerTls: settings } = config;
     const isGenerated = settings.certFile === "" && settings.autoTls;
-    const made = isGenerated ? await ensurePeerCertificate(config) : undefined;
+    const made = isGenerated
+      ? await ensureAutoCertificate(config.dataDir, "peer", config.listenPeerUrls, settings)
+      : undefined;
     const { certFile, keyFile } = made ?? settings;
     const isNew = made?.isNew ? certFile : undefined;
     return new PeerTls({ settings, certFile, keyFile, isGenerated }, isNew);
@@ -196,15 +196,4 @@ function checkServer(
     hostMismatch(namesIn(certificate), host) ??
     rejectionReason(certificate as DetailedPeerCertificate, rules);
   return refused === undefined ? undefined : new Error(refused);
-}
-
-async function ensurePeerCertificate(config: ServerConfig) {
-  const { ensureSelfSigned } = await import("./self-signed.ts");
-  const hosts = ["localhost", "127.0.0.1", "::1"];
-  for (const listen of config.listenPeerUrls) {
-    if (isWildcard(listen)) hosts.push(hostname());
-    else if (listen.target.kind === "tcp") hosts.push(listen.target.host);
-  }
-  const folder = join(config.dataDir, "fixtures", "peer");
-  return ensureSelfSigned(folder, hosts, config.peerTls.selfSignedValidityYears);
 }

@@ -14,7 +14,7 @@ import { errorText } from "../../../base/error-text.ts";
 import { checkTlsOptions } from "../../../io/net/tls-accept.ts";
 import { ConfigError } from "../config-error.ts";
 import { fingerprintOf } from "../file-reloader.ts";
-import { isWildcard } from "../listen-url.ts";
+import { isWildcard, type ListenUrl } from "../listen-url.ts";
 import type { ServerConfig } from "../server-config.ts";
 import { type CertificateRules, rejectionReason } from "./certificate-names.ts";
 import { cipherList } from "./cipher-suites.ts";
@@ -66,7 +66,11 @@ export class ServerTls {
   static async load(config: ClientTlsConfig): Promise<ServerTls | undefined> {
     const { tls: settings } = config;
     if (settings.certFile === "" && !settings.autoTls) return undefined;
-    const generated = settings.certFile === "" ? await ensureAutoCertificate(config) : undefined;
+    const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
+    const generated =
+      settings.certFile === ""
+        ? await ensureAutoCertificate(config.dataDir, "client", urls, settings)
+        : undefined;
     const { certFile, keyFile } = generated ?? settings;
     return new ServerTls({ settings, certFile, keyFile }, generated?.isNew ? certFile : undefined);
   }
@@ -85,15 +89,20 @@ export class ServerTls {
   }
 }
 
-async function ensureAutoCertificate(config: ClientTlsConfig) {
+/** Returns the certificate for --auto-tls or --peer-auto-tls, generating it if necessary. */
+export async function ensureAutoCertificate(
+  dataDir: string,
+  role: "client" | "peer",
+  urls: readonly ListenUrl[],
+  settings: TlsSettings,
+) {
   const { ensureSelfSigned } = await import("./self-signed.ts");
   const hosts = ["localhost", "127.0.0.1", "::1"];
-  for (const listen of [...config.listenClientUrls, ...config.listenClientHttpUrls]) {
+  for (const listen of urls) {
     if (isWildcard(listen)) hosts.push(hostname());
     else if (listen.target.kind === "tcp") hosts.push(listen.target.host);
   }
-  const folder = join(config.dataDir, "fixtures", "client");
-  return ensureSelfSigned(folder, hosts, config.tls.selfSignedValidityYears);
+  return ensureSelfSigned(join(dataDir, "fixtures", role), hosts, settings.selfSignedValidityYears);
 }
 
 export function readRules(settings: TlsSettings, crlFlag: string): CertificateRules {
