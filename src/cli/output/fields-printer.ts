@@ -30,8 +30,8 @@ import {
   type Output,
   type Printer,
   type SnapshotStatus,
+  stepOutput,
   type TxnReport,
-  type TxnStep,
 } from "./printer.ts";
 
 export class FieldsPrinter implements Printer {
@@ -59,7 +59,7 @@ export class FieldsPrinter implements Printer {
   }
 
   txn(report: TxnReport): Output {
-    const steps = report.steps.map((step) => this.#step(step)).join("");
+    const steps = report.steps.map((step) => stepOutput(this, step)).join("");
     return this.#header(report.header) + field("Succeeded", report.succeeded) + steps;
   }
 
@@ -231,17 +231,6 @@ export class FieldsPrinter implements Printer {
       field("DowngradeEnabled", status.downgrade?.enabled ?? false),
       "\n",
     ].join("");
-  }
-
-  #step(step: TxnStep): Output {
-    switch (step.kind) {
-      case "put":
-        return this.put(step.result);
-      case "range":
-        return this.range(step.result);
-      case "delete":
-        return this.delete(step.result);
-    }
   }
 
   #header(header: ResponseHeader): string {

@@ -129,6 +129,18 @@ export interface RangePrintOptions {
 
 export const plainRange: RangePrintOptions = { valueOnly: false, countOnly: false };
 
+/** Formats the result of one operation in a transaction. */
+export function stepOutput(printer: Printer, step: TxnStep): Output {
+  switch (step.kind) {
+    case "put":
+      return printer.put(step.result);
+    case "range":
+      return printer.range(step.result, plainRange);
+    case "delete":
+      return printer.delete(step.result);
+  }
+}
+
 /** Formats a lease ID as 16 hexadecimal digits. */
 export function leaseHex(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");

@@ -35,8 +35,8 @@ import {
   plainRange,
   type RangePrintOptions,
   type SnapshotStatus,
+  stepOutput,
   type TxnReport,
-  type TxnStep,
 } from "./printer.ts";
 import { hashRow, memberRow, snapshotRow, statusRow } from "./rows.ts";
 
@@ -71,7 +71,7 @@ export class SimplePrinter implements Printer {
     const { colors } = this.#options;
     const lines = new ByteLines();
     lines.line(report.succeeded ? colors.green("SUCCESS") : colors.yellow("FAILURE"));
-    for (const step of report.steps) lines.line("").append(this.#step(step));
+    for (const step of report.steps) lines.line("").append(stepOutput(this, step));
     return lines.toBytes();
   }
 
@@ -206,17 +206,6 @@ export class SimplePrinter implements Printer {
 
   clusterHealth(checks: readonly HealthCheck[]): Output {
     return clusterHealthText(checks, this.#options.colors);
-  }
-
-  #step(step: TxnStep): Output {
-    switch (step.kind) {
-      case "put":
-        return this.put(step.result);
-      case "range":
-        return this.range(step.result, plainRange);
-      case "delete":
-        return this.delete(step.result);
-    }
   }
 
   #pair(lines: ByteLines, kv: KeyValue, options: RangePrintOptions): void {

@@ -38,11 +38,10 @@ import {
   type NameList,
   type Output,
   type Printer,
-  plainRange,
   type RangePrintOptions,
   type SnapshotStatus,
+  stepOutput,
   type TxnReport,
-  type TxnStep,
 } from "./printer.ts";
 import {
   hashColumns,
@@ -88,7 +87,7 @@ export class TablePrinter implements Printer {
   txn(report: TxnReport): Output {
     const { colors } = this.#options;
     const summary = report.succeeded ? colors.green("SUCCESS") : colors.yellow("FAILURE");
-    return `${summary}\n${report.steps.map((step) => this.#step(step)).join("")}`;
+    return `${summary}\n${report.steps.map((step) => stepOutput(this, step)).join("")}`;
   }
 
   watch(batch: WatchBatch): Output {
@@ -248,17 +247,6 @@ export class TablePrinter implements Printer {
         [text, ...details].join("\n"),
       ]),
     );
-  }
-
-  #step(step: TxnStep): Output {
-    switch (step.kind) {
-      case "put":
-        return this.put(step.result);
-      case "range":
-        return this.range(step.result, plainRange);
-      case "delete":
-        return this.delete(step.result);
-    }
   }
 
   #pairs(kvs: readonly KeyValue[]): string {
