@@ -131,6 +131,12 @@ export class CommandRun {
     }
   }
 
+  /** Like `withClient`, but also passes the printer to `use` and prints what `use` returns. */
+  async printResult(use: (client: Client, printer: Printer) => Promise<Output>): Promise<void> {
+    const printer = await this.printer();
+    await this.withClient(async (client) => this.cli.print(await use(client, printer)));
+  }
+
   async #clientOptions(endpoints: readonly string[]): Promise<ClientOptions> {
     const { globals } = this;
     const { loadTls } = await import("../tls-files.ts");

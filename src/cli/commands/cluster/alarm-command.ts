@@ -43,20 +43,18 @@ export function alarmCommand(cli: Cli, program: Command): Command {
 
 async function list(run: CommandRun, args: string[]): Promise<void> {
   if (args.length > 0) throw badArguments("alarm list command accepts no arguments");
-  const printer = await run.printer();
-  await run.withClient(async ({ maintenance }) => {
-    await run.cli.print(printer.alarms(await maintenance.alarms(run.callOptions)));
-  });
+  await run.printResult(async ({ maintenance }, printer) =>
+    printer.alarms(await maintenance.alarms(run.callOptions)),
+  );
 }
 
 async function disarm(run: CommandRun, args: string[]): Promise<void> {
   if (args.length > 0) throw badArguments("alarm disarm command accepts no arguments");
-  const printer = await run.printer();
-  await run.withClient(async ({ maintenance }) => {
+  await run.printResult(async ({ maintenance }, printer) => {
     const ended: Alarm[] = [];
     for (const alarm of (await maintenance.alarms(run.callOptions)).alarms) {
       ended.push(...(await maintenance.disarm(alarm, run.callOptions)).alarms);
     }
-    await run.cli.print(printer.alarms({ header: undefined, alarms: ended }));
+    return printer.alarms({ header: undefined, alarms: ended });
   });
 }

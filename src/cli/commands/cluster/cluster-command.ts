@@ -10,6 +10,7 @@ import {
   gatherReport,
   type QueryEndpoint,
 } from "./cluster-report.ts";
+import { healthRead } from "./health-read.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -88,16 +89,10 @@ function endpointQuerier(run: CommandRun): QueryEndpoint {
   return (endpoint, use) => run.withClient(use, [endpoint]);
 }
 
-/**
- * Tries a linearizable read, which needs a leader and a quorum. Resolves to true or to the error
- * message. "Permission denied" counts as success.
- */
-async function tryRead(client: Client, run: CommandRun): Promise<true | string> {
-  const { hasReason } = await import("../../../client/errors.ts");
-  try {
-    await client.get("health", run.callOptions);
-  } catch (error) {
-    if (!hasReason(error, "permissionDenied")) return (error as Error).message;
-  }
-  return true;
+/** Resolves to true if the read succeeds, and otherwise to the error message. */
+function tryRead(client: Client, run: CommandRun): Promise<true | string> {
+  return healthRead(client, run).then(
+    () => true,
+    (error: Error) => error.message,
+  );
 }

@@ -42,9 +42,8 @@ async function downgrade(run: CommandRun, args: readonly string[], action: Actio
     if (version === "") throw badArguments("target version not provided", "e.g. 3.6");
   }
   const target = action === "cancel" ? "" : version;
-  const printer = await run.printer();
-  await run.withClient(async ({ maintenance }) => {
+  await run.printResult(async ({ maintenance }, printer) => {
     const result = await maintenance.downgrade(action, target, run.callOptions);
-    await run.cli.print(printer.downgrade(action, result));
+    return printer.downgrade(action, result);
   });
 }

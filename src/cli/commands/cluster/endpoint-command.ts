@@ -8,6 +8,7 @@ import type { EndpointHash, EndpointHealth, EndpointStatus } from "../../output/
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { chosenEndpoints } from "./chosen-endpoints.ts";
+import { healthRead } from "./health-read.ts";
 
 interface EndpointFlags {
   readonly cluster?: boolean;
@@ -82,10 +83,9 @@ async function checkHealth(run: CommandRun, endpoint: string): Promise<EndpointH
   try {
     await run.withClient(
       async (client) => {
-        error = await readProblem(client, run);
+        await healthRead(client, run);
         tookMs = performance.now() - startedMs;
-        if (error === "")
-          error = alarmProblem((await client.maintenance.alarms(run.callOptions)).alarms);
+        error = alarmProblem((await client.maintenance.alarms(run.callOptions)).alarms);
       },
       [endpoint],
     );
@@ -94,20 +94,6 @@ async function checkHealth(run: CommandRun, endpoint: string): Promise<EndpointH
     error = (failure as Error).message;
   }
   return { endpoint, healthy: error === "", tookMs, error };
-}
-
-/**
- * Tries a linearizable read, which needs a leader. "Permission denied" counts as success, and other
- * errors are thrown.
- */
-async function readProblem(client: Client, run: CommandRun): Promise<string> {
-  const { hasReason } = await import("../../../client/errors.ts");
-  try {
-    await client.get("health", run.callOptions);
-  } catch (error) {
-    if (!hasReason(error, "permissionDenied")) throw error;
-  }
-  return "";
 }
 
 function alarmProblem(alarms: readonly Alarm[]): string {

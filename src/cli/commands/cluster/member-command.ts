@@ -89,10 +89,9 @@ async function list(
   flags: { readonly consistency: string },
 ): Promise<void> {
   const serializable = isSerializable(flags.consistency);
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const members = await client.cluster.memberList({ serializable, ...run.callOptions });
-    await run.cli.print(printer.memberList(members));
+    return printer.memberList(members);
   });
 }
 
@@ -107,10 +106,9 @@ async function add(run: CommandRun, args: string[], flags: UrlFlags): Promise<vo
   }
   const urls = peerUrls(flags);
   const learner = flags.learner ?? false;
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const result = await client.cluster.memberAdd(urls, { learner, ...run.callOptions });
-    await run.cli.print(printer.memberChanged({ kind: "added", result, name }));
+    return printer.memberChanged({ kind: "added", result, name });
   });
 }
 
@@ -126,10 +124,9 @@ async function change(
   const [text] = args;
   if (text === undefined || args.length > 1) throw badArguments("member ID is not provided");
   const id = parseHexId("member ID arg", text);
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const result = await call(client.cluster, id);
-    await run.cli.print(printer.memberChanged({ kind, id, result }));
+    return printer.memberChanged({ kind, id, result });
   });
 }
 

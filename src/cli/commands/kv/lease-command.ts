@@ -75,23 +75,21 @@ async function grant(run: CommandRun, args: string[]): Promise<void> {
     "TTL",
     singleArgument(args, "lease grant command needs TTL argument", "pass the TTL in seconds"),
   );
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const lease = await client.leases.grant({
       ttlMs: ttlSeconds * 1000,
       keepAlive: false,
       ...run.callOptions,
     });
-    await run.cli.print(printer.leaseGranted(lease));
+    return printer.leaseGranted(lease);
   });
 }
 
 async function revoke(run: CommandRun, args: string[]): Promise<void> {
   const id = leaseId(args, "lease revoke command needs 1 argument");
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const header = await client.leases.revoke(id, run.callOptions);
-    await run.cli.print(printer.leaseRevoked(id, header));
+    return printer.leaseRevoked(id, header);
   });
 }
 
@@ -102,10 +100,9 @@ async function timeToLive(
 ): Promise<void> {
   const id = leaseId(args, "lease timetolive command needs lease ID as argument");
   const keys = flags.keys ?? false;
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const result = await client.leases.timeToLive(id, { keys, ...run.callOptions });
-    await run.cli.print(printer.leaseTimeToLive(result, { keys }));
+    return printer.leaseTimeToLive(result, { keys });
   });
 }
 
@@ -136,10 +133,9 @@ async function keepAlive(
 }
 
 async function list(run: CommandRun): Promise<void> {
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
-    await run.cli.print(printer.leaseList(await client.leases.list(run.callOptions)));
-  });
+  await run.printResult(async (client, printer) =>
+    printer.leaseList(await client.leases.list(run.callOptions)),
+  );
 }
 
 async function printLost(

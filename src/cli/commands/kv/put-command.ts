@@ -58,10 +58,9 @@ async function put(run: CommandRun, args: string[], flags: PutFlags): Promise<vo
   }
   const options = putOptions(args, flags);
   const value = flags.ignoreValue ? "" : (valueArgument ?? (await valueFromStdin(run)));
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const result = await client.put(key, value, { ...options, ...run.callOptions });
-    await run.cli.print(printer.put(result));
+    return printer.put(result);
   });
 }
 

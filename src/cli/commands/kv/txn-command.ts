@@ -45,8 +45,7 @@ async function txn(run: CommandRun, args: string[], flags: TxnFlags): Promise<vo
   const conditions = await section("compares:", parseCondition);
   const success = await section("success requests (get, put, del):", parseStep);
   const failure = await section("failure requests (get, put, del):", parseStep);
-  const printer = await run.printer();
-  await run.withClient(async (client) => {
+  await run.printResult(async (client, printer) => {
     const result = await client
       .txn()
       .when(...conditions)
@@ -55,13 +54,11 @@ async function txn(run: CommandRun, args: string[], flags: TxnFlags): Promise<vo
       .commit(run.callOptions);
     const parsed = result.succeeded ? success : failure;
     const steps = parsed.map(({ kind }, index) => ({ kind, result: result.results[index] }));
-    await run.cli.print(
-      printer.txn({
-        header: result.header,
-        succeeded: result.succeeded,
-        steps: steps as TxnStep[],
-      }),
-    );
+    return printer.txn({
+      header: result.header,
+      succeeded: result.succeeded,
+      steps: steps as TxnStep[],
+    });
   });
 }
 
