@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { withFile } from "../../io/disk/with-file.ts";
 import { installation } from "../../io/installation.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -94,11 +95,8 @@ export class GuardSupervisor implements Guard {
  * then retry.
  */
 async function overwrite(disk: Disk, path: string, text: string): Promise<void> {
-  const file = await disk.open(path, "read-write");
-  try {
+  await withFile(disk, path, "read-write", async (file) => {
     const bytes = Buffer.from(text.padEnd(await file.size()));
     await file.write(bytes, 0, bytes.length, 0);
-  } finally {
-    await file.close();
-  }
+  });
 }

@@ -15,6 +15,7 @@ import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts"
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
 import { writeTextFile } from "../../io/disk/text-file.ts";
+import { withFile } from "../../io/disk/with-file.ts";
 import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
@@ -153,13 +154,10 @@ export class Releases {
     const owner = uid === undefined || gid === undefined ? undefined : { uid, gid };
     const { unpackArchive } = await import("../../io/archive/unpack-archive.ts");
     const unpacked = join(staged, "release");
-    const file = await disk.open(join(staged, "archive"), "create-exclusive");
-    try {
+    await withFile(disk, join(staged, "archive"), "create-exclusive", async (file) => {
       await fetchArtifact(artifact, file, signal, this.#dependencies);
       await unpackArchive(chunksOf(file), unpacked, { ...artifactLimits, owner, signal });
-    } finally {
-      await file.close();
-    }
+    });
     await this.#moves.run(async () => {
       signal.throwIfAborted();
       // Node searches upwards for a package.json. Without this one, a project that contains the data

@@ -4,6 +4,7 @@
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
+import { withFile } from "../../io/disk/with-file.ts";
 import type { Processes } from "../../io/process/processes.ts";
 
 /**
@@ -51,13 +52,10 @@ export async function canCollapseRange(
   const path = join(folder, "log.trial");
   try {
     await disk.remove(path);
-    const file = await disk.open(path, "create-exclusive");
-    try {
+    return await withFile(disk, path, "create-exclusive", async (file) => {
       await file.write(Buffer.alloc(blockBytes + 1), 0, blockBytes + 1, 0);
       return (await collapseRange(path, blockBytes)) && (await file.size()) === 1;
-    } finally {
-      await file.close();
-    }
+    });
   } catch {
     return undefined;
   } finally {

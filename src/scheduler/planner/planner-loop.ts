@@ -24,8 +24,6 @@ import { type Plan, plan } from "./plan.ts";
 export interface PlannerLoopOptions {
   /** The candidate's name in its election key, such as "agent one". */
   readonly name: string;
-  /** Time to wait for further changes before planning, in milliseconds. Default 20. */
-  readonly debounceMs?: number;
 }
 
 export interface PlannerLoopDependencies {
@@ -41,6 +39,8 @@ const retryBackoff = { initialMs: 200, maxMs: 5_000 } as const;
 const maxWatchFailureMs = 10_000;
 /** Largest fraction of the time that is spent on planning, regardless of the rate of changes. */
 const maxDutyCycle = 0.25;
+/** Time to wait for further changes before planning. */
+const debounceMs = 20;
 const maxIdleMs = 30_000;
 
 /** Campaigns for leadership and plans while it leads, from `start` until `stop`. */
@@ -240,7 +240,6 @@ export class PlannerLoop {
   }
 
   async #untilNextPlan(replanAtMs: number, tookMs: number): Promise<void> {
-    const { debounceMs = 20 } = this.#options;
     if (!this.#needsPlan) {
       await this.#sleep(Math.min(maxIdleMs, Math.max(0, replanAtMs - this.#clock.now())));
     }

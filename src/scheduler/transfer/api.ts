@@ -6,7 +6,7 @@
 // and the dashboard's plugin on one server, with the same store:
 //
 //     await server.register(transferRoutes, { store, ... });
-//     await server.register(dashboardPlugin({ client, store, ... }));
+//     await server.register(dashboardPlugin, { client, ... });
 
 import { z } from "zod";
 import { nameSchema, slotSchema } from "../model/names.ts";
@@ -468,7 +468,6 @@ export type ReplaceRequest = z.input<typeof replaceRequestSchema>;
 export type ScaleRequest = z.input<typeof scaleRequestSchema>;
 export type ChangeRequest = z.input<typeof changeRequestSchema>;
 export type RollBackRequest = z.input<typeof rollBackRequestSchema>;
-export type AddressView = z.output<typeof addressViewSchema>;
 export type InstanceView = z.output<typeof instanceViewSchema>;
 export type WorkerStatus = z.output<typeof workerStatusSchema>;
 export type WorkerView = z.output<typeof workerViewSchema>;
