@@ -5,7 +5,7 @@ import { type Command, Option } from "commander";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 
-export const outputFormats = ["simple", "json", "fields", "table"] as const;
+const outputFormats = ["simple", "json", "fields", "table"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
 
 export interface GlobalOptions {

@@ -172,7 +172,7 @@ export function age(since: number, now: number): string {
 }
 
 /** Formats the stable addresses with the agents that listen, such as "127.0.0.1:8080 on a, b". */
-export function addressText({ spec, addresses = [] }: WorkerView): string | undefined {
+function addressText({ spec, addresses = [] }: WorkerView): string | undefined {
   const wanted = stableAddress(spec);
   const agentsOf = new Map<string, string[]>(wanted === undefined ? [] : [[wanted, []]]);
   for (const { address, agent, state } of addresses) {

@@ -83,7 +83,7 @@ export async function maintenanceRoutes(
  * Passes a snapshot on, but withholds its trailing SHA-256 until it matches. A damaged or incomplete
  * snapshot therefore never reaches the length that the response announced.
  */
-export async function* verifiedSnapshot(
+async function* verifiedSnapshot(
   parts: AsyncIterable<SnapshotPart>,
 ): AsyncGenerator<SnapshotPart, void> {
   const hash = createHash("sha256");

@@ -111,7 +111,7 @@ type State = "running" | "stopping" | "killed";
  * Derives the workers' deadline from the lease's expiry. A TTL of 20 s leaves 6 s for a graceful
  * stop and 1 s for the kill.
  */
-export function workDeadline({
+function workDeadline({
   safeUntilMs,
   ttlMs,
 }: Pick<StoreLease, "safeUntilMs" | "ttlMs">): WorkDeadline {

@@ -25,7 +25,7 @@ export const exposeSchema = z.strictObject({
   to: portName.optional(),
 });
 
-export const publishTargets = ["grpc", "registry", "traefik"] as const;
+const publishTargets = ["grpc", "registry", "traefik"] as const;
 
 /** Lists the ready instances in the keys that other programs use for service discovery. */
 export const publishSchema = z.strictObject({
@@ -69,7 +69,7 @@ export function stableAddress({ expose }: PortFields): string | undefined {
 }
 
 /** Returns the variable that holds a port, such as PORT_ADMIN for "admin". */
-export function portVariable(name: string): string {
+function portVariable(name: string): string {
   return `PORT_${name.toUpperCase().replaceAll("-", "_")}`;
 }
 

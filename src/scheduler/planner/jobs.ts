@@ -11,7 +11,7 @@ import { currentResults, type ReplicaSet } from "./replica-set.ts";
 import { desiredCount, replace, slotNumber } from "./services.ts";
 
 /** Number of old results to keep, in addition to those that prevent a slot from running again. */
-export const resultsKept = 10;
+const resultsKept = 10;
 
 export function planJob(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
   const { worker, record, isWaiting } = replicaSet;

@@ -21,7 +21,7 @@ import { describeAllocation, isHealthy, isReady, type ReplicaSet } from "./repli
  * Delay before an instance that its agent has given up is rescheduled. It doubles with each
  * consecutive failure.
  */
-export const setbackDelay = { initialMs: 10_000, maxMs: 600_000 } as const;
+const setbackDelay = { initialMs: 10_000, maxMs: 600_000 } as const;
 /** The rescheduling backoff is reset after an instance has been ready for this long. */
 const recoveredMs = 600_000;
 

@@ -28,7 +28,7 @@ export const archiveHeader = { name: "x-portal-archive", value: "2" } as const;
 export const pollHeader = { name: "x-portal-poll", value: "1" } as const;
 
 /** The oldest cluster version that this member can join. */
-export const minClusterVersion = "3.0.0";
+const minClusterVersion = "3.0.0";
 
 export const rejections = {
   version: "incompatible version",

@@ -8,7 +8,7 @@ import type { Entry, Proposal } from "./types.ts";
  * Returns the size of an encoded raftpb.Entry. The type is omitted for normal entries, and the data
  * for empty ones.
  */
-export function encodedSize(entry: Entry): number {
+function encodedSize(entry: Entry): number {
   const { length } = entry.data;
   let bytes = 2 + varintSize(entry.term) + varintSize(entry.index);
   if (entry.type !== 0) bytes += 2;

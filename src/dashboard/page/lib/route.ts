@@ -13,7 +13,7 @@ export const route = new Store<Route>(parseRoute(location.hash));
 
 addEventListener("hashchange", () => route.set(parseRoute(location.hash)));
 
-export function parseRoute(hash: string): Route {
+function parseRoute(hash: string): Route {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split(/\?(.*)/s);
   return {
     path: path.split("/").filter(Boolean).map(decode),

@@ -17,7 +17,7 @@ export interface LongRangeLimits {
   readonly maxHeldBytes: number;
 }
 
-export const defaultLongRangeLimits: LongRangeLimits = {
+const defaultLongRangeLimits: LongRangeLimits = {
   maxPerClient: 1000,
   maxTotal: 2000,
   maxHeldBytes: 256 << 20,

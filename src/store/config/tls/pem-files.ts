@@ -23,7 +23,7 @@ export interface CertificateAndKey {
 }
 
 /** Reads a file. `flag` is the flag that named it, for use in the error message. */
-export function readTlsFile(file: string, flag: string): Buffer {
+function readTlsFile(file: string, flag: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {

@@ -30,7 +30,7 @@ const maxSliceMs = 16;
 /** Ends a slice when the clock stands still, as it does in tests and simulations. */
 const maxSliceSteps = 256;
 
-export const pacedBytesPerTurn = 8 * 1024;
+const pacedBytesPerTurn = 8 * 1024;
 /**
  * Cap on the pacing credit that watchers have earned but not used. The credit has to outlast the
  * draining of a full stream.

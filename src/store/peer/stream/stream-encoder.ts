@@ -20,8 +20,8 @@ import { entryOverheadBytes, messageSize, writeEntry, writeMessage } from "../me
 export type StreamKind = "message" | "msgapp";
 
 /** The size of a chunk's header, such as "0000abcd\r\n". The trailer is "\r\n". */
-export const chunkHeadBytes = 10;
-export const chunkTailBytes = 2;
+const chunkHeadBytes = 10;
+const chunkTailBytes = 2;
 
 export const AppFrame = { heartbeat: 0, entries: 1, message: 2 } as const;
 
