@@ -4,6 +4,9 @@
 // Dependencies are therefore written before their dependents. In the opposite order the planner
 // could see a service's new generation beside its migration's old success, and start the service.
 // The order also keeps an interrupted deploy safe.
+//
+// Workers that are scaled to 0 are the exception. They start nothing, so they are written first and
+// in stop order. The planner would otherwise stop a service before it learns that a dependent stops.
 
 import { DependencyGraph } from "../model/dependency-graph.ts";
 import { prefixes } from "../model/keys.ts";
@@ -106,6 +109,14 @@ function inDependencyOrder(
       visited.add(name);
       stack.push(...(specs.get(name)?.dependsOn ?? []).filter((other) => !visited.has(other)));
     }
+  }
+  const stopping = workers.flatMap(({ spec: { name, count } }) =>
+    count === 0 && stored.has(name) ? name : [],
+  );
+  for (const [index, name] of new DependencyGraph(stored.values())
+    .inStopOrder(stopping)
+    .entries()) {
+    ranks.set(name, index - stopping.length);
   }
   const rankOf = ({ spec }: WorkerToApply) => ranks.get(spec.name) ?? 0;
   return [...workers.entries()].sort(([, a], [, b]) => rankOf(a) - rankOf(b));

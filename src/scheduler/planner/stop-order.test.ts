@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { inStopOrder } from "../control/apply-workers.ts";
+import { applyWorkers, inStopOrder } from "../control/apply-workers.ts";
 import { deleteWorker, scaleWorker, stopWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
-import { PlanWorld, type TestSpec } from "./testing/plan-world.ts";
+import { PlanWorld, specOf, type TestSpec } from "./testing/plan-world.ts";
 
 const chain = [
   { name: "db" },
@@ -72,4 +72,17 @@ test("a command for several workers changes dependents first, and checks all nam
   const { store } = open().author;
   expect(await inStopOrder(store, ["db", "web", "db", "api"])).toEqual(["web", "api", "db"]);
   await expect(inStopOrder(store, ["db", "wbe"])).rejects.toThrow('no worker "wbe"');
+});
+
+test("a file that scales workers to 0 stops them in order, even if the planner sees each write", async () => {
+  const world = open();
+  const { author } = world;
+  const commit: typeof author.store.commit = async (...transaction) => {
+    const result = await author.store.commit(...transaction);
+    world.step();
+    return result;
+  };
+  const workers = chain.map((spec) => ({ spec: specOf({ ...spec, count: 0 }) }));
+  await applyWorkers({ ...author, store: { ...author.store, commit } }, workers);
+  expect(stopWaves(world)).toEqual(["web", "api", "db"]);
 });
