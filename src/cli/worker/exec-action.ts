@@ -67,7 +67,7 @@ export async function exec(
     }
     const variables = await resolveVariables(spec, author.store).catch((error) => {
       throw error instanceof EnvironmentError
-        ? new CommandError(ExitCode.error, error.message)
+        ? new CommandError(ExitCode.error, `cannot run the command: ${error.problem}`)
         : error;
     });
     const endpoints = { PORTAL_ENDPOINTS: run.globals.endpoints.join(",") };

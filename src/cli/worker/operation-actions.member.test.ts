@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Portal } from "../../portal.ts";
+import { keys } from "../../scheduler/model/keys.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 
@@ -46,6 +47,22 @@ test("says when a change starts or stops nothing", async () => {
   expect((await run("worker start none")).out).toBe("none: started, but its count is 0\n");
   await run("worker create brief -- sleep 9");
   expect((await run("worker delete brief")).out).toBe("brief: deleted\n");
+});
+
+test("start does not claim to run a job that has ended", async () => {
+  await run("worker create once --job -- true");
+  await run("worker stop once");
+  expect((await run("worker start once")).out).toBe("once: starting\n");
+  const result = { worker: "once", slot: "0", generation: 1, agent: "a", endedAt: 1 };
+  await run(`put ${keys.result("once", "0", 1)} ${JSON.stringify({ ...result, succeeded: true })}`);
+  await run("worker stop once");
+  expect((await run("worker start once")).out).toContain("once: started, but it has already run");
+});
+
+test("exec does not claim to wait for a missing secret", async () => {
+  await run("worker create locked --secret WORD=no/key -- sleep 9");
+  const { exitCode, err } = await run("worker exec locked -- true");
+  expect([exitCode, err]).toEqual([1, expect.stringMatching(/key no\/key, .* does not exist\n$/)]);
 });
 
 test("apply --dry-run prints the differences and changes nothing", async () => {

@@ -18,7 +18,10 @@ import {
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";
 import { prefixes } from "../../scheduler/model/keys.ts";
+import type { WorkerRecord } from "../../scheduler/model/records.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
+import type { WorkerState } from "../../scheduler/planner/cluster-state.ts";
+import { currentResults } from "../../scheduler/planner/replica-set.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
 import { jobViews } from "../../scheduler/view/job-view.ts";
@@ -141,15 +144,26 @@ async function setStopped(run: CommandRun, names: string[], flags: WaitFlags, st
   if (names.length === 0) throw badArguments("worker is missing", `portal worker ${verb} demo`);
   await withAuthor(run, async (author) => {
     const ordered = await inStopOrder(author.store, names);
+    const cluster = stopped ? undefined : await readClusterState(author.store);
     const changes: [Changed, string][] = [];
     for (const name of stopped ? ordered : ordered.reverse()) {
       const changed = await stopWorker(author, name, stopped);
-      const isIdle = !stopped && changed.record.spec.count === 0;
-      const text = isIdle ? "started, but its count is 0" : done;
+      const idle = cluster && reasonToStayIdle(cluster.workers.get(name), changed.record);
+      const text = idle ? spelled(run, `started, but ${idle}`) : done;
       changes.push([changed, changed.isNew ? text : "unchanged"]);
     }
     await reportChanges(run, author, changes, flags);
   });
+}
+
+/** Returns why starting the worker starts no process. `before` is its state before the start. */
+function reasonToStayIdle(before: WorkerState | undefined, record: WorkerRecord) {
+  const { name, kind, schedule, count } = record.spec;
+  if (count === 0) return "its count is 0";
+  if (!before || kind !== "job" || schedule || currentResults(before, record).size < count) {
+    return undefined;
+  }
+  return `it has already run; \`portal worker restart ${name}\` runs it again`;
 }
 
 export async function rollBack(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {

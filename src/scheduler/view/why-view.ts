@@ -63,9 +63,10 @@ function reasonsOf(view: WorkerView, now: number): string[] {
     .map(({ id, message }) => `${id}: ${message}`);
   const reasons = [...problems, ...waiting];
   if (reasons.length > 0) return reasons;
-  const last = view.runs?.find(({ endedAt }) => endedAt !== undefined);
-  if (status === "scheduled" && last?.state === "failed")
-    return [`The last run failed: ${last.message}.`];
+  const ended = view.runs?.filter(({ endedAt }) => endedAt !== undefined) ?? [];
+  // A run has one result for each instance, and the one that ended last may have succeeded.
+  const failed = ended.find(({ state, dueAt }) => state === "failed" && dueAt === ended[0]?.dueAt);
+  if (status === "scheduled" && failed) return [`The last run failed: ${failed.message}.`];
   const restarted = instances.find((it) => it.restarts > 0 && now - (it.startedAt ?? 0) < recentMs);
   if (status === "running" && restarted) {
     const { id, restarts } = restarted;

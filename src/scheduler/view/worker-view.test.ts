@@ -157,3 +157,21 @@ test("why mentions a recent crash and a missing planner", async () => {
     expect.stringContaining("No planner is running"),
   ]);
 });
+
+const yearly = { kind: "job", schedule: { cron: "@yearly" } };
+
+test("announces no next run for a schedule whose count is 0", () => {
+  expect(view(worker(yearly))?.nextRunAt).toBeGreaterThan(now);
+  expect(view(worker({ ...yearly, count: 0 }))?.nextRunAt).toBeUndefined();
+});
+
+test("why reports a failed run even if its last instance has succeeded", async () => {
+  const result = (slot: string, endedAt: number, succeeded: boolean) => {
+    const about = { worker: "demo", slot, generation: 2, agent: "a1", message: slot };
+    return entry(keys.result("demo", slot, 2), { ...about, endedAt, succeeded });
+  };
+  const entries = [worker(yearly), result("at-5", 6_000, false), result("at-5-1", 7_000, true)];
+  const store: Pick<Store, "read"> = { read: async () => ({ revision: 7, entries }) };
+  const why = await readWhy(store as Store, "demo", now);
+  expect(why?.reasons).toEqual(["The last run failed: at-5."]);
+});

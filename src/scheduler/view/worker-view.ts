@@ -121,7 +121,7 @@ function viewOf(
     instances,
     ...((spec.expose || addresses.length > 0) && { addresses }),
     ...problemsOf(cluster, worker, record, { instances, stuck, now }),
-    ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
+    ...(spec.schedule && !stopped && spec.count > 0 && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
       runs: runViews(instances, worker.results.values()).slice(0, maxRunsShown),
     }),
