@@ -89,6 +89,17 @@ describe("pm2", () => {
     expect((await app({ instances: 3, exec_mode: "fork" })).spec.count).toBe(3);
   });
 
+  test.each([
+    [{ interpreter: "bun" }, true],
+    [{ exec_mode: "cluster", increment_var: "ID" }, true],
+    [{ exec_mode: "fork" }, false],
+    [{ script: "a.py" }, false],
+    [{}, false],
+  ])("warns if a cluster's processes lose their shared port: %j", async (fields, isWarned) => {
+    const { workerNotes } = await app({ instances: 2, ...fields });
+    expect(workerNotes.includes("CANNOT share a port")).toBe(isWarned);
+  });
+
   test("uses cluster mode for one instance if pm2 does, so that it can be reloaded", async () => {
     for (const fields of [{ instances: 1 }, { exec_mode: "cluster" }]) {
       expect((await app(fields)).spec.run.cluster.processes).toBe(1);
@@ -120,7 +131,8 @@ describe("pm2", () => {
   });
 
   test("imports an app that only cron_restart starts as a scheduled job", async () => {
-    const { spec } = await app({ cron_restart: "0 3 * * *", autorestart: false });
+    const { spec, workerNotes } = await app({ cron_restart: "0 3 * * *", autorestart: false });
+    expect(workerNotes).toContain("first runs when it is due");
     expect(spec).toMatchObject({ kind: "job", schedule: { cron: "0 3 * * *" } });
   });
 });
@@ -129,7 +141,7 @@ test("imports a Procfile with its .env file, ports and release job", async () =>
   const { workers, notes } = await imported(
     {
       Procfile: "# ours\nweb: ./a -p $PORT\nrun: ./b\nrelease: ./c\nwhat",
-      ".env": 'PORT=3000 # the first\nexport A="x\\ny"',
+      ".env": 'PORT=3000 # the first\nexport A="x\\ny"\nset B=1',
     },
     "--prefix=shop-",
   );
@@ -144,7 +156,14 @@ test("imports a Procfile with its .env file, ports and release job", async () =>
     { spec: { environment: { PORT: "3100" } } },
     { spec: { kind: "job" } },
   ]);
-  expect(String(notes)).toContain("line 5");
+  expect(String(notes)).toMatch(/line 5.*ignored in .env: line 3/);
+});
+
+test.each([
+  ["Procfile", "web: ./a"],
+  ["compose.yaml", "services: { web: { image: a } }"],
+])("imports a %s beside a directory named .env", async (name, text) => {
+  expect(await imported({ [name]: text, ".env/bin/python": "" })).toMatchObject({ exitCode: 0 });
 });
 
 test("handles supervisord's includes, expressions, comments and continuation lines", async () => {

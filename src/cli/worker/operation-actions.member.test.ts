@@ -65,6 +65,11 @@ test("exec does not claim to wait for a missing secret", async () => {
   expect([exitCode, err]).toEqual([1, expect.stringMatching(/key no\/key, .* does not exist\n$/)]);
 });
 
+test("--env-file reports the lines that it skips", async () => {
+  const { exitCode, err } = await run("worker create vars --env-file - -- true", "A=1\r\nset B=2");
+  expect([exitCode, err]).toEqual([0, "-: ignored: line 2 (expected NAME=value)\n"]);
+});
+
 test("apply --dry-run prints the differences and changes nothing", async () => {
   const file = "{name: web, count: 2, run: {command: [sleep, 9]}, environment: {API_KEY: new}}";
   const { out } = await run("worker apply - --dry-run", file);

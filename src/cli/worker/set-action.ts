@@ -62,15 +62,15 @@ export function splitCommand({ cli: { argv } }: CommandRun, all: readonly string
 
 /** Converts flags, KEY=VALUE pairs and a command into a change to a specification. */
 export async function parseSpecChange(
-  { cli: { io } }: CommandRun,
+  { cli }: CommandRun,
   name: string,
   { pairs, command }: { readonly pairs: readonly string[]; readonly command: readonly string[] },
   flags: SetFlags,
 ): Promise<SpecChange> {
   const { apart, unset = [], ...others } = flags;
   const edits = [
-    ...editsOf({ environment: await readEnvFiles(flags.envFile ?? [], io) }),
-    ...editsOf(settingsOfFlags(name, others, io.env)),
+    ...editsOf({ environment: await readEnvFiles(flags.envFile ?? [], cli) }),
+    ...editsOf(settingsOfFlags(name, others, cli.io.env)),
     ...editsOf({ schedule: { timeZone: flags.timeZone, overlap: flags.overlap } }),
     ...pairs.map(editOfPair),
   ];

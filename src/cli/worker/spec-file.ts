@@ -5,9 +5,10 @@ import { resolve } from "node:path";
 import { type Document, isPair, parseAllDocuments, visit } from "yaml";
 import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
+import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
 import { ImportError, type Imported, type Source, type Variables } from "./import/draft.ts";
-import { parseEnvFile, plainDialect } from "./import/env-file.ts";
+import { noteSkippedLines, parseEnvFile, plainDialect } from "./import/env-file.ts";
 import { maxFileBytes, readBytes } from "./import/files.ts";
 import { type Format, formatOf, importers } from "./import/formats.ts";
 import { parseData } from "./import/parse-data.ts";
@@ -49,10 +50,19 @@ export function readForeignFile(
 }
 
 /** Reads the files passed to --env-file. Later files override earlier ones. */
-export async function readEnvFiles(files: readonly string[], io: CliIo): Promise<Variables> {
+export async function readEnvFiles(
+  files: readonly string[],
+  cli: CommandRun["cli"],
+): Promise<Variables> {
   const variables = {};
   for (const file of files) {
-    Object.assign(variables, await read(file, io, (text) => parseEnvFile(text, plainDialect)));
+    const [found, skipped] = await read(
+      file,
+      cli.io,
+      (text) => [parseEnvFile(text, plainDialect), noteSkippedLines(text)] as const,
+    );
+    if (skipped) cli.note(`${file}: ignored: ${skipped}`);
+    Object.assign(variables, found);
   }
   return variables;
 }

@@ -66,7 +66,7 @@ export async function create(
   if (flags.envFile) {
     const { readEnvFiles } = await import("./spec-file.ts");
     request.environment = {
-      ...(await readEnvFiles(flags.envFile, run.cli.io)),
+      ...(await readEnvFiles(flags.envFile, run.cli)),
       ...request.environment,
     };
   }

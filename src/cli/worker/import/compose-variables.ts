@@ -3,7 +3,7 @@
 
 import { ImportError, isFields, type Source, type Variables } from "./draft.ts";
 import { parseEnvFile, withoutEscapes } from "./env-file.ts";
-import { maxFileBytes, readText } from "./files.ts";
+import { maxFileBytes, readDotEnv, readText } from "./files.ts";
 
 const maxDepth = 32;
 
@@ -15,7 +15,7 @@ export class ComposeVariables {
   /** Variables in `env` take precedence over those in `envFile`. */
   constructor(env: Source["env"], envFile: string) {
     this.#values = new Map(Object.entries(env));
-    for (const [name, value] of Object.entries(this.readFile(envFile) ?? {})) {
+    for (const [name, value] of Object.entries(this.#parse(readDotEnv(envFile) ?? ""))) {
       this.#values.set(name, this.get(name) ?? value);
     }
   }
@@ -32,6 +32,10 @@ export class ComposeVariables {
       const lines = text.matchAll(/^[ \t]*([^\s#=]+)=(.*)/gm);
       return Object.fromEntries(Array.from(lines, ([, name, value]) => [name, value]));
     }
+    return this.#parse(text);
+  }
+
+  #parse(text: string): Variables {
     return parseEnvFile(text, {
       bare: (value, before) => this.#interpolateText(value, before),
       quoted: (value, before) => this.#interpolateText(withoutEscapes(value, "$$"), before),

@@ -27,6 +27,8 @@ const dotenvPattern = new RegExp(
   "gm",
 );
 
+const maxLinesNamed = 10;
+
 /** A `#` starts a comment if it follows whitespace or a closing quote. */
 export function parseEnvFile(text: string, dialect: EnvDialect): Variables {
   const variables: Record<string, string> = Object.create(null);
@@ -38,6 +40,21 @@ export function parseEnvFile(text: string, dialect: EnvDialect): Variables {
     if (value !== undefined) variables[name] = value;
   }
   return variables;
+}
+
+/**
+ * Returns a note about the lines that `parseEnvFile` skips in the plain dialect, if there are any.
+ * The note does not quote them, because they may contain secrets.
+ */
+export function noteSkippedLines(text: string): string | undefined {
+  const rest = text.replace(dotenvPattern, (all, _name, single, double, bare) =>
+    (single ?? double ?? bare) === undefined ? all : all.replace(/[^\n]+/g, ""),
+  );
+  const numbers = rest.split("\n").flatMap((line, at) => (/^\s*(#|$)/.test(line) ? [] : at + 1));
+  if (numbers.length === 0) return undefined;
+  const more = numbers.length > maxLinesNamed ? ` and ${numbers.length - maxLinesNamed} more` : "";
+  const lines = `${numbers.length === 1 ? "line" : "lines"} ${numbers.slice(0, maxLinesNamed).join(", ")}`;
+  return `${lines}${more} (expected NAME=value)`;
 }
 
 function parseRest(rest: string, dialect: EnvDialect, before: Variables): string {

@@ -1,6 +1,6 @@
 // Reads the files for an import: the one that the user named, and any that it refers to.
 
-import { closeSync, openSync, readdirSync, readSync } from "node:fs";
+import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join, parse, sep } from "node:path";
 import { parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { ImportError } from "./draft.ts";
@@ -48,6 +48,11 @@ export function readText(path: string): string | undefined {
   return (
     bytes && parseTextFile(bytes, path, (text) => text.replace(/^[ \t]*[#;].*\uFFFD.*/gm, "#"))
   );
+}
+
+/** Reads an implicit .env file. A Python virtual environment is often a directory of that name. */
+export function readDotEnv(path: string): string | undefined {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() ? undefined : readText(path);
 }
 
 /** Expands an absolute glob pattern with `*`, `?` and `[...]` to a sorted list of paths. */

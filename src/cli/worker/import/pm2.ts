@@ -199,6 +199,14 @@ function processesOf(
   const sendsReady = app.hasChannel && !app.isJob && draft.boolean("wait_ready");
   if (sharesPorts)
     draft.notes.push(`runs as one instance with ${instances} processes that share their ports`);
+  else if (
+    instances > 1 &&
+    mode.startsWith("cluster") &&
+    (draft.has("exec_mode") || app.hasChannel)
+  )
+    draft.notes.push(
+      "runs as separate instances, which CANNOT share a port as in pm2's cluster mode",
+    );
   if (sendsReady) draft.notes.push('becomes ready only after it calls process.send("ready")');
   // The primary process of a cluster replaces this with each process's index.
   environment.pm_id = "0";
@@ -250,6 +258,7 @@ function lifecycleOf(draft: Draft) {
   const restarts = draft.boolean("autorestart") !== false;
   if (cron && !restarts) {
     const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+    draft.notes.push("first runs when it is due, whereas pm2 also runs it once at the start");
     const schedule = { cron, timeZone, overlap: "replace" } as const;
     return { kind: "job", schedule, restart: { policy: "never" } } as const;
   }

@@ -3,11 +3,10 @@
 // instance. Standard input stays open like foreman's terminal, because file watchers exit when it
 // ends. As on Heroku, `release` runs before each deployment.
 
-import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { Draft, ImportError, type Imported, type Source, type Variables } from "./draft.ts";
-import { parseEnvFile, plainDialect } from "./env-file.ts";
-import { readText } from "./files.ts";
+import { Draft, ImportError, type Imported, type Source } from "./draft.ts";
+import { noteSkippedLines, parseEnvFile, plainDialect } from "./env-file.ts";
+import { readDotEnv, readText } from "./files.ts";
 
 export function importProcfile({ path, text, env }: Source): Imported {
   const directory = dirname(path);
@@ -19,7 +18,10 @@ export function importProcfile({ path, text, env }: Source): Imported {
     else if (!/^\s*(#|$)/.test(line))
       notes.push(`ignored: line ${index + 1} (expected NAME: COMMAND)`);
   }
-  const variables = variablesIn(join(directory, ".env"));
+  const envText = readDotEnv(join(directory, ".env")) ?? "";
+  const variables = parseEnvFile(envText, plainDialect);
+  const skipped = noteSkippedLines(envText);
+  if (skipped) notes.push(`ignored in .env: ${skipped}`);
   const base = variables.PORT || env.PORT || 5000;
   const firstPort = Number(base);
   if (!Number.isInteger(firstPort))
@@ -48,12 +50,6 @@ export function importProcfile({ path, text, env }: Source): Imported {
     }),
   );
   return { drafts, notes };
-}
-
-function variablesIn(path: string): Variables {
-  // A Python virtual environment is often a directory named .env.
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) return {};
-  return parseEnvFile(readText(path) ?? "", plainDialect);
 }
 
 /** Prefixes a simple command with `exec`, so that it replaces the shell as the main process. */
