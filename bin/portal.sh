@@ -56,8 +56,9 @@ case $1 in
   # That would take a fifth of a client command's run time.
   gateway | agent | transfer)
     set -- node "${0%.sh}" "$@" ;;
+  # Without "--", Node also reads a command's --env-file, and applies the NODE_OPTIONS in that file.
   *)
-    exec node "${0%.sh}" "$@" ;;
+    exec node -- "${0%.sh}" "$@" ;;
 esac
 
 # Only long-running commands get here. Under systemd they need its notification socket.

@@ -49,6 +49,12 @@ test("bin/portal runs through the shell and through Node, directly and through s
   expect(spawnSync("sh", ["portal", "version"], { cwd: join(root, "bin") }).status).toBe(0);
 });
 
+test("bin/portal keeps Node from reading a command's --env-file", () => {
+  const args = ["worker", "create", "demo", "--env-file", "no-such-file", "--", "true"];
+  const { stderr } = spawnSync(join(root, "bin/portal"), args, { encoding: "utf8" });
+  expect(stderr).toContain("cannot read no-such-file");
+});
+
 test.each([
   ["0::/pod/box", "pod/memory.max", 256, ""],
   ["0::/", "memory.max", 900, "--max-old-space-size=700"],
