@@ -72,11 +72,11 @@ function comparison(
   const range = toWireRange(selector);
   const result = lookUpChoice(compareResults, relation);
   return {
-    toWire: (keyspace) => ({
-      ...keyspace.range(range),
-      result,
-      target: compareTargets[targetUnion.$case],
-      targetUnion,
-    }),
+    toWire(keyspace) {
+      // If a literal starts with a spread and then adds fields, Node 20 creates a hidden class for
+      // each object. Those take microseconds, and only a full garbage collection frees them.
+      const { key, rangeEnd } = keyspace.range(range);
+      return { key, rangeEnd, result, target: compareTargets[targetUnion.$case], targetUnion };
+    },
   };
 }

@@ -90,10 +90,7 @@ export const op = {
       toWire: (keyspace) => ({
         request: {
           $case: "requestDeleteRange",
-          value: {
-            ...keyspace.range(range),
-            prevKv: options.prevKv ?? false,
-          },
+          value: { prevKv: options.prevKv ?? false, ...keyspace.range(range) },
         },
       }),
       fromWire: (response, keyspace) =>
