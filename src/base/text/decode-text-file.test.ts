@@ -27,6 +27,7 @@ test("tolerates a legacy code page in comments, and elsewhere rejects it with th
   const read = (of: string) => parseTextFile(Buffer.from(of, "latin1"), "a.yml", parse);
   expect(read("# für\na")).toEqual({ lines: ["a"] });
   expect(() => read("# für\r\na\r\ndonnées")).toThrow(/a\.yml: line 3 is not UTF-8/);
+  expect(() => read("# für ü\n\n# é\nà")).toThrow(/a\.yml: line 4 is not UTF-8/);
   expect(() => decodeTextFile(Buffer.from("# für", "latin1"), "f")).toThrow(/line 1/);
   expect(decodeTextFile(Buffer.from("\uFFFD1"), "f")).toBe("\uFFFD1");
 });

@@ -36,9 +36,10 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
   const text = (exact ?? new TextDecoder().decode(bytes))
     .replace(/\r{1,2}\n|\r/g, "\n")
     .replace(/^\uFEFF+/gm, "");
+  const lineAt = lineCounter(text);
   const zero = text.indexOf("\0");
   if (zero >= 0) {
-    const line = text.slice(0, zero).split("\n").length;
+    const line = lineAt(zero);
     throw new EncodingError(
       file,
       `line ${line} has zero bytes: the file is binary or partly UTF-16`,
@@ -48,10 +49,7 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
 
   // Replace each undecodable sequence with a marker that carries its line number through the
   // parser.
-  const marked = text
-    .split("\n")
-    .map((line, index) => line.replace(/\uFFFD+/g, `\uFFFD${index + 1}\uFFFD`))
-    .join("\n");
+  const marked = text.replace(/\uFFFD+/g, (_, at: number) => `\uFFFD${lineAt(at)}\uFFFD`);
   const notUtf8 = (line: string | undefined) =>
     new EncodingError(file, `line ${line} is not UTF-8, but perhaps an old code page ("ANSI")`);
   let result: T;
@@ -63,6 +61,18 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
   const line = markedLine(result);
   if (line !== undefined) throw notUtf8(line);
   return result;
+}
+
+/**
+ * Returns a function that maps ascending positions to line numbers. Splitting the text would take
+ * many times its size in memory if its lines are short.
+ */
+function lineCounter(text: string): (position: number) => number {
+  let [at, line] = [0, 1];
+  return (position) => {
+    for (; at < position; at++) if (text[at] === "\n") line++;
+    return line;
+  };
 }
 
 function decodeUtf8(bytes: Uint8Array): string | undefined {

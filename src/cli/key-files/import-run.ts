@@ -1,7 +1,7 @@
 // Implements `portal import`: it reads the file, prints the preview, writes and reports the result.
 
 import { createReadStream } from "node:fs";
-import { stat } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
@@ -60,21 +60,29 @@ export async function runImport(run: CommandRun, args: string[], flags: ImportFl
 
 async function readKeyFile(cli: Cli, path: string): Promise<KeyFile> {
   const name = path === "-" ? "standard input" : path;
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  try {
-    if (path !== "-") checkFileSize((await stat(path)).size, name);
-    for await (const chunk of path === "-" ? cli.io.stdin : createReadStream(path)) {
-      const bytes: Uint8Array = typeof chunk === "string" ? Buffer.from(chunk) : chunk;
-      size += bytes.length;
-      checkFileSize(size, name);
-      chunks.push(bytes);
-    }
-  } catch (error) {
+  const bytes = await readBytes(cli, path, name).catch((error: unknown) => {
     if (error instanceof ImportError) throw error;
     throw new CommandError(ExitCode.error, `cannot read ${name}: ${errorText(error)}`);
+  });
+  return parseKeyFile(bytes, name);
+}
+
+async function readBytes(cli: Cli, path: string, name: string): Promise<Uint8Array> {
+  if (path !== "-") {
+    const stats = await stat(path);
+    checkFileSize(stats.size, name);
+    // Only a pipe is read in chunks, because joining them doubles the memory.
+    if (stats.isFile() && stats.size > 0) return readFile(path);
   }
-  return parseKeyFile(Buffer.concat(chunks.splice(0)), name);
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of path === "-" ? cli.io.stdin : createReadStream(path)) {
+    const bytes: Uint8Array = typeof chunk === "string" ? Buffer.from(chunk) : chunk;
+    size += bytes.length;
+    checkFileSize(size, name);
+    chunks.push(bytes);
+  }
+  return Buffer.concat(chunks);
 }
 
 async function importFile(

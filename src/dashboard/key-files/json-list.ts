@@ -10,8 +10,13 @@ export class FormatError extends Error {
 export interface JsonList {
   /** The parsed document, with the list left empty. */
   readonly envelope: unknown;
-  /** The unparsed objects of the list. */
-  readonly items: readonly { readonly text: string; readonly line: number }[];
+  /** The unparsed objects of the list. Each iteration scans the text, so they take no memory. */
+  readonly items: Iterable<JsonItem>;
+}
+
+interface JsonItem {
+  readonly text: string;
+  readonly line: number;
 }
 
 const maxEnvelopeLength = 256 * 1024;
@@ -24,18 +29,22 @@ const maxItemValues = 64;
  */
 export function splitJsonList(text: string, maxItems: number): JsonList {
   const scanner = new Scanner(text);
-  const items: JsonList["items"][number][] = [];
   if (!/[[{]/.test(scanner.peek())) throw new FormatError("it is not a JSON object or list");
-  while (scanner.peek() !== "[" && scanner.peek() !== "") scanner.skipToken();
-  if (scanner.peek() === "") return { envelope: parseEnvelope(text), items };
-  const head = text.slice(0, ++scanner.at);
-  while (scanner.peek() !== "]") {
-    if (items.length > 0) scanner.skipComma();
-    if (items.length === maxItems) {
+  if (!scanner.enterList()) return { envelope: parseEnvelope(text), items: [] };
+  const head = text.slice(0, scanner.at);
+  let count = 0;
+  for (const _ of scanner.readItems()) {
+    if (++count > maxItems) {
       throw new FormatError(`it has more than ${maxItems.toLocaleString("en")} keys`);
     }
-    items.push(scanner.readObject());
   }
+  const items = {
+    [Symbol.iterator]() {
+      const again = new Scanner(text);
+      again.enterList();
+      return again.readItems();
+    },
+  };
   return { envelope: parseEnvelope(head + text.slice(scanner.at)), items };
 }
 
@@ -68,8 +77,26 @@ class Scanner {
     }
   }
 
+  /** Moves past the opening bracket of the first list. Returns false if there is no list. */
+  enterList(): boolean {
+    while (this.peek() !== "[") {
+      if (this.peek() === "") return false;
+      this.#skipToken();
+    }
+    this.at++;
+    return true;
+  }
+
+  /** Yields the objects of the list, and stops at its closing bracket. */
+  *readItems(): Generator<JsonItem, void> {
+    for (let isFirst = true; this.peek() !== "]"; isFirst = false) {
+      if (!isFirst) this.#skipComma();
+      yield this.#readObject();
+    }
+  }
+
   /** Skips a whole string, or any other single character. */
-  skipToken(): void {
+  #skipToken(): void {
     const text = this.#text;
     if (text[this.at++] !== '"') return;
     for (let at = this.at; at < text.length; at++) {
@@ -84,12 +111,12 @@ class Scanner {
     this.at = text.length;
   }
 
-  skipComma(): void {
+  #skipComma(): void {
     if (this.peek() !== ",") throw this.#unexpected("a comma or the end of the list");
     this.at++;
   }
 
-  readObject(): JsonList["items"][number] {
+  #readObject(): JsonItem {
     if (this.peek() !== "{") throw this.#unexpected("an object with a key and a value");
     const [start, line] = [this.at, this.#line];
     let [depth, values] = [0, 0];
@@ -102,7 +129,7 @@ class Scanner {
       if (values + depth > maxItemValues) {
         throw new FormatError(`the object on line ${line} is not closed, or has too many fields`);
       }
-      this.skipToken();
+      this.#skipToken();
     } while (depth > 0);
     return { text: this.#text.slice(start, this.at), line };
   }

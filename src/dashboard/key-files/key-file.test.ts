@@ -86,7 +86,7 @@ test.each([
 
 test("limits the size of a file and the number of its keys", () => {
   expect(() => checkFileSize(maxFileBytes + 1, "big.json")).toThrow("larger than 256 MiB");
-  expect(splitJsonList("[{},{}]", 2).items).toHaveLength(2);
+  expect([...splitJsonList("[{},{}]", 2).items]).toHaveLength(2);
   expect(() => splitJsonList("[{},{},{}]", 2)).toThrow("more than 2 keys");
 });
 

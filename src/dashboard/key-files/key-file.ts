@@ -73,7 +73,7 @@ function parseText(text: string): KeyFile {
   const { envelope, items } = splitJsonList(text, maxFileKeys);
   const readEntries: ReadEntries = (read) =>
     sortedWithoutDuplicates(
-      items.map(({ text, line }, index) => {
+      Array.from(items, ({ text, line }, index) => {
         try {
           const { key, value, isLeased } = read(JSON.parse(text));
           if (key === "") throw new FormatError("has an empty key");

@@ -125,13 +125,17 @@ export async function planImport(
   }
   const chosen = options.includesLeased ? inside : inside.filter(({ isLeased }) => !isLeased);
   const move = keyMover(options.prefix ?? file.prefix, options.destinationPrefix);
-  const pairs = chosen.map(({ key, value }) => ({ key: move(key), value, sourceKey: key }));
+  // A key that cannot be moved is reported before the first request.
+  for (const { key } of chosen) move(key);
+  function* pairs() {
+    for (const { key, value } of chosen) yield { key: move(key), value, sourceKey: key };
+  }
   const [outside, leased] = [file.entries.length - inside.length, inside.length - chosen.length];
   const counts = { create: 0, change: 0, identical: 0, kept: 0, leased, outside };
   const writes: PlannedWrite[] = [];
   const conflicts: ByteString[] = [];
   let [revision, done] = [0, 0];
-  for (const batch of batchesOf(pairs, maxBatchKeys, maxBatchBytes)) {
+  for (const batch of batchesOf(pairs(), maxBatchKeys, maxBatchBytes)) {
     options.signal?.throwIfAborted();
     const reply = await target.compare(batch);
     revision ||= reply.revision;
@@ -148,7 +152,7 @@ export async function planImport(
       writes.push({ key, value, expected, sourceKey, difference });
     });
     done += batch.length;
-    options.onProgress?.(done, pairs.length);
+    options.onProgress?.(done, chosen.length);
   }
   return { revision, writes, conflicts, counts };
 }
@@ -182,7 +186,7 @@ export async function applyImport<Failure>(
 
 /** Splits pairs into consecutive batches. A pair that exceeds `maxBytes` gets its own batch. */
 export function* batchesOf<Item extends Pair>(
-  items: readonly Item[],
+  items: Iterable<Item>,
   maxItems: number,
   maxBytes: number,
 ): Generator<Item[], void> {
