@@ -14,3 +14,9 @@ export function orAborted<Value>(work: Promise<Value>, signal: AbortSignal): Pro
     work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
   });
 }
+
+/** Returns true if `error` is what an operation throws because `signal` has aborted. */
+export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
+  if (!signal.aborted) return false;
+  return error === signal.reason || (error instanceof Error && error.name === "AbortError");
+}

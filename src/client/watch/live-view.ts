@@ -6,7 +6,8 @@
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { clientOptionRules } from "../call-options.ts";
@@ -23,7 +24,8 @@ export interface LiveViewOptions {
   readonly bytesMax?: number;
   /**
    * Called after changes have been applied to the view. After a full re-read, it receives only the
-   * differences, so it sees the latest state of every key but may miss intermediate states.
+   * differences, so it sees the latest state of every key but may miss intermediate states. If it
+   * throws, the error is logged, by default as a process warning, and the view continues.
    */
   readonly onChange?: (changes: readonly KeyChange[]) => void;
 }
@@ -77,7 +79,7 @@ export class LiveView implements AsyncDisposable {
     this.#options = options;
     this.#store = dependencies.store;
     this.#clock = dependencies.clock ?? systemClock;
-    this.#log = (dependencies.log ?? silentLogger).named("live-view");
+    this.#log = (dependencies.log ?? warningLog(this.#clock)).named("live-view");
     for (const prefix of options.prefixes) this.#byPrefix.set(prefix, new Map());
     this.ready = new Promise((resolve) => {
       this.#settleReady = resolve;

@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { Client } from "../../client/index.ts";
@@ -9,7 +9,9 @@ import { PortalAuth } from "./portal-auth.ts";
 const key = "a key of at least thirty-two bytes";
 const resource = { service: "shop", endpoint: "buy" };
 
-test("ignores keys with malformed rules and applies the other rules", async () => {
+test("warns about keys with malformed rules and applies the other rules", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
   const portal = await Portal.start({ memory: true });
   const { client } = portal;
   const rules = "/micro/auth/rule/";
@@ -20,6 +22,7 @@ test("ignores keys with malformed rules and applies the other rules", async () =
   await client.put(`${rules}shops`, JSON.stringify({ id: "shops", scope: "shop" }));
   const auth = new PortalAuth(client, { key });
   expect((await auth.rules()).map(({ id }) => id)).toEqual(["shops"]);
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining("malformed access rule"));
   await auth.verify({ id: "ann", scopes: ["shop"], metadata: {} }, resource);
   const refused = auth.verify(undefined, resource);
   await expect(refused).rejects.toMatchObject({ code: Status.UNAUTHENTICATED });

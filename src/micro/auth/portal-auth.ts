@@ -2,7 +2,8 @@
 // It watches the rules, so access decisions are local. While the store is unreachable, the last
 // known rules stay in effect.
 
-import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { parseJson } from "../../client/bytes.ts";
@@ -84,7 +85,7 @@ class PortalRecords implements AuthRecords {
   constructor(prefix: string, { client, clock, log }: PortalAuthDependencies) {
     this.#client = client.namespace(prefix);
     this.#clock = clock ?? systemClock;
-    this.#log = (log ?? silentLogger).named("auth");
+    this.#log = (log ?? warningLog(this.#clock)).named("auth");
   }
 
   async addAccount(account: AccountRecord): Promise<boolean> {

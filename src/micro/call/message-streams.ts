@@ -53,11 +53,13 @@ function iteratorOf<Message>(messages: AsyncIterable<Message>): AsyncIterator<Me
 
 /**
  * Yields `messages` until `signal` aborts, then throws the signal's StatusError. The producer may
- * be blocked at that point, so it is asked to stop but not awaited.
+ * be blocked at that point, so it is asked to stop but not awaited. `onLateError` receives the errors
+ * that it throws afterwards, for example from a `finally` block.
  */
 export function untilAborted<Message>(
   messages: AsyncIterable<Message>,
   signal: AbortSignal,
+  onLateError: (error: unknown) => void = () => {},
 ): AsyncIterable<Message> {
   return {
     [Symbol.asyncIterator]() {
@@ -65,15 +67,19 @@ export function untilAborted<Message>(
       return {
         next: () =>
           new Promise((resolve, reject) => {
+            let onError: (error: unknown) => void = reject;
             const onAbort = () => {
-              // The call already fails with the abort reason.
-              iterator.return?.()?.catch(() => undefined);
+              onError = onLateError;
+              iterator.return?.()?.catch(onLateError);
               reject(abortReason(signal));
             };
             if (signal.aborted) return onAbort();
             signal.addEventListener("abort", onAbort, { once: true });
             const settled = () => signal.removeEventListener("abort", onAbort);
-            iterator.next().finally(settled).then(resolve, reject);
+            iterator
+              .next()
+              .finally(settled)
+              .then(resolve, (error) => onError(error));
           }),
         return: async () => {
           await iterator.return?.();

@@ -32,7 +32,11 @@ export const jsonCodec: Codec = {
     const text = asBuffer(bytes).utf8Slice(0, bytes.length);
     // A body that was read from a file may start with a byte order mark.
     const value = parse(text.charCodeAt(0) === 0xfeff ? text.slice(1) : text);
-    return jsonFormOf(type)?.fromJSON(value) ?? value;
+    try {
+      return jsonFormOf(type)?.fromJSON(value) ?? value;
+    } catch (error) {
+      throw invalid(`The message does not match its protobuf type: ${errorText(error)}`, error);
+    }
   },
 };
 

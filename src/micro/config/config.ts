@@ -81,7 +81,9 @@ export class Config implements AsyncDisposable {
     }
     const options = rules.read(rawOptions);
     checkSchema("The schema of the configuration", options.schema);
-    const log = (options.log ?? dependencies.log ?? warningLog(systemClock)).named("config");
+    const log = (options.log ?? dependencies.log ?? warningLog(systemClock, "warn")).named(
+      "config",
+    );
     const config = new Config(options, log);
     try {
       // Skip absent sources, as in `isLive ? fromKeys(...) : undefined`.

@@ -2,6 +2,7 @@
 // "hello" on an instance of "greeter". Bodies pass through unchanged, and the service decodes and
 // validates them.
 
+import { isCausedByAbort } from "../../base/async/or-aborted.ts";
 import { isThenable } from "../../base/encoding/strict-json.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
@@ -10,7 +11,7 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { requestsAreStreamed } from "../call/call.ts";
-import type { Middleware } from "../call/middleware.ts";
+import { type Middleware, untilEnded } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
 import { ComponentRules } from "../component-rules.ts";
@@ -42,7 +43,10 @@ export interface GatewayOptions {
   /** The address to listen on. Default "127.0.0.1:0". */
   readonly address?: string;
   readonly listen?: ListenOptions;
-  /** Decides which services are reachable through the gateway. Default: all. */
+  /**
+   * Decides which services are reachable through the gateway. If it throws, the error is logged and
+   * the service is not reachable. Default: all.
+   */
   readonly expose?: (service: string) => boolean;
   /**
    * Middleware for every call, for example for authentication or rate limiting. It also sees
@@ -107,7 +111,7 @@ export class Gateway implements CallHandler {
     this.#client = new NetworkClient({
       ...client,
       registry,
-      middleware: [withHeaders, forwardHeaders(middleware)],
+      middleware: [logFailures(this.#log), withHeaders, forwardHeaders(middleware)],
       codecs: { of: () => bytesCodec },
     });
   }
@@ -174,20 +178,30 @@ export class Gateway implements CallHandler {
 
   async #open(): Promise<void> {
     const { address = "127.0.0.1:0", listen, pages } = this.#options;
-    if (pages !== undefined) this.#pages = await openStatusPages(pages, this);
+    if (pages !== undefined) this.#pages = await openStatusPages(pages, this, this.#log);
     await this.#catalog.start();
     this.#listener = await new HttpTransport().listen(address, this, readListen(listen));
   }
 
   #find(service: string, endpoint: string): Endpoint | undefined {
-    const isExposed = this.#options.expose === undefined || this.#options.expose(service);
-    if (isThenable(isExposed)) {
+    return this.#isExposed(service) ? this.#catalog.find(service, endpoint) : undefined;
+  }
+
+  /** Never throws, because the transport calls it while it parses a connection's input. */
+  #isExposed(service: string): boolean {
+    const logFailure = (error: unknown) =>
+      this.#log.error("expose failed, so the service is not exposed", { service, error });
+    try {
+      const isExposed = this.#options.expose === undefined || this.#options.expose(service);
+      if (!isThenable(isExposed)) return isExposed;
+      Promise.resolve(isExposed).catch(logFailure);
       this.#log.error(
         "expose returned a promise, so nothing is exposed; return true or false, or decide in middleware",
       );
-      return undefined;
+    } catch (error) {
+      logFailure(error);
     }
-    return isExposed ? this.#catalog.find(service, endpoint) : undefined;
+    return false;
   }
 
   #endpointOf({ service, endpoint, contentType }: CallHead): Endpoint {
@@ -197,6 +211,18 @@ export class Gateway implements CallHandler {
     const gone = { service, name: endpoint, kind: "unary", idempotent: false } as const;
     return { ...(found ?? gone), contentType };
   }
+}
+
+/** Logs the exceptions of middleware, which the caller sees only as "internal error". */
+function logFailures(log: Logger): Middleware {
+  return (call, next) =>
+    untilEnded(call, next, (error) => {
+      if (error === undefined || error instanceof StatusError) return;
+      const { service, endpoint, signal } = call;
+      if (isCausedByAbort(error, signal)) return;
+      const stack = error instanceof Error ? error.stack : undefined;
+      log.error("a middleware failed", { service, endpoint, error, stack });
+    });
 }
 
 /** Wraps a unary reply with its headers, as the transport expects. */

@@ -39,9 +39,8 @@ export class CallReceiver implements CallHandler {
 
   async call(head: CallHead, body: Uint8Array, context: CallContext): Promise<Reply> {
     const served = this.#served(head);
-    const { requestType } = served.endpoint;
     const codec = this.#codecs.of(head.contentType);
-    const request = codec.decode(body, requestType);
+    const request = this.#decode(served, codec, body);
     const { reply, headers } = await this.#handlers.run(served, incoming(head, context), request);
     return { headers, body: this.#encode(served, codec, reply, headers) };
   }
@@ -50,7 +49,7 @@ export class CallReceiver implements CallHandler {
     const served = this.#served(head);
     const { endpoint } = served;
     const codec = this.#codecs.of(head.contentType);
-    const messages = mapEach(socket.messages, (body) => codec.decode(body, endpoint.requestType));
+    const messages = mapEach(socket.messages, (body) => this.#decode(served, codec, body));
     const request = requestsAreStreamed(endpoint.kind) ? messages : await onlyOne(messages);
     const { reply } = await this.#handlers.run(served, incoming(head, context), request);
     if (repliesAreStreamed(endpoint.kind)) {
@@ -61,6 +60,14 @@ export class CallReceiver implements CallHandler {
       await socket.send(this.#encode(served, codec, reply));
     }
     socket.end();
+  }
+
+  #decode(served: Served, codec: Codec, body: Uint8Array): unknown {
+    try {
+      return codec.decode(body, served.endpoint.requestType);
+    } catch (error) {
+      throw this.#handlers.undecodable(served, error);
+    }
   }
 
   #encode(served: Served, codec: Codec, reply: unknown, headers?: Headers): Uint8Array {

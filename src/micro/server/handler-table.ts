@@ -191,6 +191,13 @@ export class HandlerTable {
     return new StatusError(Status.INTERNAL, text, { cause: error });
   }
 
+  /** Logs an unexpected exception of a codec, and returns the error for the caller. */
+  undecodable({ endpoint }: Served, error: unknown): StatusError {
+    if (error instanceof StatusError) return error;
+    this.#logError(endpoint.service, endpoint.name, error);
+    return new StatusError(Status.INTERNAL, "internal error", { cause: error });
+  }
+
   #callOf(endpoint: Endpoint, incoming: IncomingCall, request: unknown): Call {
     const deadlineMs = this.#clock.now() + incoming.timeoutMs;
     return {
@@ -247,7 +254,9 @@ export class HandlerTable {
     if (!repliesAreStreamed(endpoint.kind)) return write(reply);
     // Run the handler's generator in the async context that middleware set up.
     const messages = bindToCurrentContext(reply as AsyncIterable<unknown>);
-    return mapEach(untilAborted(messages, call.signal), write);
+    // The caller is gone, but the conversion still logs the errors that need attention.
+    const onLateError = (error: unknown) => void this.#toStatusError(call, error);
+    return mapEach(untilAborted(messages, call.signal, onLateError), write);
   }
 
   /**

@@ -221,7 +221,7 @@ export class Service<Types extends TypesByEndpoint> {
     const { pages, beforeStart } = this.#options;
     await beforeStart?.();
     if (this.#stopping !== undefined) return;
-    if (pages !== undefined) this.#pages = await openStatusPages(pages, server);
+    if (pages !== undefined) this.#pages = await openStatusPages(pages, server, this.#log);
     await server.start();
     this.#hasStarted = true;
     // `stop` timed out waiting for this startup, so clean up here.
@@ -264,6 +264,7 @@ export class Service<Types extends TypesByEndpoint> {
         failures.push(error);
       }
     }
+    for (const error of failures.slice(1)) this.#log.error("cannot stop cleanly", { error });
     if (failures.length > 0) throw failures[0];
   }
 

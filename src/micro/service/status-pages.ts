@@ -2,6 +2,7 @@
 // separate address, so that they are not exposed to the service's callers.
 
 import { type Registry, register } from "prom-client";
+import type { Logger } from "../../base/log/logger.ts";
 import type { HttpHandler } from "../../rpc/http2/http-handler.ts";
 import { listen } from "../../rpc/http2/listener.ts";
 import type { Server } from "../server/server.ts";
@@ -26,6 +27,7 @@ export interface StatusPages {
 export async function openStatusPages(
   { address, register: registry = register }: StatusPagesOptions,
   server: Pick<Server, "isHealthy">,
+  log: Logger,
 ): Promise<StatusPages> {
   const httpHandler: HttpHandler = async (request, reply) => {
     const path = request.path.split("?", 1)[0];
@@ -39,6 +41,6 @@ export async function openStatusPages(
       reply.send(404, { "content-type": "text/plain" }, "Not found: use /health or /metrics\n");
     }
   };
-  const listener = await listen({ ...networkAddressOf(address), httpHandler });
+  const listener = await listen({ ...networkAddressOf(address), httpHandler }, { log });
   return { address: listener.address, close: () => listener.close(0) };
 }

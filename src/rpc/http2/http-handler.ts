@@ -5,9 +5,13 @@
 import type { PeerCertificate } from "node:tls";
 import { inOwnContext } from "../../base/async/call-context.ts";
 import { callAbortController } from "../../base/async/call-signal.ts";
+import { isCausedByAbort } from "../../base/async/or-aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import { plainRejection } from "../../io/net/http-header-limits.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import { ErrorCode, type HeaderList, type Http2Stream, type StreamReceiver } from "./types.ts";
@@ -21,6 +25,7 @@ const defaultMaxBodyBytes = 4 << 20;
 const maxAllBodiesBytes = 64 << 20;
 /** Number of buffered response bytes above which `write` waits. */
 const maxBufferedBytes = 1 << 20;
+const maxLoggedPathLength = 200;
 
 export interface HttpRequest {
   readonly method: string;
@@ -56,7 +61,7 @@ export interface HttpReply {
 
 /**
  * Handles a plain HTTP request, and must respond exactly once. If it throws or rejects, the client
- * gets status 500.
+ * gets status 500 and the error is logged, by default as a process warning.
  */
 export interface HttpHandler {
   (request: HttpRequest, reply: HttpReply): void | Promise<void>;
@@ -72,6 +77,11 @@ export interface HttpRefusal {
   readonly body: string;
 }
 
+interface HttpDispatcherOptions {
+  readonly handler: HttpHandler;
+  readonly maxBodyBytes: number | undefined;
+}
+
 /**
  * Dispatches the plain HTTP requests of one listener to its handler, and holds their shared body
  * limits.
@@ -80,8 +90,15 @@ export class HttpDispatcher {
   readonly handler: HttpHandler;
   readonly maxBodyBytes: number;
   readonly bodies: ByteBudget;
+  readonly #log: Logger;
+  readonly #failures: RateLimitedLogger;
 
-  constructor(handler: HttpHandler, maxBodyBytes = defaultMaxBodyBytes) {
+  constructor(
+    { handler, maxBodyBytes = defaultMaxBodyBytes }: HttpDispatcherOptions,
+    { clock, log }: { readonly clock: Clock; readonly log: Logger },
+  ) {
+    this.#log = log;
+    this.#failures = new RateLimitedLogger({ periodMs: 1_000 }, clock);
     this.handler = handler;
     this.maxBodyBytes = maxBodyBytes;
     this.bodies = new ByteBudget(Math.max(maxAllBodiesBytes, 8 * maxBodyBytes));
@@ -96,7 +113,8 @@ export class HttpDispatcher {
     const run = async () => {
       try {
         await this.handler(request, reply);
-      } catch {
+      } catch (error) {
+        if (!isCausedByAbort(error, request.signal)) this.#logFailure(error, request.path);
         const refusal = this.refusal(500, "internal error", request.headers);
         reply.send(500, refusal.headers, refusal.body);
       }
@@ -114,7 +132,25 @@ export class HttpDispatcher {
   }
 
   refusal(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal {
-    return this.handler.refusal?.(status, reason, headers) ?? plainRejection(status, reason);
+    try {
+      return this.handler.refusal?.(status, reason, headers) ?? plainRejection(status, reason);
+    } catch (error) {
+      this.#logFailure(error, undefined);
+      return plainRejection(status, reason);
+    }
+  }
+
+  /** Logs at most one line per second, so that a client cannot fill the disk by provoking errors. */
+  #logFailure(error: unknown, target: string | undefined): void {
+    this.#failures.log((suppressed) =>
+      this.#log.error("an HTTP handler failed", {
+        // The query string may contain secrets.
+        path: target?.slice(0, maxLoggedPathLength).split("?", 1)[0],
+        error,
+        stack: error instanceof Error ? error.stack : undefined,
+        ...(suppressed > 0 && { suppressed }),
+      }),
+    );
   }
 }
 

@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
 import http2 from "node:http2";
@@ -7,10 +8,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { logTo } from "../../base/log/text-log.ts";
+import { patience } from "../../base/testing/patience.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { makeSelfSigned } from "../../store/config/tls/self-signed.ts";
 import type { ClientSession } from "./client-session.ts";
 import { connect } from "./connect.ts";
+import type { HttpHandler } from "./http-handler.ts";
 import { type Listener, type ListenOptions, listen } from "./listener.ts";
 import { Recorder, replyAtEnd, requestHeaders } from "./testing/raw-peer.ts";
 import type { Http2Session } from "./types.ts";
@@ -258,4 +262,47 @@ test("runs an HTTP handler and its abort listeners in their own async context", 
     request.close(8);
   }
   await expect.poll(() => aborted).toEqual(["/d/hang", "/e/hang"]);
+});
+
+test("logs the failures of an HTTP handler once per second, without the query string", async () => {
+  const lines: string[] = [];
+  const record = (line: string) => void lines.push(line);
+  let nowMs = 0;
+  const clock = Object.create(systemClock, { now: { value: () => nowMs } });
+  const fail = (message: string) => () => {
+    throw new Error(message);
+  };
+  const httpHandler = Object.assign(fail("no database"), { refusal: fail("no template") });
+  const listener = await listen(
+    { httpHandler, httpBodyBytesMax: 1 },
+    { clock, log: logTo({ warn: record, error: record }) },
+  );
+  closers.push(() => listener.close(0));
+  const { port } = listener;
+  expect(await http1Get({ port, path: "/page?token=hunter2" })).toMatch(/^500 .*internal error/);
+  nowMs += 1_000;
+  expect(await http1Get({ port, method: "POST" }, "too long")).toMatch(/^413 /);
+  expect(lines).toEqual([
+    expect.stringMatching(/path='\/page' error='no database' stack=/),
+    expect.stringMatching(/error='no template'.*suppressed=1/),
+  ]);
+});
+
+test("does not log the abort of an HTTP request as a failure", async () => {
+  const lines: string[] = [];
+  const record = (line: string) => void lines.push(line);
+  let aborted: Promise<unknown> | undefined;
+  const httpHandler: HttpHandler = async ({ signal }) => {
+    aborted = once(signal, "abort");
+    await aborted;
+    signal.throwIfAborted();
+  };
+  const listener = await listen({ httpHandler }, { log: logTo({ warn: record, error: record }) });
+  closers.push(() => listener.close(0));
+  const request = http.get({ port: listener.port, agent: false }).on("error", () => {});
+  await expect.poll(() => aborted !== undefined, patience).toBe(true);
+  request.destroy();
+  await aborted;
+  await new Promise(setImmediate);
+  expect(lines).toEqual([]);
 });

@@ -5,6 +5,8 @@
 import type http from "node:http";
 import type { Duplex } from "node:stream";
 import type { SecureContextOptions, TlsOptions } from "node:tls";
+import type { Logger } from "../../base/log/logger.ts";
+import { warningLog } from "../../base/log/text-log.ts";
 import { Status } from "../../base/status.ts";
 import {
   type Connection,
@@ -83,6 +85,8 @@ export interface ListenOptions {
 export interface ListenDependencies {
   readonly network?: Network;
   readonly clock?: Clock;
+  /** The logger for errors of `httpHandler`. Default: they are emitted as process warnings. */
+  readonly log?: Logger | undefined;
 }
 
 export interface Listener {
@@ -109,7 +113,7 @@ export async function listen(
   options: ListenOptions,
   dependencies: ListenDependencies = {},
 ): Promise<Listener> {
-  const listener = new HttpListener(options, dependencies.clock ?? systemClock);
+  const listener = new HttpListener(options, dependencies);
   const tls = options.tls && { ALPNProtocols: ["h2", "http/1.1"], ...options.tls };
   const network = dependencies.network ?? systemNetwork;
   listener.listener = await network.listen({ ...options, tls }, (connection) => {
@@ -120,7 +124,7 @@ export async function listen(
 
 /** Creates a listener without an address, which serves connections that the caller has accepted. */
 export function acceptor(options: ListenOptions, dependencies: ListenDependencies = {}): Acceptor {
-  const listener = new HttpListener(options, dependencies.clock ?? systemClock);
+  const listener = new HttpListener(options, dependencies);
   return {
     sessions: listener.sessions,
     accept: (stream) => listener.accept(connectionOver(stream)),
@@ -153,12 +157,13 @@ class HttpListener implements Listener, ServerHandler {
   #lastIsGrpc = false;
   #closing = false;
 
-  constructor(options: ListenOptions, clock: Clock) {
+  constructor(options: ListenOptions, dependencies: ListenDependencies) {
+    const { clock = systemClock, log = warningLog(clock) } = dependencies;
     this.#options = options;
     this.#host = new SessionHost(clock);
     this.#dispatcher = new HttpDispatcher(
-      options.httpHandler ?? notFound,
-      options.httpBodyBytesMax,
+      { handler: options.httpHandler ?? notFound, maxBodyBytes: options.httpBodyBytesMax },
+      { clock, log },
     );
     this.#http1 = makeHttp1Server(this.#dispatcher);
   }

@@ -168,7 +168,10 @@ export class GrpcProxy {
         return true;
       },
     };
-    this.#listeners.push(await bindHost(address, (bound) => listen({ ...bound, ...options })));
+    const log = this.#log.named("proxy/listener");
+    this.#listeners.push(
+      await bindHost(address, (bound) => listen({ ...bound, ...options }, { log })),
+    );
   }
 
   #tlsRules(): TlsRules {

@@ -160,7 +160,7 @@ export class ClientListeners {
       sessionEvents: { onPing: (session) => this.#onPing(session) },
     };
     const listener = await bindTarget(group.target, this.#config, (address) =>
-      listen({ ...address, ...options }, { network: this.#network }),
+      listen({ ...address, ...options }, { network: this.#network, log: this.#log }),
     );
     this.#listeners.push({ listener, secure: group.secure });
     return listener;
