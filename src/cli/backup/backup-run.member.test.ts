@@ -153,6 +153,25 @@ test("retention keeps the last good backup, and resumes after an interruption", 
   expect(mock.keys()).toEqual([`prod/${fullName(4)}`]);
 });
 
+test("a deletion that keeps failing does not download the newest backup in every round", async () => {
+  await ok("backup", prefix);
+  await portal.client.put("key", "second value");
+  await ok("backup", "full", prefix);
+  mock.failNext("delete", refusal(403, "AccessDenied"));
+  const on = vi.spyOn(process, "on");
+  const flags = ["--keep=1", "--every=1s", "--listen-metrics=127.0.0.1:0"];
+  const { exited } = begin("backup", prefix, ...flags);
+  try {
+    await expect.poll(() => mock.keys()).toEqual([`prod/${fullName(3)}`]);
+  } finally {
+    on.mock.calls.find(([name]) => name === "SIGTERM")?.[1]("SIGTERM");
+    on.mockRestore();
+  }
+  expect(await exited).toBe(0);
+  const operations = mock.requests.map(({ operation }) => operation);
+  expect(operations.slice(operations.indexOf("delete"))).not.toContain("get");
+});
+
 test("two commands that write at once leave backups that verify and restore", async () => {
   await ok("backup", prefix);
   await portal.client.put("key", "second value");

@@ -50,6 +50,9 @@ interface CurrentChain {
   readonly revision: number;
 }
 
+/** While deletions fail, the newest full backup is read again at this interval, not in every round. */
+const reverifyIntervalMs = 60 * 60 * 1_000;
+
 export class BackupSeries {
   readonly #options: SeriesOptions;
   readonly #run: CommandRun;
@@ -60,6 +63,8 @@ export class BackupSeries {
   #last: LastBackup | undefined;
   #hasSucceeded = false;
   #mayHaveUploads = true;
+  /** The full backup that was verified for a deletion that has not finished. */
+  #verified: { path: string; sha256: string; timeMs: number } | undefined;
 
   constructor(options: SeriesOptions, { run, storage }: { run: CommandRun; storage: Storage }) {
     this.#options = options;
@@ -201,19 +206,28 @@ export class BackupSeries {
     await catalog.refresh();
     const { expired, newest } = planRetention(await catalog.all(), rule, context);
     if (expired.length === 0 || newest === undefined) return;
-    if (!(await catalog.verify(newest.path))) {
-      throw new BackupError(
-        `no old backups were deleted, because ${newest.path} is damaged`,
-        "delete that file and its increments",
-      );
-    }
+    await this.#verifyNewest(newest, nowMs);
     for (const backup of expired) await this.#storage.remove(backup.path);
+    this.#verified = undefined;
     const files = expired.map((backup) => backup.path);
     await this.#run.cli.print(
       this.#run.globals.writeOut === "json"
         ? `${goJson({ kind: "deleted", files })}\n`
         : `Deleted ${files.length} expired ${files.length === 1 ? "backup" : "backups"}\n`,
     );
+  }
+
+  async #verifyNewest({ path, sha256 }: Chain["full"], nowMs: number): Promise<void> {
+    const last = this.#verified;
+    if (last?.path === path && last.sha256 === sha256 && nowMs - last.timeMs < reverifyIntervalMs)
+      return;
+    if (!(await this.#catalog.verify(path))) {
+      throw new BackupError(
+        `no old backups were deleted, because ${path} is damaged`,
+        "delete that file and its increments",
+      );
+    }
+    this.#verified = { path, sha256, timeMs: nowMs };
   }
 
   #warn(message: string): void {
