@@ -5,8 +5,9 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { EntryReader } from "../src/store/wal/entry-reader.ts";
 import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
+import { lastTestedSeed } from "./tested-seeds.ts";
 
-const maxSeeds = byLength({ short: 8, full: 60 });
+const maxSeeds = byLength({ short: 8, full: lastTestedSeed.cluster });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);

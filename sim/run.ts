@@ -10,6 +10,7 @@ import { runClusterSeed } from "./cluster.ts";
 import type { EventLog } from "./event-log.ts";
 import { runRaftSeed } from "./raft/raft-world.ts";
 import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
+import { lastTestedSeed } from "./tested-seeds.ts";
 
 const usage = `Usage:
   npm run sim -- --seed N               run one seed and, if it fails, print the end of its event log
@@ -22,6 +23,7 @@ const usage = `Usage:
 
   --raft      simulate groups of bare Raft cores instead of whole clusters
   --scheduler simulate the scheduler's agents and planners on an in-memory store
+  --rest      with --ci or --long, omit the first seeds, which npm run test:all runs
   --jobs J    number of parallel processes (default: one per core)`;
 
 interface SeedResult {
@@ -144,6 +146,7 @@ function readOptions() {
       scheduler: { type: "boolean", default: false },
       full: { type: "boolean", default: false },
       ci: { type: "boolean", default: false },
+      rest: { type: "boolean", default: false },
       long: { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
     },
@@ -192,14 +195,20 @@ async function main(): Promise<number> {
 
 function plan(
   kind: Kind,
-  values: Pick<ReturnType<typeof readOptions>, "seeds" | "hours" | "from" | "ci" | "long">,
+  values: Pick<ReturnType<typeof readOptions>, "seeds" | "hours" | "from" | "ci" | "long" | "rest">,
 ): Work[] {
   const endless = Number.MAX_SAFE_INTEGER;
   if (values.ci || values.long) {
+    const upTo = (kind: Kind, to: number): Work => ({
+      kind,
+      from: values.rest ? lastTestedSeed[kind] + 1 : 1,
+      to,
+      maxDurationMs: endless,
+    });
     return [
-      { kind: "raft", from: 1, to: values.long ? 6000 : 3000, maxDurationMs: endless },
-      { kind: "cluster", from: 1, to: values.long ? 2000 : 400, maxDurationMs: endless },
-      { kind: "scheduler", from: 1, to: values.long ? 2000 : 600, maxDurationMs: endless },
+      upTo("raft", values.long ? 6000 : 3000),
+      upTo("cluster", values.long ? 2000 : 400),
+      upTo("scheduler", values.long ? 2000 : 600),
     ];
   }
   const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds ?? "");

@@ -28,14 +28,19 @@ async function findFailingSeed(bug: PlantedClusterBug): Promise<number | undefin
 }
 
 describe("finds each bug planted in a cluster", () => {
+  // Many bugs are found by the same seed, and its run without a bug is deterministic.
+  const passedRuns = new Set<string>();
   for (const bug of plantedClusterBugs) {
     it.skipIf(isShort)(bug.name, async () => {
       const failingSeed = await findFailingSeed(bug);
       expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
       const { faults, hasReaders } = bug.options ?? {};
+      const run = JSON.stringify([failingSeed, faults, hasReaders]);
+      if (passedRuns.has(run)) return;
       expect(
         (await runClusterSeed(failingSeed as number, { faults, hasReaders })).violation,
       ).toBeUndefined();
+      passedRuns.add(run);
     });
   }
 });

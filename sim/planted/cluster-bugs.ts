@@ -71,10 +71,11 @@ function voteForEverybody(message: Message): Message {
 }
 
 export const plantedClusterBugs: readonly PlantedClusterBug[] = [
-  { name: "the log is not synced", maxSeeds: 50, options: { plant: withoutSync } },
+  { name: "the log is not synced", maxSeeds: 50, likelySeed: 3, options: { plant: withoutSync } },
   {
     name: "the log acknowledges what it has not written",
     maxSeeds: 50,
+    likelySeed: 4,
     plant: () =>
       replaceMethod(
         Wal,
@@ -89,6 +90,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "entries are applied again after a restart",
     maxSeeds: 50,
+    likelySeed: 3,
     options: { plant: forgettingIndex },
   },
   { name: "members grant every vote", maxSeeds: 50, options: { filter: voteForEverybody } },
@@ -151,6 +153,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "lease renewals are not logged",
     maxSeeds: 50,
+    likelySeed: 8,
     plant: () =>
       replaceMethod(
         Lessor,
@@ -191,6 +194,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "watches skip the events in a snapshot",
     maxSeeds: 50,
+    likelySeed: 16,
     plant: () => replaceMethod(WatchHub, "adopt", () => () => {}),
   },
   {

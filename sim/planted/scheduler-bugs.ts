@@ -60,6 +60,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     name: "an agent that resumes its lease assumes that it never expires",
     maxSeeds: 20,
+    likelySeed: 9,
     plant: () =>
       replaceMethod(
         MemoryClient,
@@ -82,6 +83,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     name: "the planner never stops an instance",
     maxSeeds: 10,
+    likelySeed: 3,
     plant: () => replaceMethod(PlanBuilder, "stop", () => () => {}),
   },
 ];

@@ -13,7 +13,8 @@ const discoveryPrefix = "published/";
 export function findStrayListing(store: MemoryStore): string | undefined {
   const endpoints = [...read<EndpointRecord>(store, prefixes.endpoints).values()];
   const wanted = endpoints.flatMap(({ state, keys }) => (state === "ready" ? keys : []));
-  return difference("discovery keys", [...read(store, discoveryPrefix).keys()], wanted);
+  const listed = store.read([discoveryPrefix]).entries.map(({ key }) => key);
+  return difference("discovery keys", listed, wanted);
 }
 
 export function findRoutingDivergence(
@@ -47,7 +48,15 @@ function difference(what: string, found: string[], wanted: string[]): string | u
   return a === b ? undefined : `found the ${what} [${a}], expected [${b}]`;
 }
 
+/** The parsed form of each stored value. The endpoints are checked after every change of any key. */
+const parsedValues = new WeakMap<Uint8Array, unknown>();
+
 function read<Value>(store: MemoryStore, prefix: string): Map<string, Value> {
   const { entries } = store.read([prefix]);
-  return new Map(entries.map(({ key, value }) => [key, JSON.parse(Buffer.from(value).toString())]));
+  return new Map(entries.map(({ key, value }) => [key, parse(value) as Value]));
+}
+
+function parse(value: Uint8Array): unknown {
+  if (!parsedValues.has(value)) parsedValues.set(value, JSON.parse(Buffer.from(value).toString()));
+  return parsedValues.get(value);
 }

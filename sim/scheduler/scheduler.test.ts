@@ -3,9 +3,10 @@
 
 import { expect, it } from "vitest";
 import { byLength } from "../../test/support/length.ts";
+import { lastTestedSeed } from "../tested-seeds.ts";
 import { runSchedulerSeed } from "./scheduler-world.ts";
 
-const maxSeeds = byLength({ short: 4, full: 12 });
+const maxSeeds = byLength({ short: 4, full: lastTestedSeed.scheduler });
 
 it("produces the same run for the same seed", async () => {
   const first = await runSchedulerSeed(3, { recordsEvents: true });
