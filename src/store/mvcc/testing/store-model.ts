@@ -71,7 +71,7 @@ export class StoreModel {
     const outcomes = operations.map((operation) => {
       const { key } = operation;
       const rangeEnd = operation.kind === "delete" ? operation.rangeEnd : undefined;
-      const previous = this.#live(main).filter((kv) => isWithin(kv.key, key, rangeEnd));
+      const previous = this.#live(main, key, rangeEnd);
       const sub = this.#changes.length - first;
       if (operation.kind === "put") {
         const old = previous[0];
@@ -100,7 +100,7 @@ export class StoreModel {
     if (asked > this.currentRevision) return { error: "future" };
     const at = asked <= 0 ? this.currentRevision : asked;
     if (at < this.compactRevision) return { error: "compacted" };
-    const inRange = this.#live(at).filter((kv) => isWithin(kv.key, range.key, range.rangeEnd));
+    const inRange = this.#live(at, range.key, range.rangeEnd);
     const count = inRange.length;
     const revision = this.currentRevision;
     if (range.countOnly) return { kvs: [], count, more: false, revision };
@@ -168,10 +168,13 @@ export class StoreModel {
     });
   }
 
-  /** Returns the keys that are live at a revision, in ascending order. */
-  #live(main: number): ModelKeyValue[] {
+  /** Returns the keys of a range that are live at a revision, in ascending order. */
+  #live(main: number, start: string, end: string | undefined): ModelKeyValue[] {
     const latest = new Map<string, ModelKeyValue | undefined>();
-    for (const change of this.#changes) if (change.main <= main) latest.set(change.key, change.kv);
+    for (const change of this.#changes) {
+      if (change.main <= main && isWithin(change.key, start, end))
+        latest.set(change.key, change.kv);
+    }
     return [...latest.values()]
       .filter((kv) => kv !== undefined)
       .sort((a, b) => (a.key < b.key ? -1 : 1));
