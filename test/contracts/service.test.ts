@@ -3,76 +3,23 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { createLogger, silentLogger } from "../../src/base/log/logger.ts";
+import { createLogger } from "../../src/base/log/logger.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
 import { patience } from "../../src/base/testing/patience.ts";
-import { MemoryBroker } from "../../src/micro/broker/memory-broker.ts";
 import { type Call, currentCall, detached } from "../../src/micro/call/call.ts";
 import type { Middleware } from "../../src/micro/call/middleware.ts";
-import type { Client } from "../../src/micro/client/client.ts";
 import { createClient } from "../../src/micro/client/create-client.ts";
-import { NetworkClient } from "../../src/micro/client/network-client.ts";
 import type { OutgoingOptions } from "../../src/micro/client/outgoing-calls.ts";
 import { defineService } from "../../src/micro/contract/contract.ts";
 import { defineTopic } from "../../src/micro/contract/topic.ts";
-import { LocalClient } from "../../src/micro/local/local-client.ts";
-import { LocalServer } from "../../src/micro/local/local-server.ts";
-import { LocalServices } from "../../src/micro/local/local-services.ts";
-import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import type { ServerOptions } from "../../src/micro/server/handler-table.ts";
-import { NetworkServer } from "../../src/micro/server/network-server.ts";
 import type { Server } from "../../src/micro/server/server.ts";
 import { Service } from "../../src/micro/service/service.ts";
-import { GrpcTransport } from "../../src/micro/transport/grpc-transport.ts";
-import { HttpTransport } from "../../src/micro/transport/http-transport.ts";
-import { MemoryTransport } from "../../src/micro/transport/memory-transport.ts";
-import { TcpTransport } from "../../src/micro/transport/tcp-transport.ts";
-import type { Transport } from "../../src/micro/transport/transport.ts";
 import { KVDefinition } from "../../src/wire/generated/rpc.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
+import { fixtures } from "./service-fixtures.ts";
 
 ignoreStalls();
-
-/** An environment in which servers and clients can discover each other. */
-interface Fixture {
-  server(options?: ServerOptions): Server;
-  client(options?: OutgoingOptions): Client;
-  close(): Promise<void>;
-}
-
-/** Handlers fail on purpose here. Without a logger, each failure would emit a process warning. */
-const log = silentLogger;
-
-const fixtures: Readonly<Record<string, () => Fixture>> = {
-  "in process": () => {
-    const services = new LocalServices();
-    const broker = new MemoryBroker();
-    return {
-      server: (options) => new LocalServer({ services, broker, log, ...options }),
-      client: (options) => new LocalClient({ services, broker, ...options }),
-      close: () => broker.close(),
-    };
-  },
-  "over memory": () => networkFixture(new MemoryTransport()),
-  "over http": () => networkFixture(new HttpTransport()),
-  "over grpc": () => networkFixture(new GrpcTransport()),
-  "over tcp": () => networkFixture(new TcpTransport()),
-};
-
-function networkFixture(transport: Transport): Fixture {
-  const registry = new MemoryRegistry();
-  const broker = new MemoryBroker();
-  const shared = { registry, broker };
-  return {
-    server: (options) =>
-      new NetworkServer({ ...shared, log, transport, propagateMs: 1, ...options }),
-    client: (options) => new NetworkClient({ ...shared, transports: [transport], ...options }),
-    close: async () => {
-      await registry.close();
-      await broker.close();
-    },
-  };
-}
 
 const text = z.object({ text: z.string() });
 const greeter = defineService("greeter", {
@@ -421,10 +368,18 @@ describe.each(Object.entries(fixtures))("%s", (_name, createFixture) => {
 
   test("rejects calls beyond callsMax, and counts open streams", async () => {
     const { serve, client } = setUp();
-    await serve({ callsMax: 1 });
-    const { count, ping } = createClient(greeter, client({}));
-    for await (const number of count({ to: 1e9 })) {
-      if (number < 2) continue;
+    const holder = defineService("holder", { hold: { response: z.int(), stream: "response" } });
+    await serve({ callsMax: 1 }, (server) =>
+      server.handle(holder, {
+        async *hold(_, { signal }) {
+          yield 1;
+          if (!signal.aborted) await new Promise((end) => signal.addEventListener("abort", end));
+        },
+      }),
+    );
+    const shared = client({});
+    const { ping } = createClient(greeter, shared);
+    for await (const _ of createClient(holder, shared).hold()) {
       await expect(ping(undefined, { timeoutMs: 15_000 })).rejects.toMatchObject({
         code: Status.UNAVAILABLE,
       });
