@@ -1,5 +1,6 @@
 // Tests the scheduler with a three-member etcd cluster as its store. It runs the store contract and
-// all fault tests in test/scheduler. Prints "N passed, N failed".
+// the fault tests, which are the only ones in test/scheduler that can use etcd.
+// Prints "N passed, N failed".
 import { startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
@@ -20,5 +21,7 @@ try {
 } finally {
   await etcd.stop();
 }
-counts.push(await runTests("disasters", ["test/scheduler"], { PORTAL_TEST_ETCD: etcdBinary }));
+counts.push(
+  await runTests("disasters", ["test/scheduler/disasters"], { PORTAL_TEST_ETCD: etcdBinary }),
+);
 finish(counts);

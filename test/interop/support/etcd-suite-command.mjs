@@ -43,7 +43,9 @@ export async function runSuiteCommand(suite, { env = {}, limitMinutes, choose, m
     if (options.skip !== undefined) args.push(`-test.skip=${options.skip}`);
     return runTests(program, args, {
       prepared,
-      env: { ...env, ...(options.verbose ? { EXPECT_DEBUG: "1" } : {}) },
+      // The suites start etcdctl thousands of times. With a larger heap goal, it exits before its
+      // first garbage collection, which saves a quarter of its CPU time.
+      env: { GOGC: "400", ...env, ...(options.verbose ? { EXPECT_DEBUG: "1" } : {}) },
       limitMs: end - performance.now(),
       testLimitMs: testLimitMinutes * 60_000,
       endsOnFailure: true,
