@@ -116,6 +116,8 @@ test("a cluster is reloaded without a failed request, survives broken code and r
   serve("new");
   await apply("b");
   await untilView(({ instances }) => instances[0]?.generation === 4 && instances[0].ready);
+  // The view can report the reload before the last output and the next reply have arrived.
+  await expect.poll(async () => [answers.has("new b"), await count("goodbye")]).toEqual([true, 2]);
   isOver = true;
   await load;
   expect([...answers, await count("goodbye")]).toEqual(["old a", "new b", 2]);
