@@ -8,10 +8,10 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -37,7 +37,7 @@ beforeAll(async () => {
   link("@types/node", project);
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module" }));
 }, patienceMs);
-afterAll(() => rmSync(project, { recursive: true, force: true }));
+afterAll(() => rm(project, { recursive: true, force: true }));
 
 /** Runs `npm pack` without its build step, because the tests already run on a fresh build. */
 async function packInto(folder: string): Promise<string[]> {

@@ -7,6 +7,7 @@
 // WORD selects the checks whose names contain all the words. `--all` runs every combination of
 // package manager, source and Node version, instead of using each at least once.
 import { mkdtempSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -68,5 +69,5 @@ async function check(name, body) {
   if (!words.every((word) => name.includes(word))) return;
   const folder = mkdtempSync(join(work, "project-"));
   await checks.check(name, () => body(folder), checkTimeoutMs);
-  rmSync(folder, { recursive: true, force: true });
+  await rm(folder, { recursive: true, force: true });
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { root } from "../../tools/support.mjs";
 import { cached } from "./downloads.mjs";
 
@@ -31,7 +31,8 @@ export class Project {
     cpSync(join(here, "project"), this.folder, { recursive: true });
     if (hasTools) link(lockedPackages("project"), join(this.folder, "node_modules"));
     mkdirSync(this.portal, { recursive: true });
-    const archive = join(parent, "portal.tgz");
+    // Packing takes many seconds, so all parts of a run share the archive.
+    const archive = join(dirname(parent), "portal.tgz");
     if (!existsSync(archive)) {
       const args = ["pack", "--silent", "--ignore-scripts", "--pack-destination", parent];
       cpSync(join(parent, String(execFileSync("npm", args, { cwd: root })).trim()), archive);

@@ -4,7 +4,7 @@
 //     npm run test:platforms [-- [--download] PART ...]
 import { runParts } from "../support/run-parts.mjs";
 
-await runParts("platforms", {
+const parts = {
   wine: () => import("./wine.mjs"),
   bundlers: () => import("./bundlers.mjs"),
   "test-runners": () => import("./test-runners.mjs"),
@@ -12,4 +12,6 @@ await runParts("platforms", {
   bun: async () => (await import("./runtimes.mjs")).bun,
   deno: async () => (await import("./runtimes.mjs")).deno,
   arm64: async () => (await import("./runtimes.mjs")).arm64,
-});
+};
+
+await runParts("platforms", parts, { removesEarly: true });

@@ -4,6 +4,7 @@
 //
 // `--download` only installs what the parts need, so that CI can do that beside other work.
 import { mkdtempSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensureBuilt } from "../../tools/build.mjs";
@@ -16,8 +17,12 @@ import { createChecks } from "./checks.mjs";
  *
  * The module exports `download()` and `run({ checks, folder })`, where `folder` is an empty
  * directory. If `run` rejects, for example because a download fails, that counts as one failure.
+ *
+ * With `removesEarly`, each directory is removed as soon as its part ends. That deletes the files
+ * concurrently, which is several times faster than doing it on exit. The parts must then leave
+ * nothing mounted in their directories.
  */
-export async function runParts(suite, parts) {
+export async function runParts(suite, parts, { removesEarly = false } = {}) {
   const words = process.argv.slice(2).filter((word) => word !== "--download");
   const names = words.length > 0 ? words : Object.keys(parts);
   for (const name of names) {
@@ -38,12 +43,15 @@ export async function runParts(suite, parts) {
   const checks = createChecks(suite, { verbose: true });
   for (const name of names) {
     const startedMs = performance.now();
+    const folder = mkdtempSync(join(work, `${name}-`));
     try {
       const { run } = await parts[name]();
-      await run({ checks, folder: mkdtempSync(join(work, `${name}-`)) });
+      await run({ checks, folder });
     } catch (error) {
       await checks.check(`${name}: the part runs to its end`, () => Promise.reject(error));
     }
+    // If this fails, the exit handler tries again.
+    if (removesEarly) await rm(folder, { recursive: true, force: true }).catch(() => {});
     say(`${name} took ${formatDuration(performance.now() - startedMs)}`);
   }
   checks.finish();

@@ -12,6 +12,7 @@ import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client, prefix } from "portal-kv";
+import { freePorts } from "../../support/free-ports.mjs";
 
 const stepTimeoutMs = 120_000;
 const folder = mkdtempSync(join(tmpdir(), "portal tour "));
@@ -179,10 +180,7 @@ function isAlive(pid) {
 }
 
 async function freeAddress() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address();
-  await once(server.close(), "close");
+  const [port] = await freePorts(1);
   return `127.0.0.1:${port}`;
 }
 
