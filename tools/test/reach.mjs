@@ -26,11 +26,21 @@ class Graph {
   #repository;
   #exports;
   #edges = new Map();
+  /** The files other than tests at any depth below each directory. */
+  #filesByFolder = new Map();
 
   constructor(files, repository) {
     this.#files = files;
     this.#repository = repository;
     this.#exports = JSON.parse(repository.read("package.json")).exports;
+    for (const path of files) {
+      if (isTestFile(path)) continue;
+      for (let end = path.indexOf("/"); end >= 0; end = path.indexOf("/", end + 1)) {
+        const folder = path.slice(0, end);
+        if (!this.#filesByFolder.has(folder)) this.#filesByFolder.set(folder, []);
+        this.#filesByFolder.get(folder).push(path);
+      }
+    }
   }
 
   usedBy(path) {
@@ -76,6 +86,6 @@ class Graph {
   }
 
   #below(folder) {
-    return [...this.#files].filter((path) => path.startsWith(`${folder}/`) && !isTestFile(path));
+    return this.#filesByFolder.get(folder) ?? [];
   }
 }
