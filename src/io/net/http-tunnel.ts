@@ -38,6 +38,8 @@ export function tunnelledNetwork(proxy: HttpProxy, direct: Network): Network {
     async connect(options) {
       const socket = await openTunnel(proxy, direct, options);
       if (options.tls === undefined) return connectionOver(socket);
+      // The TLS socket inherits this. If it stayed half-open, a pool would reuse a closed tunnel.
+      socket.allowHalfOpen = false;
       return direct.connect({ ...options, tls: { ...options.tls, socket } });
     },
   };

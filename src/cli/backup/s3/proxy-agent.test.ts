@@ -85,6 +85,16 @@ test("requests for a role and for objects go through the proxy, which may fail f
   expect([refusals, new Set(targets)]).toEqual([[], new Set([target])]);
 });
 
+test("an idle tunnel that the proxy has closed is not used again", async () => {
+  await requireProxy();
+  await bucket.remove("key");
+  // The proxy is the first server to accept a connection.
+  const tunnel = (sockets[0] as Socket).end();
+  await expect.poll(() => tunnel.readableEnded).toBe(true);
+  await bucket.remove("key");
+  expect([mock.count("delete"), targets.length]).toEqual([2, 2]);
+});
+
 test("a proxy's refusal is reported at once, and without the password", async () => {
   await requireProxy();
   vi.stubEnv("HTTPS_PROXY", process.env.HTTPS_PROXY?.replace("ann", "bob"));
