@@ -78,7 +78,8 @@ export class ExitPolicy {
     const { attempts, windowMs } = this.#spec.restart;
     const mayRestart = restartPolicy(this.#spec) !== "never" && attempts > 0;
     const hitRestartLimit = !end.succeeded && mayRestart && !end.lacksResources;
-    const limit = `reached the limit of ${attempts} restarts within ${describeMs(windowMs)}`;
+    const restarts = attempts === 1 ? "1 restart" : `${attempts} restarts`;
+    const limit = `reached the limit of ${restarts} within ${describeMs(windowMs)}`;
     return {
       succeeded: end.succeeded,
       exitCode,

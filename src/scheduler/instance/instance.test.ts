@@ -101,6 +101,15 @@ describe("an instance", () => {
     expect(outcome()?.message).toContain("reached the limit of 3 restarts within 10 min");
   });
 
+  test("names a limit of one restart in the singular", async () => {
+    const world = new InstanceWorld();
+    const { instance, outcome } = await world.create({ restart: { attempts: 1 } });
+    world.processes.program = (process) => process.end({ exitCode: 3 });
+    instance.start();
+    await world.advance(10_000);
+    expect(outcome()?.message).toContain("reached the limit of 1 restart within");
+  });
+
   test("keeps restarting if its failures are spread beyond the restart window", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({
