@@ -21,7 +21,9 @@ import {
 } from "../../io/disk/letter-case.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { scrubRunRecord } from "../instance/compat/scrub-run-record.ts";
+import { RunFiles } from "../instance/run-files.ts";
 import { runFileName } from "../instance/run-record.ts";
+import type { OrderRecord } from "../model/records.ts";
 import { instancesFolderName } from "./orphan-reaper.ts";
 
 export interface SavedLease {
@@ -146,6 +148,15 @@ export class AgentDirectory {
 
   instanceFolder(worker: string, slot: string): string {
     return join(this.path, instancesFolderName, this.#nameOf(worker), slot);
+  }
+
+  /** Returns the start time of the order's process, if an earlier agent has started one. */
+  async findStart(order: OrderRecord, fencingToken: number): Promise<number | undefined> {
+    const { worker, slot, generation, restarts: restartsAsked } = order;
+    const files = new RunFiles(this.instanceFolder(worker, slot), this.#disk);
+    const run = await files.readRun().catch(() => undefined);
+    if (run?.fencingToken === fencingToken) return run.startedAt;
+    return (await files.readOutcome({ generation, fencingToken, restartsAsked }))?.startedAt;
   }
 
   #nameOf(worker: string): string {

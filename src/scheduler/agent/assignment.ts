@@ -102,6 +102,8 @@ export class Assignment {
   #killAtMs = Number.POSITIVE_INFINITY;
   /** Explains why the instance has not been started. */
   #message = "";
+  /** Reported until adoption, so that the planner does not replace a scheduled run that has begun. */
+  #earlierStart: number | undefined;
   readonly #detached = new AbortController();
   /** Detaches the latest instance, when the agent detaches or the next instance is created. */
   #handedOver = new AbortController();
@@ -158,6 +160,7 @@ export class Assignment {
       restarts: 0,
       message: this.#message,
       ...(this.#message !== "" && { isBlocked: true }),
+      ...(this.#earlierStart !== undefined && { startedAt: Math.round(this.#earlierStart) }),
       cpuUsed: 0,
       memoryBytes: 0,
     };
@@ -223,7 +226,11 @@ export class Assignment {
   }
 
   async #run(): Promise<void> {
+    const { folder, tails } = this.#dependencies;
     await this.#options.after;
+    if (this.#order.spec.schedule) {
+      this.#earlierStart = await folder.findStart(this.#order, this.createRevision);
+    }
     while (!this.#isDetached) {
       try {
         if (await this.#step()) break;
@@ -237,7 +244,6 @@ export class Assignment {
     if (this.#isDetached) return;
     this.#release.close();
     this.#traffic.close();
-    const { folder, tails } = this.#dependencies;
     for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
 

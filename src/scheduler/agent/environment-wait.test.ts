@@ -1,5 +1,8 @@
 import { expect, test } from "vitest";
+import { RunFiles } from "../instance/run-files.ts";
 import { keys } from "../model/keys.ts";
+import { stateRecordSchema } from "../model/records.ts";
+import { isUnstarted } from "../planner/replica-set.ts";
 import { AgentWorld } from "./testing/agent-world.ts";
 
 const job = {
@@ -54,3 +57,35 @@ test("a restarted agent adopts a job whose secret was deleted, and keeps its cla
   expect(world.json(resultKey)).toBeUndefined();
   expect(world.processes.started).toBe(1);
 });
+
+test.each(["running", "finished", "of another order"] as const)(
+  "a restarted agent that lacks a secret reports whether a scheduled run has begun: %s",
+  async (kind) => {
+    const world = new AgentWorld();
+    (await world.start()).kill();
+    const schedule = { cron: "@daily" };
+    const token = world.order({ ...job, schedule, timeLimitMs: undefined }, "at-5");
+    const fencingToken = kind === "of another order" ? token - 1 : token;
+    const order = { generation: 1, fencingToken, restartsAsked: 0 };
+    await world.disk.makeFolder("/data/instances/job/at-5");
+    const files = new RunFiles("/data/instances/job/at-5", world.disk);
+    const startedAt = 5_000;
+    if (kind === "finished") {
+      await files.writeOutcome(order, { succeeded: true, message: "", startedAt, endedAt: 6_000 });
+    } else {
+      const process = { pid: 77, startTime: "1", bootId: "boot", startedAt, restarts: 0 };
+      await files.writeRun({
+        ...order,
+        ...process,
+        worker: "job",
+        slot: "at-5",
+        whenCutOff: "stop",
+      });
+    }
+    await world.start();
+    const state = () => world.json(keys.state("one", "job", "at-5"));
+    await world.clock.until(() => state()?.isBlocked === true);
+    // After a change of the worker, the planner stops an unstarted run and places it again.
+    expect(isUnstarted(stateRecordSchema.parse(state()))).toBe(kind === "of another order");
+  },
+);

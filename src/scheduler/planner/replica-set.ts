@@ -107,9 +107,11 @@ export function isReady({ state, order }: Allocation): boolean {
 export function isUnstarted(state: {
   readonly phase: string;
   readonly pid?: number | undefined;
+  readonly startedAt?: number | undefined;
   readonly restarts: number;
 }): boolean {
-  return state.phase === "starting" && state.pid === undefined && state.restarts === 0;
+  const { phase, pid, startedAt, restarts } = state;
+  return phase === "starting" && pid === undefined && startedAt === undefined && restarts === 0;
 }
 
 /** Describes an instance's state, for example "demo/0 on agent a: exited with code 1". */
