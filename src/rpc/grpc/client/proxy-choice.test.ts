@@ -12,6 +12,7 @@ it.each([
   ["api.shop.test:1", {}, false],
   ["api.shop.test:1", { HTTPS_PROXY: https_proxy }, true],
   ["api.shop.test:1", { https_proxy: "socks5://proxy.test" }, false],
+  ["api.shop.test:1", { https_proxy: "http://ann:12/34@proxy.test" }, false],
   ["api.shop.test:1", { https_proxy, no_proxy: "a, .SHOP.test" }, false],
   ["api.shop.test:1", { https_proxy, no_proxy: "hop.test,shop.test:2," }, true],
   ["api.shop.test:1", { https_proxy, NO_PROXY: "*" }, false],

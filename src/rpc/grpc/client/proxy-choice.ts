@@ -88,7 +88,9 @@ export class ProxyChoice {
 function parseProxy(text: string, source: string): HttpProxy | undefined {
   const full = text.includes("://") ? text : `http://${text}`;
   if (!URL.canParse(full)) return undefined;
-  const { protocol, host, username, password } = new URL(full);
+  const { protocol, host, username, password, pathname, search, hash } = new URL(full);
+  // An unescaped "/", "?" or "#" in a password would make its first part the proxy's address.
+  if (`${pathname}${search}${hash}`.includes("@")) return undefined;
   const secure = protocol === "https:";
   const address = parseAddress(host, secure ? 443 : 80);
   if (typeof address === "string" || (!secure && protocol !== "http:")) return undefined;
