@@ -47,7 +47,9 @@ export class RootUser {
       const request = rpc.AuthUserAddRequest.fromPartial(fields);
       await this.#propose("authUserAdd", rpc.AuthUserAddRequest.encode(request));
     } else if (user.noPassword) {
-      throw new Error("root was created with --no-password, so it cannot be given one");
+      throw new Error(
+        "root was created with --no-password, so it cannot be given one. Clear auth.secretName, delete root while authentication is disabled, and set auth.secretName again",
+      );
     } else if (!(await this.#passwords.isMatch(password, user.passwordHash, requester))) {
       const request = { name, password: "", hashedPassword: await this.#hash(password) };
       const message = rpc.AuthUserChangePasswordRequest.encode(request);
