@@ -29,8 +29,11 @@ const maxRepeatBytes = 65_536;
  * keep-alive timeouts of clients and load balancers, so that they close first.
  */
 const withdrawnIdleMs = 120_000;
-/** The same after the instance closed the connection. A busy client sends a request by then. */
-const closedIdleMs = 1_000;
+/**
+ * The same after the instance closed the connection or crashed. Node.js and Apache announce a
+ * keep-alive timeout of five seconds, and a client may reuse its connection until then.
+ */
+const closedIdleMs = 5_000;
 
 const ignoreEvents = { onData() {}, onWritable() {}, onEnd() {}, onClose() {} };
 

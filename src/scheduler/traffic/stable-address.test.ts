@@ -8,20 +8,21 @@ import { freePorts } from "../../../test/support/free-ports.mjs";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { systemNetwork } from "../../io/net/network.ts";
-import { systemClock } from "../../io/time/clock.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { EndpointRecord } from "../model/endpoint-records.ts";
 import { StableAddress } from "./stable-address.ts";
 
 const host = "127.0.0.1";
 
-async function open(wantedPort?: number) {
+async function open(wantedPort?: number, clock: Clock = systemClock) {
   const port = wantedPort ?? ((await freePorts(1))[0] as number);
   const changed = new Wakeup();
   const address = new StableAddress(
     { worker: "web", machine: "here" },
     {
       network: systemNetwork,
-      clock: systemClock,
+      clock,
       log: silentLogger,
       onChange: () => changed.wake(),
     },
@@ -137,6 +138,21 @@ test("repeats a GET when the record of its silent instance expires, and lets a P
   set("lost", expiring);
   set("good", 1, { state: "unready" });
   expect(await ask("POST")).toBe("late+");
+});
+
+test("keeps a client connected for the announced keep-alive time after its instance has closed", async () => {
+  const clock = new ManualClock();
+  const { set, ask } = await open(undefined, clock);
+  let upstream!: net.Socket;
+  const port = await serve(({ socket }, response) => {
+    upstream = socket;
+    response.end("a");
+  });
+  set("a", port);
+  expect(await ask()).toBe("a");
+  await once(upstream.end(), "close");
+  clock.advance(4_999);
+  expect(await ask("POST")).toBe("a+");
 });
 
 test("forwards another protocol in both directions, with a greeting and a half-close", async () => {
