@@ -59,3 +59,11 @@ test.each([
     await expect.poll(() => ask(1_000_000)).toContain(" 404 ");
   },
 );
+
+test("a rejection is sent before the TLS connection closes", async () => {
+  const port = await servers["the peer port"](true);
+  const socket = tls.connect({ host, port, ca: authority.cert });
+  // The invalid byte arrives in the server's second read, while it is still sending session tickets.
+  socket.write(`GET /none HTTP/1.1\r\ncookie: ${"a".repeat(70_000)}\0`);
+  expect(await text(socket)).toContain(" 400 ");
+});

@@ -97,8 +97,11 @@ class HeaderMeter {
     const all = { ...headers, connection: "close", "content-length": Buffer.byteLength(body) };
     const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.end(`HTTP/1.1 ${status} ${statusTexts[status]}\r\n${lines.join("")}\r\n${body}`);
-    if (status === 431) setTimeout(() => socket.destroy(), rejectionLingerMs).unref();
-    else socket.destroy();
+    const timer = setTimeout(() => socket.destroy(), rejectionLingerMs).unref();
+    socket.once("close", () => clearTimeout(timer));
+    if (status === 431) return;
+    // TLS queues the response behind an unfinished write, so an immediate destroy could drop it.
+    socket.pause().once("finish", () => socket.destroy());
   }
 
   #onData(bytes: number): void {
