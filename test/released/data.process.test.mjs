@@ -1,15 +1,26 @@
 // Opens the data directories and backups that earlier releases wrote. All keys, history, leases and
-// users must be intact, and new writes must survive a restart.
+// users must be intact, and new writes must survive a restart. A deployed worker must run again,
+// and a backup series on S3 must continue.
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { MockS3 } from "../../src/cli/backup/s3/testing/mock-s3.ts";
+import { waitFor } from "../support/scheduler.mjs";
 import { Client, Portal, prefix } from "./built-package.mjs";
+import { withAgent } from "./deployed-worker.mjs";
 import { differences, patienceMs, releases } from "./releases.mjs";
-import { contentOf, hasAuthentication, readPacked, unpackFolder } from "./stored-data.mjs";
+import {
+  contentOf,
+  hasAuthentication,
+  readPacked,
+  s3Series,
+  unpackBucket,
+  unpackFolder,
+} from "./stored-data.mjs";
 
 const interruptedStart = fileURLToPath(new URL("interrupted-start.mjs", import.meta.url));
 const portalScript = fileURLToPath(new URL("../../bin/portal", import.meta.url));
@@ -76,6 +87,72 @@ test.each(backups)(
     });
   },
 );
+
+const buckets = releases()
+  .map(({ number: release, folder: released }) => ({ release, released }))
+  .filter(({ released }) => existsSync(join(released, "s3")));
+
+test.each(buckets)(
+  "a backup series of release $release on S3 restores completely and continues",
+  { timeout: patienceMs },
+  async ({ release, released }) => {
+    const s3 = await MockS3.start(folder);
+    onTestFinished(() => s3.close());
+    unpackBucket(join(released, "s3"), s3);
+    const recorded = s3.keys();
+    const checkRestore = async (name, expected) => {
+      const restored = join(folder, `${release}-s3-${name}`);
+      await runPortal("restore", s3Series, "--data-dir", restored);
+      await withMember(restored, false, async (client) => {
+        expect(differences(expected, await contentOf(client))).toEqual([]);
+      });
+    };
+    const stored = readPacked(join(released, "backups.txt")).toString().split("\n");
+    await checkRestore("recorded", stored);
+
+    const source = join(folder, `${release}-s3-source`);
+    unpackFolder(join(released, "data", "backed-up"), source);
+    await withMember(source, false, async (client, { endpoints }) => {
+      await client.put("written by this version", "yes");
+      await runPortal("backup", s3Series, `--endpoints=${endpoints}`);
+      const added = s3.keys().filter((key) => !recorded.includes(key));
+      expect(added).toEqual([expect.stringMatching(/\.inc$/)]);
+      await checkRestore("continued", await contentOf(client));
+    });
+  },
+);
+
+test.each(dataDirectories.filter(({ name }) => name === "deployed"))(
+  "an agent runs the worker that release $release deployed, and rolls it back",
+  { timeout: patienceMs },
+  async ({ release, packed }) => {
+    const dataDir = join(folder, `${release}-worker`);
+    unpackFolder(packed, dataDir);
+    await withMember(dataDir, false, (_client, { endpoints }) =>
+      withAgent(endpoints, "current", async (agent) => {
+        const worker = (...words) => runPortal(`--endpoints=${endpoints}`, "worker", ...words);
+        const serves = (text) =>
+          waitFor(
+            async () => {
+              const { instances } = JSON.parse((await worker("show", "web", "-w", "json")).stdout);
+              return (await Promise.all(instances.map(pageOf))).includes(text);
+            },
+            () => `no instance serves "${text}":\n${agent.output}`,
+          );
+        await serves("hello from version two\n");
+        await worker("rollback", "web", "--no-wait");
+        await serves("hello from version one\n");
+      }),
+    );
+  },
+);
+
+/** Resolves to an instance's home page, or to undefined while the instance does not listen. */
+async function pageOf({ ports }) {
+  if (ports?.http === undefined) return undefined;
+  const response = await fetch(`http://127.0.0.1:${ports.http}`).catch(() => undefined);
+  return response?.text();
+}
 
 function runPortal(...args) {
   return promisify(execFile)(process.execPath, [portalScript, ...args]);

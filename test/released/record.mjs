@@ -2,18 +2,21 @@
 // in the next numbered directory. Run it for each release:
 //
 //     node tools/build.mjs && node test/released/record.mjs
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { MockS3 } from "../../dist/src/cli/backup/s3/testing/mock-s3.js";
 import { portalScript, startPortal } from "../support/servers.mjs";
 import { Client, prefix } from "./built-package.mjs";
+import { deployWorker } from "./deployed-worker.mjs";
 import { addUsers, createWorker, fillStore, rootAccount, writeTail } from "./fill-store.mjs";
 import { writeGuidePrograms } from "./guide-programs.mjs";
 import { releasedFolder, releases } from "./releases.mjs";
 import { runPrograms } from "./run-programs.mjs";
-import { contentOf, packFolder, writePacked } from "./stored-data.mjs";
+import { contentOf, packBucket, packFolder, s3Series, writePacked } from "./stored-data.mjs";
 
 const examples = fileURLToPath(new URL("../../examples", import.meta.url));
 /** Groups of commands that run together, in the format of `runPrograms`. */
@@ -34,6 +37,7 @@ try {
   await recordData("plain", createWorker);
   await recordData("killed", writeTail);
   await recordData("users", addUsers);
+  await recordData("deployed", deployWorker);
   await recordBackups();
   console.log(`recorded in ${folder}`);
 } catch (error) {
@@ -84,28 +88,43 @@ async function recordData(name, finish) {
   await server.stop();
 }
 
-/** Saves the same store in every kind of backup: a snapshot, an archive, and a full backup with two increments. */
+/**
+ * Saves the same store in every kind of backup: a snapshot, an archive, and a full backup with two
+ * increments both in a directory and on S3. Also records the store's data directory, because only
+ * the same cluster can continue a series.
+ */
 async function recordBackups() {
   const server = await startPortal();
+  const s3 = await MockS3.listen();
   const client = new Client({ endpoints: server.endpoint });
   const saved = mkdtempSync(join(tmpdir(), "portal-backups-"));
+  const command = [portalScript, `--endpoints=${server.endpoint}`];
+  const options = { cwd: saved, env: { ...process.env, ...s3.variables(saved) } };
   const portal = (...words) =>
-    execFileSync(process.execPath, [portalScript, `--endpoints=${server.endpoint}`, ...words], {
-      cwd: saved,
-    });
+    promisify(execFile)(process.execPath, [...command, ...words], options);
+  const backUp = async () => {
+    await portal("backup", "increments");
+    await portal("backup", s3Series);
+  };
   await fillStore(client);
-  portal("backup", "increments");
+  await backUp();
   await writeTail(client);
-  portal("backup", "increments");
+  await backUp();
   await client.delete(prefix("app/0098"));
   await client.put("counter", "last");
-  portal("backup", "increments");
-  portal("snapshot", "save", "snapshot");
-  portal("snapshot", "save", "archive", "--archive");
+  await backUp();
+  await portal("snapshot", "save", "snapshot");
+  await portal("snapshot", "save", "archive", "--archive");
   const packed = join(folder, "backups");
-  writePacked(`${packed}.txt`, Buffer.from((await contentOf(client)).join("\n")));
+  const source = join(folder, "data", "backed-up");
+  const content = Buffer.from((await contentOf(client)).join("\n"));
+  for (const name of [packed, source]) writePacked(`${name}.txt`, content);
   packFolder(saved, packed);
+  packBucket(s3, join(folder, "s3"));
+  s3.close();
   await client.close();
+  await server.terminate();
+  packFolder(server.dataDir, source);
   await server.stop();
   rmSync(saved, { recursive: true });
 }

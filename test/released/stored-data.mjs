@@ -13,6 +13,9 @@ const maxShownBytes = 200;
 /** The line that `contentOf` adds when authentication is enabled. */
 export const hasAuthentication = "authentication is on";
 
+/** The location of the recorded backup series on S3. */
+export const s3Series = "s3://bucket/portal/backups";
+
 export function writePacked(file, bytes) {
   // Use the largest window, because the files are mostly zeros and distant repetitions.
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
@@ -45,6 +48,25 @@ export function unpackFolder(packed, target) {
     if (entry.name === emptyDirectoryMarker) continue;
     const name = entry.name.slice(0, -suffix.length);
     writeFileSync(join(directory, name), readPacked(join(entry.parentPath, name)));
+  }
+}
+
+/**
+ * Saves the objects of a `MockS3` under their keys. It also saves their modification times, because
+ * Portal takes the time of a full backup from there.
+ */
+export function packBucket(s3, target) {
+  const times = {};
+  for (const [key, { bytes, modifiedMs }] of s3.objects) {
+    writePacked(join(target, key), bytes);
+    times[key] = new Date(modifiedMs).toISOString();
+  }
+  writeFileSync(`${target}.json`, `${JSON.stringify(times, undefined, 2)}\n`);
+}
+
+export function unpackBucket(packed, s3) {
+  for (const [key, time] of Object.entries(JSON.parse(readFileSync(`${packed}.json`, "utf8")))) {
+    s3.objects.set(key, { bytes: readPacked(join(packed, key)), modifiedMs: Date.parse(time) });
   }
 }
 

@@ -19,6 +19,11 @@ const onlyJavaScript = [
   "2/programs/events-guide.mjs(17,19)",
   "2/programs/groupcache-guide.mjs(36,45)",
   "2/programs/micro-guide.mjs(24,36)",
+  "3/programs/client-guide.mjs(19,45)",
+  "3/programs/cluster.mjs(54,15)",
+  "3/programs/events-guide.mjs(17,19)",
+  "3/programs/groupcache-guide.mjs(36,45)",
+  "3/programs/micro-guide.mjs(24,36)",
 ];
 
 test("all entry points follow the rules for public types", { timeout: patienceMs }, async () => {

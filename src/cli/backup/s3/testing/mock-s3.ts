@@ -53,32 +53,43 @@ export class MockS3 {
   accessKeyId = testKeys.id;
   clockOffsetMs = 0;
   pageSize = 2;
+  #hasStubs = false;
   readonly #server: Server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     this.#serve(request, response).catch(() => response.destroy());
   });
 
-  /**
-   * Starts a server, and replaces all AWS and proxy variables with ones that lead only to it. The
-   * shared files are looked up in `home`.
-   */
+  /** Starts a server, and sets its `variables` in this process until `close` is called. */
   static async start(home: string): Promise<MockS3> {
+    const mock = await MockS3.listen();
+    for (const [name, value] of Object.entries(mock.variables(home))) vi.stubEnv(name, value);
+    mock.#hasStubs = true;
+    return mock;
+  }
+
+  /** Starts a server without changing the environment, which also works outside vitest. */
+  static async listen(): Promise<MockS3> {
     const mock = new MockS3();
     await once(mock.#server.listen(0, "127.0.0.1"), "listening");
-    for (const name of Object.keys(process.env)) {
-      if (/^AWS_|_PROXY$/i.test(name)) vi.stubEnv(name, undefined);
-    }
-    const variables = {
-      AWS_ENDPOINT_URL: mock.url,
+    return mock;
+  }
+
+  /**
+   * Returns replacements for all AWS and proxy variables that lead only to this server. The shared
+   * files are looked up in `home`.
+   */
+  variables(home: string): Record<string, string | undefined> {
+    const inherited = Object.keys(process.env).filter((name) => /^AWS_|_PROXY$/i.test(name));
+    return {
+      ...Object.fromEntries(inherited.map((name) => [name, undefined])),
+      AWS_ENDPOINT_URL: this.url,
       AWS_EC2_METADATA_DISABLED: "true",
-      AWS_EC2_METADATA_SERVICE_ENDPOINT: mock.url,
+      AWS_EC2_METADATA_SERVICE_ENDPOINT: this.url,
       AWS_SHARED_CREDENTIALS_FILE: join(home, "credentials"),
       AWS_CONFIG_FILE: join(home, "config"),
       AWS_ACCESS_KEY_ID: testKeys.id,
       AWS_SECRET_ACCESS_KEY: testKeys.secret,
       AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: "true",
     };
-    for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
-    return mock;
   }
 
   get url(): string {
@@ -105,7 +116,7 @@ export class MockS3 {
 
   close(): void {
     this.#server.close().closeAllConnections();
-    vi.unstubAllEnvs();
+    if (this.#hasStubs) vi.unstubAllEnvs();
   }
 
   async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
