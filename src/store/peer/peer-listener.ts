@@ -22,6 +22,7 @@ import {
 } from "../../io/net/tls-accept.ts";
 import { setServerContext, trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import { paths } from "./peer-protocol.ts";
 import type { PeerServer } from "./peer-server.ts";
 
 const maxBodyBytes = 4 << 20;
@@ -241,7 +242,10 @@ export class PeerListener {
 
   #handle(request: IncomingMessage, response: ServerResponse): void {
     const isRaft = request.url === "/raft" || request.url?.startsWith("/raft/");
-    if (isRaft && this.server === undefined) {
+    if (isFromBrowser(request)) {
+      response.writeHead(403, { "Content-Type": "text/plain", Connection: "close" });
+      response.end("The peer port does not serve web pages. Use a client URL.\n");
+    } else if (isRaft && this.server === undefined) {
       response.writeHead(503, { "Content-Type": "text/plain" }).end("the member is starting\n");
     } else if (this.server?.handle(request, response) !== true) {
       void this.#serve(request, response);
@@ -274,6 +278,16 @@ export class PeerListener {
       secure: this.#tls !== undefined,
     });
   }
+}
+
+/**
+ * Returns true for a browser's request that could change something. After DNS rebinding, a page can
+ * set all of a peer's headers. The browser then adds Origin to a POST, but not to the GET that takes
+ * over a Raft stream. It adds Accept-Language to both, which no member sends.
+ */
+function isFromBrowser({ headers, url = "" }: IncomingMessage): boolean {
+  if (headers.origin !== undefined) return true;
+  return url.startsWith(paths.streamPrefix) && headers["accept-language"] !== undefined;
 }
 
 const notFound: PeerHttpHandler = () => ({

@@ -171,3 +171,16 @@ test("returns 503 before the member has started and after it has closed", async 
   await member.transport.close();
   expect((await send(member, "GET", "/raft/probing")).status).toBe(503);
 });
+
+test("refuses a browser's requests, even with the headers of a peer", async () => {
+  const member = await startOne();
+  const page = { ...good, Origin: "http://other.example:2380", Host: "other.example:2380" };
+  for (const path of ["/raft", "/raft/snapshot", "/members/promote/2", "/leases"]) {
+    const reply = await send(member, "POST", path, page, beat({}));
+    expect(reply, path).toMatchObject({ status: 403, body: expect.stringContaining("web pages") });
+  }
+  // A page sends no Origin with a GET to its own host name.
+  const rebound = { ...good, "Accept-Language": "" };
+  expect((await send(member, "GET", "/raft/stream/message/2", rebound)).status).toBe(403);
+  expect((await send(member, "GET", "/raft/probing", rebound)).status).toBe(200);
+});
