@@ -34,9 +34,11 @@ export class HostGuard {
    * Returns the rejection, or undefined if the request is allowed. Rejects with a PortalError if
    * the store does not respond.
    */
-  async refuse({ headers }: RequestHead): Promise<Refusal | undefined> {
+  async refuse({ method, headers }: RequestHead): Promise<Refusal | undefined> {
     const host = headers.host ?? "";
     if (this.#isOwnName(host)) return undefined;
+    // A change must not rely on the cache, because any token is accepted once authentication is off.
+    if (method !== "GET" && method !== "HEAD") this.#authEnabledUntilMs = Number.NEGATIVE_INFINITY;
     if (hasCredentials(headers) && (await this.#isAuthEnabled())) return undefined;
     return {
       status: 421,

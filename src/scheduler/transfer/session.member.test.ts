@@ -85,3 +85,13 @@ test("accepts an unknown host only with credentials that the store verifies", as
     expect(await checkOpen("evil.example", { cookie: "portal-session=x" })).toBe("unknown-host");
   }
 });
+
+test("refuses a change from an unknown host as soon as authentication is disabled", async () => {
+  let enabled = true;
+  const status = async () => ({ header: { revision: 1 } as never, enabled, authRevision: 1 });
+  const guard = new HostGuard({ client: { auth: { status } } });
+  const request = { method: "POST", headers: { host: "evil.example", authorization: "Bearer x" } };
+  expect(await guard.refuse(request)).toBeUndefined();
+  enabled = false;
+  expect((await guard.refuse(request))?.code).toBe("unknown-host");
+});
