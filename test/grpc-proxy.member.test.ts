@@ -323,3 +323,11 @@ test("a client that stops reading blocks no other client, and misses no events w
   slow.resume();
   await expect.poll(() => versions).toEqual(Array.from({ length: 32 }, (_, i) => i + 1));
 });
+
+test("grants no CORS preflight, without which a web page cannot send gRPC", async () => {
+  const { url } = await start();
+  const headers = { origin: "http://other.example" };
+  const preflight = await fetch(`${url}/etcdserverpb.KV/Put`, { method: "OPTIONS", headers });
+  expect(preflight.headers.get("access-control-allow-origin")).toBeNull();
+  expect((await fetch(`${url}/v3/kv/put`, { method: "POST", headers })).status).toBe(404);
+});

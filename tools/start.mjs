@@ -176,8 +176,7 @@ function withDefaults(userArguments) {
   const address = "http://127.0.0.1:2379";
   setDefault("data-dir", `.${sep}portal-data`);
   setDefault("listen-client-urls", address);
-  // The agent runs commands that it reads from the store, so web pages open in a local browser must
-  // not be able to write to it.
+  // By default, a member lets any web page read its keys, which include the secrets of workers.
   setDefault("cors", address);
   const urls = (settingOf("listen-client-urls") ?? address).split(",");
   const isLocal = urls.every((url) => /^https?:\/\/(localhost|127\.0\.0\.1)(:\d+)?\/?$/.test(url));

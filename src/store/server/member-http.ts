@@ -7,6 +7,7 @@ import { takeCpuProfile, takeHeapSnapshot } from "../../io/runtime/profiles.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { adminEndpoints } from "../api/auth/admin-endpoint.ts";
 import type { Callers } from "../api/auth/callers.ts";
+import type { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
 import { Gateway } from "../api/gateway/gateway.ts";
 import { debugVarsEndpoint, debugVarsPath } from "../api/http/debug-vars.ts";
 import { healthSourceOf } from "../api/http/health-source.ts";
@@ -26,6 +27,7 @@ export interface MemberHttpDependencies {
   readonly history: MetricsHistory;
   readonly grpc: GrpcServer;
   readonly callers: Callers;
+  readonly crossSite: CrossSiteGuard;
   readonly versions: () => Versions;
 }
 
@@ -38,6 +40,9 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
         profileEndpoints({ processor: takeCpuProfile, heap: takeHeapSnapshot }),
       )
     : [];
+  const administration = [[logLevelPath, logLevelEndpoint(log, callers)] as const, ...profiles].map(
+    ([path, endpoint]) => [path, dependencies.crossSite.wrapEndpoint(endpoint)] as const,
+  );
   return new HttpRouter({
     health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000),
     registry,
@@ -45,13 +50,12 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
     refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
     extraEndpoints: new Map([
-      [logLevelPath, logLevelEndpoint(log, callers)],
       [
         debugVarsPath,
         debugVarsEndpoint({ commandLine: process.argv, processStats: readProcessStats, raft }),
       ],
       ["/metrics/history", dependencies.history.endpoint],
-      ...profiles,
+      ...administration,
     ]),
     log,
     ...config.http,

@@ -21,6 +21,7 @@ import type { Callers } from "../api/auth/callers.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
 import { ElectionService } from "../api/concurrency/election-service.ts";
 import { LockService } from "../api/concurrency/lock-service.ts";
+import { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
 import type { HttpRouter, Versions } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
 import { LeaseService } from "../api/lease/lease-service.ts";
@@ -76,6 +77,8 @@ export function memberServices(
   const guard = new ClusterGuard({ clock, electionTimeoutMs, replica: () => replica });
   const auth = memberAuth(replica, config, tokenKeys, log, clock);
   const { callers } = auth;
+  const { http, advertiseClientUrls } = config;
+  const crossSite = new CrossSiteGuard({ ...http, advertiseClientUrls }, { replica, callers });
   const times = new CallTimes(config.extensiveMetrics);
   const inFlight = new InFlight(config.inFlight);
   const rules = limitsFile && fileLimits(limitsFile, replica, callers, log);
@@ -90,6 +93,7 @@ export function memberServices(
       ...interceptors,
       guard,
       auth.guard,
+      crossSite,
       ...(rules === undefined ? [] : [rules.guard]),
     ],
     maxReceiveMessageBytes: config.kv.maxRequestBytes + messageOverheadBytes,
@@ -131,7 +135,17 @@ export function memberServices(
     versions,
     registry,
     callers,
-    http: memberHttp({ replica, config, log, registry, history, grpc, callers, versions }),
+    http: memberHttp({
+      replica,
+      config,
+      log,
+      registry,
+      history,
+      grpc,
+      callers,
+      crossSite,
+      versions,
+    }),
     endStreams: () => {
       watch.close();
       lease.close();

@@ -1,5 +1,5 @@
 // Converts the headers of a gateway request to gRPC metadata. Only the token, `Grpc-Metadata-*`,
-// the timeout and the trace context are forwarded.
+// the timeout, the trace context and a web page's origin are forwarded.
 
 import { Status, StatusError } from "../../../base/status.ts";
 
@@ -11,7 +11,13 @@ const valueForm = /^[\x20-\x7e]*$/;
 const base64Form = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** Transport headers, which a client may not set through `Grpc-Metadata-*`. */
-const reserved: ReadonlySet<string> = new Set(["connection", "content-type", "host", "te"]);
+const reserved: ReadonlySet<string> = new Set([
+  "connection",
+  "content-type",
+  "host",
+  "origin",
+  "te",
+]);
 
 /**
  * Returns the metadata as alternating names and values. Throws a `StatusError` if a header is
@@ -19,6 +25,9 @@ const reserved: ReadonlySet<string> = new Set(["connection", "content-type", "ho
  */
 export function metadataOf(headers: Headers): string[] {
   const metadata: string[] = [];
+  const { origin, host = headers[":authority"] ?? "" } = headers;
+  // CrossSiteGuard compares these two.
+  if (origin !== undefined) metadata.push(":authority", host, "origin", origin);
   const timeout = headers["grpc-timeout"];
   if (timeout !== undefined) metadata.push("grpc-timeout", checkTimeout(timeout));
   for (const name of Object.keys(headers)) {

@@ -38,12 +38,12 @@ export const httpFlags = {
   corsOrigins: list(
     "cors",
     "*",
-    "Origins from which browsers may send requests (CORS). * allows all.",
+    "Origins from which browsers may send requests (CORS). * allows all, but without a token only a named origin may administer the cluster or change the keys of the scheduler and of service discovery.",
   ),
   hostWhitelist: list(
     "host-whitelist",
     "*",
-    "Host names that an HTTP request without TLS may have in its Host header. * allows all.",
+    "Host names that an HTTP request without TLS may have in its Host header. * allows all. A web page under a listed name is trusted like an origin that --cors names.",
   ),
 } satisfies FlagsFor<HttpRouterOptions>;
 
