@@ -8,6 +8,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import type { EtcdError } from "../../wire/errors.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 
 /**
@@ -37,6 +38,12 @@ const problems = {
     hint: "check the disk; the log keeps all changes, and the flush will be retried",
   },
 } as const;
+
+/** The answer of a member whose hung disk has left it behind the others. */
+export const hungDiskError: EtcdError = {
+  code: Status.UNAVAILABLE,
+  message: "portal: this member's disk is hung, so the request was not run; use another member",
+};
 
 type Problem = keyof typeof problems;
 type Component = "log" | "database" | "snapshot";

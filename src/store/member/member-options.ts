@@ -4,6 +4,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
@@ -70,6 +71,11 @@ export interface MemberDependencies {
   readonly uptimeMs?: () => number;
   /** The file system for the WAL and the snapshot files. */
   readonly disk: Disk;
+  /**
+   * Watches `disk`, which the caller must have wrapped with `monitoredDisk`, and the default
+   * `databases`. Without it, the member does not notice a hung disk.
+   */
+  readonly diskMonitor?: DiskMonitor;
   /** Opens databases by path. Defaults to the LSM tree on the real file system. */
   readonly databases?: DatabaseFiles;
   /** Locks a directory against other members. Defaults to an inter-process lock on this machine. */

@@ -17,7 +17,7 @@ export interface MemberStatusDependencies {
   readonly appliedIndex: number;
   readonly isLearner: boolean;
   readonly alarms: readonly Alarm[];
-  readonly fullDisk: string | undefined;
+  readonly diskProblems: readonly (string | undefined)[];
   readonly clusterVersion: string;
 }
 
@@ -28,7 +28,7 @@ export function memberStatus(dependencies: MemberStatusDependencies): ReplicaSta
     const name = type === AlarmType.noSpace ? "NOSPACE" : "CORRUPT";
     return `memberID:${memberId} alarm:${name} `;
   });
-  if (dependencies.fullDisk !== undefined) errors.push(dependencies.fullDisk);
+  errors.push(...dependencies.diskProblems.filter((problem) => problem !== undefined));
   if (raw.leader === 0n) errors.push("etcdserver: no leader");
   return {
     version: etcdServerVersion,

@@ -8,6 +8,7 @@
 import { join } from "node:path";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Random } from "../../base/random.ts";
+import { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
@@ -15,6 +16,7 @@ import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import { LogStorage } from "../raft/log-storage.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
+import { DiskProbe } from "./disk-probe.ts";
 import { CatchUps } from "./loop/catch-ups.ts";
 import { WatchDelivery } from "./maintenance/watch-delivery.ts";
 import { lockMemberFolders } from "./member-folders.ts";
@@ -187,6 +189,7 @@ function buildReplica(
       membership,
       stateMachine,
       metrics,
+      ...diskChecks(options, dependencies),
       logger: dependencies.logger ?? silentLogger,
     },
   );
@@ -204,6 +207,18 @@ function buildReplica(
     replica.onStoreAdopted();
   };
   return replica;
+}
+
+function diskChecks(
+  { dataDir, walDir }: MemberOptions,
+  {
+    clock,
+    disk,
+    diskMonitor = new DiskMonitor({ slowMs: 0 }, { clock, logger: silentLogger }),
+  }: MemberDependencies,
+) {
+  const folders = dataDir === undefined ? [] : [join(dataDir, "member", "snap"), walDir ?? []];
+  return { diskMonitor, diskProbe: new DiskProbe(folders.flat(), { clock, disk, diskMonitor }) };
 }
 
 function openCatchUps(

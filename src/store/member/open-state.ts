@@ -81,7 +81,8 @@ export async function openState(
     disk,
     clock,
     logger,
-    databases = new LsmDatabaseFiles({}, { clock, logger }),
+    diskMonitor,
+    databases = new LsmDatabaseFiles({}, { clock, logger, diskMonitor }),
   } = dependencies;
   const lastSegment = await lastSegmentIn(disk, folder);
   const hasLog = lastSegment !== undefined;

@@ -1,6 +1,7 @@
 // The options and dependencies of a MemberReplica.
 
 import type { Logger } from "../../base/log/logger.ts";
+import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import type { Lessor } from "../lease/lessor.ts";
@@ -11,6 +12,7 @@ import type { LogStorage } from "../raft/log-storage.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { HardState } from "../raft/types.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
+import type { DiskProbe } from "./disk-probe.ts";
 import type { ApplierOptions } from "./loop/applier.ts";
 import type { CatchUps } from "./loop/catch-ups.ts";
 import type { Log } from "./loop/log.ts";
@@ -95,6 +97,8 @@ export interface ReplicaDependencies {
   readonly membership: Membership;
   readonly stateMachine: StateMachine;
   readonly metrics: MemberMetrics;
+  readonly diskMonitor: DiskMonitor;
+  readonly diskProbe: DiskProbe;
   /** Logs the member's background work. */
   readonly logger: Logger;
 }

@@ -2,6 +2,7 @@
 // bytes, and replies go directly to the call object, so a request allocates no promise and no
 // closure.
 
+import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { Member, ResponseHeader } from "../../wire/generated/rpc.ts";
 import type { AuthInfo } from "../auth/auth-info.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
@@ -10,6 +11,7 @@ import type { Store } from "../mvcc/store.ts";
 import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { PeerHealth } from "../peer/types.ts";
 import type { RaftStatus } from "../raft/ready.ts";
+import type { DiskProbe } from "./disk-probe.ts";
 import type { Proposer } from "./loop/proposals.ts";
 import type { Reader } from "./loop/read-rounds.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
@@ -139,6 +141,9 @@ export interface Replica {
    * undefined.
    */
   readonly fullDisk: string | undefined;
+  /** Reports whether this member's disk is slow or hung. `diskProbe` brings that up to date. */
+  readonly diskMonitor: Pick<DiskMonitor, "state" | "problem" | "stallMs">;
+  readonly diskProbe: Pick<DiskProbe, "run">;
   /** True if this member is a learner. Learners reject most RPCs. */
   readonly isLearner: boolean;
   /**

@@ -18,6 +18,7 @@ import type { RaftStatus, SoftState } from "../raft/ready.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
 import { type ClusterServices, createClusterServices } from "./cluster-services.ts";
+import { hungDiskError } from "./disk-health.ts";
 import { advanceFirstElection } from "./leadership/first-election.ts";
 import { LeaderTracker } from "./leadership/leader-tracker.ts";
 import { transferLeadership } from "./leadership/transfer-leadership.ts";
@@ -54,6 +55,8 @@ export class MemberReplica implements Replica {
   readonly watchHub: WatchHub;
   readonly auth: AuthStore;
   readonly metrics: MemberMetrics;
+  readonly diskMonitor: ReplicaDependencies["diskMonitor"];
+  readonly diskProbe: ReplicaDependencies["diskProbe"];
   readonly #options: ReplicaOptions;
   readonly #clock: Clock;
   readonly #raw: RawNode;
@@ -90,6 +93,8 @@ export class MemberReplica implements Replica {
     this.watchHub = dependencies.watchHub;
     this.auth = dependencies.auth;
     this.metrics = dependencies.metrics;
+    this.diskMonitor = dependencies.diskMonitor;
+    this.diskProbe = dependencies.diskProbe;
     this.#options = options;
     this.#clock = dependencies.clock;
     this.#raw = dependencies.raw;
@@ -222,7 +227,8 @@ export class MemberReplica implements Replica {
     end: number,
     principal?: AuthInfo,
   ): void {
-    const refusal = this.#refusal() ?? this.#admission.refusal(field, message, start, end);
+    const refusal =
+      this.#outage() ?? this.#refusal() ?? this.#admission.refusal(field, message, start, end);
     if (refusal) {
       proposer?.fail(refusal.code, refusal.message);
       return;
@@ -258,7 +264,7 @@ export class MemberReplica implements Replica {
       reader.onReadable();
       return;
     }
-    const refusal = this.isStopped ? EtcdErrors.stopped : undefined;
+    const refusal = this.#outage();
     if (refusal || !this.#reads.add(reader, this.#clock.now())) {
       const { code, message } = refusal ?? EtcdErrors.tooManyRequests;
       reader.fail(code, message);
@@ -291,7 +297,7 @@ export class MemberReplica implements Replica {
       appliedIndex: this.#pipeline.applier.index,
       isLearner: this.isLearner,
       alarms: reportedAlarms(this),
-      fullDisk: this.fullDisk,
+      diskProblems: [this.fullDisk, this.diskMonitor.problem],
       clusterVersion: this.clusterVersion,
     });
   }
@@ -369,6 +375,7 @@ export class MemberReplica implements Replica {
     await this.#transport.close();
     await this.#snapshots.close();
     await this.#housekeeping.stop();
+    await this.diskProbe.close();
     await this.#log.close();
   }
 
@@ -388,8 +395,13 @@ export class MemberReplica implements Replica {
     this.#loop.queueRun();
   }
 
-  #refusal(): EtcdError | undefined {
+  /** Fails a request at once if it could only time out, so that its client tries another member. */
+  #outage(): EtcdError | undefined {
     if (this.isStopped) return EtcdErrors.stopped;
+    return this.diskMonitor.state === "hung" && this.#loop.isLogBehind ? hungDiskError : undefined;
+  }
+
+  #refusal(): EtcdError | undefined {
     if (!this.#proposals.hasCapacity) return EtcdErrors.tooManyRequests;
     return this.#loop.isLogFull ? EtcdErrors.noSpace : undefined;
   }

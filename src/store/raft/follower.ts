@@ -36,7 +36,7 @@ export function stepFollower(core: RaftCore, message: Message): "dropped" | unde
       return undefined;
     case MessageType.timeoutNow:
       // The leader requested this election, so a pre-vote is unnecessary.
-      startElection(core, "transfer");
+      if (!declinesTransfer(core, message.index)) startElection(core, "transfer");
       return undefined;
     case MessageType.readIndexResp: {
       const request = message.entries[0];
@@ -47,6 +47,11 @@ export function stepFollower(core: RaftCore, message: Message): "dropped" | unde
     default:
       return undefined;
   }
+}
+
+function declinesTransfer({ reluctance }: RaftCore, leaderStallMs: number): boolean {
+  if (leaderStallMs === 0) return reluctance.declinesPlainTransfers;
+  return leaderStallMs < reluctance.minLeaderStallMs;
 }
 
 function forward(core: RaftCore, message: Message): void {

@@ -51,7 +51,7 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
       if (progress.state === "replicate") progress.becomeProbe();
       break;
     case MessageType.transferLeader:
-      transferLeadership(core, progress);
+      transferLeadership(core, progress, message.index);
       break;
   }
   return undefined;
@@ -170,7 +170,7 @@ function handleAppendAccepted(core: RaftCore, progress: Progress, index: number)
     while (sendAppend(core, progress, false));
   }
   if (progress.id === core.leadTransferee && progress.match === core.log.lastIndex()) {
-    core.send(makeMessage(MessageType.timeoutNow, progress.id));
+    sendTimeoutNow(core);
   }
 }
 
@@ -200,7 +200,7 @@ function handleSnapshotStatus(progress: Progress, wasDelivered: boolean): void {
  * Starts a leadership transfer. Once the target's log is up to date, the leader sends it
  * MsgTimeoutNow.
  */
-function transferLeadership(core: RaftCore, progress: Progress): void {
+function transferLeadership(core: RaftCore, progress: Progress, stallMs: number): void {
   if (progress.isLearner || core.leadTransferee === progress.id) return;
   core.leadTransferee = 0n;
   if (progress.id === core.id) return;
@@ -208,9 +208,13 @@ function transferLeadership(core: RaftCore, progress: Progress): void {
   // The transfer is aborted if it takes longer than one election timeout.
   core.electionElapsed = 0;
   core.leadTransferee = progress.id;
-  if (progress.match === core.log.lastIndex()) {
-    core.send(makeMessage(MessageType.timeoutNow, progress.id));
-  } else {
-    sendAppend(core, progress, true);
-  }
+  core.transferStallMs = stallMs;
+  if (progress.match === core.log.lastIndex()) sendTimeoutNow(core);
+  else sendAppend(core, progress, true);
+}
+
+function sendTimeoutNow(core: RaftCore): void {
+  const message = makeMessage(MessageType.timeoutNow, core.leadTransferee);
+  message.index = core.transferStallMs;
+  core.send(message);
 }

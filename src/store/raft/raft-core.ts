@@ -12,7 +12,7 @@ import { type Message, MessageType } from "./message.ts";
 import { type CompleteConfig, completeConfig, type RaftConfig } from "./raft-config.ts";
 import { RaftLog } from "./raft-log.ts";
 import { ReadOnly } from "./read-only.ts";
-import type { ReadState, Role } from "./ready.ts";
+import type { ReadState, Reluctance, Role } from "./ready.ts";
 import { Tracker } from "./tracker/tracker.ts";
 
 export class RaftCore {
@@ -35,6 +35,9 @@ export class RaftCore {
   postponedReads: Message[] = [];
   /** The target of the leadership transfer in progress, or 0n if there is none. */
   leadTransferee = 0n;
+  /** The stall that the transfer in progress names as its reason, or 0. See `Reluctance`. */
+  transferStallMs = 0;
+  reluctance: Reluctance = { delayTicks: 0, minLeaderStallMs: 0, declinesPlainTransfers: false };
   /**
    * An upper bound on the index of the latest configuration change. The leader accepts no new
    * change until it is applied.

@@ -22,7 +22,7 @@ import { isLocalMessage, isLocalThread, isResponse, makeMessage } from "./make-m
 import { type ConfState, type Message, MessageType } from "./message.ts";
 import type { RaftConfig } from "./raft-config.ts";
 import type { RaftCore } from "./raft-core.ts";
-import type { RaftStatus, Ready, Role, SoftState } from "./ready.ts";
+import type { RaftStatus, Ready, Reluctance, Role, SoftState } from "./ready.ts";
 import { applyMembershipChange } from "./reconfigure.ts";
 import { sendAppend } from "./replication.ts";
 import { openCore, startCampaign, step, tick } from "./step.ts";
@@ -211,10 +211,22 @@ export class RawNode {
 
   /**
    * Asks the leader to transfer leadership to `id`. The leader aborts the transfer after one
-   * election timeout.
+   * election timeout, or when it is asked to transfer to itself. `stallMs` is the leader's disk
+   * stall, if that is the reason.
    */
-  transferLeader(id: bigint): void {
-    step(this.#core, makeMessage(MessageType.transferLeader, 0n, id));
+  transferLeader(id: bigint, stallMs = 0): void {
+    const message = makeMessage(MessageType.transferLeader, 0n, id);
+    message.index = stallMs;
+    step(this.#core, message);
+  }
+
+  setReluctance(reluctance: Reluctance): void {
+    this.#core.reluctance = reluctance;
+  }
+
+  /** Ticks that this member waits longer than a healthy one before it campaigns. */
+  get campaignDelayTicks(): number {
+    return this.#core.reluctance.delayTicks;
   }
 
   /**

@@ -76,3 +76,16 @@ export interface RaftStatus {
   /** The progress of every member. It is empty unless this member is the leader. */
   readonly progress: readonly ProgressStatus[];
 }
+
+/**
+ * How a member with a slow disk avoids becoming the leader. This extends etcd's Raft. A leader that
+ * hands over because of its disk puts its stall into the `index` of MsgTimeoutNow, which etcd ignores.
+ */
+export interface Reluctance {
+  /** Ticks that are added to the election timeout. */
+  readonly delayTicks: number;
+  /** The member declines a transfer that names a shorter stall than this. */
+  readonly minLeaderStallMs: number;
+  /** Whether the member declines a transfer that names no stall, such as an operator's. */
+  readonly declinesPlainTransfers: boolean;
+}

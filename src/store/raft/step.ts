@@ -34,8 +34,9 @@ export function startCampaign(core: RaftCore): void {
 
 export function tick(core: RaftCore): void {
   core.electionElapsed += 1;
+  const timeoutTicks = core.randomizedElectionTick + core.reluctance.delayTicks;
   if (core.role === "leader") tickLeader(core);
-  else if (core.isPromotable() && core.electionElapsed >= core.randomizedElectionTick) {
+  else if (core.isPromotable() && core.electionElapsed >= timeoutTicks) {
     core.electionElapsed = 0;
     startCampaign(core);
   }

@@ -6,7 +6,9 @@ import { hasNativeCrc32c } from "../../base/encoding/crc32c.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { formatDuration } from "../../base/text/durations.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
+import { monitoredDisk } from "../../io/disk/monitored-disk.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
@@ -101,10 +103,13 @@ export async function startServer(
   const warning = validityWarning(tls?.options.cert);
   if (warning !== undefined) log.named("api/server").warn(warning, { file: tls?.files[0] });
   if (!hasNativeCrc32c) reportMissingAddon("@node-rs/crc32", log);
-  const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   // Leases and tokens must expire even while the machine is suspended. All components share this
   // clock because they compare timestamps.
   const clock = options.clock ?? suspendAwareClock({ ...systemClock, wallNow: realDateNow });
+  const slowMs = config.member.electionTimeoutMs;
+  const diskMonitor = new DiskMonitor({ slowMs }, { clock, logger: log });
+  const plainDisk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
+  const disk = monitoredDisk(plainDisk, diskMonitor);
   const components: Components = {
     clock,
     network: await openPeerNetwork(config, disk, log, clock, options),
@@ -117,6 +122,7 @@ export async function startServer(
         clock,
         uptimeMs: () => uptime() * 1000,
         disk,
+        diskMonitor,
         logger: log,
         beforeOpening: () => prepareConversion(config, disk),
         ...lookups,

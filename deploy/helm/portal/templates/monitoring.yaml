@@ -54,6 +54,11 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: Writes to {{ $name }} keep failing. Check the quorum and the disk space.
+        - alert: PortalDiskHung
+          expr: portal_disk_stall_seconds{{ $members }} > 10
+          labels: { severity: critical }
+          annotations:
+            summary: The disk of a member of {{ $name }} has not responded for 10 seconds. Check its volume.
         - alert: PortalSlowWal
           expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{{ $members }}[5m])) > 0.1
           for: 10m

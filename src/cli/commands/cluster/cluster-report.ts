@@ -145,6 +145,7 @@ export function checkHealth(
     checkAlarms(report),
     checkLag(report),
     checkSpace(report),
+    ...checkDisks(report),
   ];
 }
 
@@ -238,4 +239,26 @@ function checkSpace({ members }: ClusterReport): HealthCheck {
   const { dbSizeBytes, dbQuotaBytes } = fullest.status;
   const text = `${humanBytes(dbSizeBytes)} of ${humanBytes(dbQuotaBytes)} used at ${fullest.name}`;
   return { name: "space", verdict: fullest.share > quotaWarning ? "warning" : "ok", text };
+}
+
+/**
+ * Returns a check only if a disk is slow or hung, because etcd and earlier releases do not report
+ * on theirs. The Status RPC carries errors only as strings, so this reads their fixed beginning.
+ */
+function checkDisks({ members }: ClusterReport): HealthCheck[] {
+  const problems = members.flatMap(({ member, status }) =>
+    (status?.errors ?? []).flatMap((error) => {
+      const [, state, detail] = /^the disk is (slow|hung): (.*)/.exec(error) ?? [];
+      return state === undefined ? [] : [{ name: member.name, state, detail }];
+    }),
+  );
+  if (problems.length === 0) return [];
+  return [
+    {
+      name: "disks",
+      verdict: problems.some(({ state }) => state === "hung") ? "failed" : "warning",
+      text: problems.map(({ name, state }) => `the disk of ${name} is ${state}`).join(", "),
+      details: problems.map(({ name, detail }) => `${name}: ${detail}`),
+    },
+  ];
 }

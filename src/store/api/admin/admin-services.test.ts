@@ -32,6 +32,8 @@ function fakeReplica(overrides: Partial<Record<keyof Replica, unknown>> = {}) {
             ? { error: "compacted" }
             : { hash: 12, revision: 7, compactRevision: 2 },
     },
+    diskMonitor: { state: "well" },
+    diskProbe: { run: async () => {} },
     header: () => header,
     status: () => ({
       version: "3.7.3",

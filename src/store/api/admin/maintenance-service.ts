@@ -34,7 +34,8 @@ export class MaintenanceService implements Handlers {
     this.#log = log.named("v3rpc/maintenance");
   }
 
-  readonly status: Handlers["status"] = () => {
+  readonly status: Handlers["status"] = async () => {
+    await this.#replica.diskProbe.run();
     const status = this.#replica.status();
     return {
       header: this.#replica.header(),
@@ -78,8 +79,10 @@ export class MaintenanceService implements Handlers {
       const response = await this.#replica.proposeAsync(CommandField.alarm, message);
       return { ...AlarmResponse.decode(response), header: this.#replica.header() };
     }
-    // A member whose disk is full cannot apply entries, so a read index would never be reached.
-    if (this.#replica.fullDisk === undefined) await this.#replica.readIndexAsync();
+    // A member whose disk is full or hung cannot apply entries, so it would never reach a read index.
+    const { fullDisk, diskMonitor } = this.#replica;
+    if (fullDisk === undefined && diskMonitor.state !== "hung")
+      await this.#replica.readIndexAsync();
     const alarms = reportedAlarms(this.#replica)
       .filter((alarm) => request.alarm === AlarmType.NONE || alarm.type === request.alarm)
       .map((alarm) => ({ memberID: alarm.memberId, alarm: alarm.type as AlarmType }));

@@ -13,6 +13,8 @@ export interface HealthSource {
   alarms(): readonly string[];
   /** Returns a description while this member's own disk is full, which is reported as NOSPACE. */
   fullDisk?(): string | undefined;
+  /** Tests this member's own disk, and resolves to a description if it is hung. */
+  hungDisk?(): Promise<string | undefined>;
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Performs a test read and rejects with the reason if it fails. */
@@ -28,6 +30,11 @@ const checks: Readonly<Record<"livez" | "readyz", Readonly<Record<string, Check>
   readyz: {
     data_corruption(source) {
       if (source.alarms().includes("CORRUPT")) throw new Error("alarm activated: CORRUPT");
+    },
+    // This is no liveness check, because a restart does not cure a disk.
+    async disk(source) {
+      const problem = await source.hungDisk?.();
+      if (problem !== undefined) throw new Error(problem);
     },
     serializable_read: serializableRead,
     linearizable_read: (source) => source.read(false),
@@ -141,6 +148,8 @@ export class HealthEndpoints {
     if (fullDisk !== undefined && alarm !== "CORRUPT") return `ALARM NOSPACE: ${fullDisk}`;
     if (alarm !== undefined) return `ALARM ${alarm}`;
     const serializable = query.get("serializable") === "true";
+    const hungDisk = serializable ? undefined : await this.#source.hungDisk?.();
+    if (hungDisk !== undefined) return `DISK ERROR: ${hungDisk}`;
     if (!serializable && !this.#source.hasLeader()) return "RAFT NO LEADER";
     try {
       await this.#source.read(serializable);
@@ -160,7 +169,9 @@ export class HealthEndpoints {
     for (const name of names) {
       const failure = await this.#failureOf(type, name);
       isHealthy &&= failure === undefined;
-      details += failure === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${failure}\n`;
+      if (failure !== undefined) details += `[-]${name} failed: ${failure}\n`;
+      // etcd has no disk check, and the response of a healthy member must equal etcd's.
+      else if (name !== "disk" || names.length === 1) details += `[+]${name} ok\n`;
     }
     if (!isHealthy) {
       const path = `/${type}`;

@@ -15,6 +15,10 @@ export function healthSourceOf(replica: Replica, timeoutMs: number): HealthSourc
   return {
     alarms: () => replica.alarms().map((alarm) => alarmNames.get(alarm.type) ?? "UNKNOWN"),
     fullDisk: () => replica.fullDisk,
+    async hungDisk() {
+      await replica.diskProbe.run();
+      return replica.diskMonitor.state === "hung" ? replica.diskMonitor.problem : undefined;
+    },
     // During a failover the check proceeds to its linearizable read, which waits for the next
     // leader.
     hasLeader: () =>

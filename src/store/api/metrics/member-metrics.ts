@@ -81,6 +81,15 @@ function registerStorage(
   { replica, metrics }: MemberMetricSources,
 ): void {
   const { store } = replica;
+  registry.gauge(
+    "portal_disk_stall_seconds",
+    "Time for which the oldest disk operation in flight has been waiting. It grows while the disk is hung.",
+    () => {
+      // An idle member's disk is tested now, and the next scrape shows the result.
+      void replica.diskProbe.run();
+      return replica.diskMonitor.stallMs / 1000;
+    },
+  );
   registry.histogram(
     "etcd_disk_wal_fsync_duration_seconds",
     "Time from writing a batch to the WAL until it is durable.",

@@ -12,7 +12,7 @@
 // 3. After `firstCampaignDelayMs`, the remaining voters campaign in the order of their ids,
 //    `campaignIntervalMs` apart. A voter skips its campaign if it has learned of a leader, seen a
 //    new term or become a candidate by then. If the first voter's log is behind, it loses and the
-//    next one tries.
+//    next one tries. A voter whose disk has just stalled leaves the election to the others.
 //
 // Invariant: the signal affects only when an election starts, never who may win it. Forgetting the
 // leader changes neither the term nor the vote, and the campaign follows the normal Raft rules. A
@@ -68,7 +68,7 @@ export class FastFailover {
     const rank = others.indexOf(memberId);
     raw.forgetLeader();
     onWork();
-    if (rank < 0) return;
+    if (rank < 0 || raw.campaignDelayTicks > 0) return;
     const campaign = () => {
       if (raw.leader !== 0n || raw.role !== "follower" || raw.term !== term) return;
       raw.campaign();

@@ -14,9 +14,14 @@ function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> 
     lessor: { renew: () => 10 } as unknown as Lessor,
     store: { openTxn: undefined, whenTxnEnded: async () => {} },
     membership: new Membership(undefined),
-    leadership: { role: "leader", leader: 1n } as LeaderTracker,
+    leadership: {
+      role: "leader",
+      leader: 1n,
+      onChange: () => () => {},
+    } as unknown as LeaderTracker,
     metrics: new MemberMetrics(),
     calls: noPeerCalls,
+    diskMonitor: { recentStallMs: 0 },
     replica: {
       raftTerm: 1,
       fullDisk: undefined,

@@ -4,11 +4,13 @@
 // describes the whole design.
 
 import { StatusError } from "../../../base/status.ts";
+import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
+import { hungDiskError } from "../disk-health.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -23,6 +25,7 @@ export interface LeaseCallsDependencies {
   readonly leadership: LeaderTracker;
   readonly metrics: MemberMetrics;
   readonly calls: PeerCalls;
+  readonly diskMonitor: Pick<DiskMonitor, "recentStallMs">;
   readonly replica: Pick<
     Replica,
     "proposeAsync" | "readIndexAsync" | "canReadNow" | "raftTerm" | "fullDisk"
@@ -98,13 +101,16 @@ export class LeaseCalls {
 
   /**
    * Waits at most `confirmMs` for an operation that needs a quorum. A leader that was replaced
-   * without noticing must not promise time that the new leader will not honor.
+   * without noticing must not promise time that the new leader will not honor. If a slow disk
+   * explains the delay, only the operation's own timeout applies, because no member would be faster.
    */
   #withQuorumTimeout(round: Promise<unknown>): Promise<unknown> {
-    const { clock, replica, confirmMs } = this.#dependencies;
+    const { clock, replica, confirmMs, diskMonitor } = this.#dependencies;
     if (replica.canReadNow()) return round;
     return new Promise((resolve, reject) => {
-      const timer = clock.setTimer(confirmMs, () => reject(toStatusError(EtcdErrors.timeout)));
+      const timer = clock.setTimer(confirmMs, () => {
+        if (diskMonitor.recentStallMs === 0) reject(toStatusError(EtcdErrors.timeout));
+      });
       round.then(resolve, reject).finally(() => timer.cancel());
     });
   }
@@ -141,8 +147,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Rejects as soon as the leader changes. Otherwise a hung leader could hold the request until the
-   * lease has expired.
+   * Rejects as soon as the leader changes. Otherwise a hung leader, or this member's hung disk, could
+   * hold the request until the lease has expired.
    */
   #untilLeaderChanges<T>(answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -163,7 +169,7 @@ export class LeaseCalls {
       const leftMs = deadlineMs - clock.now();
       if (leftMs <= 0) throw toStatusError(EtcdErrors.timeout);
       try {
-        if (leadership.role === "leader") return await local();
+        if (leadership.role === "leader") return await this.#untilLeaderChanges(local());
         const urls = membership.get(leadership.leader)?.peerURLs ?? [];
         if (urls.length > 0) return await this.#untilLeaderChanges(remote(urls, leftMs));
       } catch (error) {
@@ -184,6 +190,7 @@ const retryableErrors = [
   EtcdErrors.notLeader,
   EtcdErrors.noSpace,
   EtcdErrors.tooManyRequests,
+  hungDiskError,
 ];
 
 function isRetryable(error: unknown): boolean {

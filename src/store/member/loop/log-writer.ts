@@ -35,6 +35,8 @@ export interface LogWriterHandler {
 }
 
 const retryMs = 250;
+/** Several times the leader's in-flight window, so that only a hung or full disk reaches it. */
+const maxQueuedMessages = 1024;
 
 export class LogWriter {
   readonly #log: Log;
@@ -89,6 +91,11 @@ export class LogWriter {
   /** Clock time at which the current write started, or undefined if the writer is not busy. */
   get busySinceMs(): number | undefined {
     return this.isBusy ? this.#startedMs : undefined;
+  }
+
+  /** True if so many messages wait for the disk that the caller should stop adding entries. */
+  get isBacklogged(): boolean {
+    return this.#queued.length >= maxQueuedMessages;
   }
 
   get isIdle(): boolean {

@@ -1,6 +1,7 @@
 // Creates the components that carry a request from submission to result, and connects them to each
 // other. raft-loop.ts describes how a write moves through them.
 
+import { SlowDiskHandover } from "../leadership/slow-disk-handover.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 import { AppliedPoll } from "./applied-poll.ts";
 import { Applier, type ApplierDependencies } from "./applier.ts";
@@ -48,6 +49,7 @@ export function createPipeline(
     guard: (slice) => loop.withCore(slice),
   });
   const poll = new AppliedPoll({ ...dependencies, ids, applier, reads });
+  const handover = new SlowDiskHandover(options, dependencies);
   const loop: RaftLoop = new RaftLoop({
     ...dependencies,
     retention: options,
@@ -58,6 +60,10 @@ export function createPipeline(
     handler: {
       ...handler,
       onReceive: () => ticker.catchUp(),
+      onTick: (hasTimedOut) => {
+        handover.onTick();
+        handler.onTick(hasTimedOut);
+      },
       onSoftState: (state) => {
         ticker.wakeAtNextTick();
         handler.onSoftState(state);

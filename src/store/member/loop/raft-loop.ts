@@ -196,6 +196,11 @@ export class RaftLoop {
     return this.#writer.isFull;
   }
 
+  /** True if the other members have committed entries that this one is still waiting to write. */
+  get isLogBehind(): boolean {
+    return this.#raw.commit > this.#storage.lastIndex();
+  }
+
   /**
    * Schedules one run at the end of this turn of the event loop, so that input from all readable
    * sockets forms one batch.
@@ -224,6 +229,9 @@ export class RaftLoop {
     this.#handler.onReceive();
     this.#guard((raw) => {
       for (const message of messages) {
+        // A leader keeps probing a follower that does not acknowledge, and each probe would wait in
+        // memory for the disk. Raft tolerates their loss.
+        if (message.type === MessageType.app && this.#writer.isBacklogged) continue;
         if (this.#poll.handleMessage(message) || raw.step(message) !== "dropped") continue;
         const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
         if (isChanging) this.#proposals.addForwarded(message.entries);

@@ -9,8 +9,10 @@ import { dirname, join } from "node:path";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { StatusError } from "../../../base/status.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
+import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import { systemDiskReadCounters } from "../../../io/disk/disk-read-counters.ts";
 import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
+import { monitoredDisk } from "../../../io/disk/monitored-disk.ts";
 import { freeBytesIn } from "../../../io/disk/no-space.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
@@ -31,6 +33,7 @@ import { tablesFolderOf, VersionSet } from "./version-set.ts";
  */
 export interface LsmDatabaseFilesDependencies {
   readonly disk?: Disk;
+  readonly diskMonitor?: DiskMonitor | undefined;
   readonly clock?: Clock;
   readonly logger?: Logger | undefined;
 }
@@ -38,6 +41,7 @@ export interface LsmDatabaseFilesDependencies {
 export class LsmDatabaseFiles implements DatabaseFiles {
   readonly #tuning: Tuning;
   readonly #disk: Disk;
+  readonly #isSystemDisk: boolean;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #open = new Map<string, LsmBackend>();
@@ -47,7 +51,9 @@ export class LsmDatabaseFiles implements DatabaseFiles {
 
   constructor(tuning: Partial<Tuning> = {}, dependencies: LsmDatabaseFilesDependencies = {}) {
     this.#tuning = { ...defaultTuning, ...tuning };
-    this.#disk = dependencies.disk ?? systemDisk;
+    const { disk = systemDisk, diskMonitor } = dependencies;
+    this.#disk = diskMonitor ? monitoredDisk(disk, diskMonitor) : disk;
+    this.#isSystemDisk = disk === systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
     this.#logger = (dependencies.logger ?? silentLogger).named("storage/sorted");
   }
@@ -64,7 +70,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
     const disk = isDurable ? this.#disk : diskWithoutSync(this.#disk);
     const coldReads = new ColdReads(this.#tuning, {
       clock: this.#clock,
-      counters: this.#disk === systemDisk ? systemDiskReadCounters : undefined,
+      counters: this.#isSystemDisk ? systemDiskReadCounters : undefined,
     });
     const versions = new VersionSet({ ...manifest, path, tuning: this.#tuning }, disk, coldReads);
     const backend: LsmBackend = new LsmBackend(this.#tuning, {
@@ -73,7 +79,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
       disk,
       clock: this.#clock,
       logger: this.#logger,
-      worker: this.#disk === systemDisk ? new CompactionWorker() : undefined,
+      worker: this.#isSystemDisk ? new CompactionWorker() : undefined,
       freeBytes: (folder) => this.freeBytes(folder),
       onClosed: async () => {
         if (this.#open.get(versions.path) === backend) this.#open.delete(versions.path);
@@ -142,7 +148,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
   }
 
   async freeBytes(folder: string): Promise<number> {
-    return this.#disk === systemDisk ? freeBytesIn(folder) : Number.POSITIVE_INFINITY;
+    return this.#isSystemDisk ? freeBytesIn(folder) : Number.POSITIVE_INFINITY;
   }
 
   /**
