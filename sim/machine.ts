@@ -1,7 +1,10 @@
 // A simulated machine and the member that runs on it. The disk and the clock outlive the member's
 // process, which can be killed, paused, shut down gracefully and restarted, or can lose power.
 
+import { silentLogger } from "../src/base/log/logger.ts";
 import type { Random } from "../src/base/random.ts";
+import { DiskMonitor } from "../src/io/disk/disk-monitor.ts";
+import { monitoredDisk } from "../src/io/disk/monitored-disk.ts";
 import { MemoryDisk } from "../src/io/testing/memory-disk.ts";
 import type { NamedMember } from "../src/store/member/membership/bootstrap.ts";
 import {
@@ -132,12 +135,13 @@ export class Machine {
       speed: this.speed,
       random: random.fork(),
     };
-    const world = {
-      clock: new MemberClock(queue, life, this.time),
-      disk: memberDisk(diskDependencies),
-    };
+    const clock = new MemberClock(queue, life, this.time);
+    const slowMs = options.electionTimeoutMs;
+    const diskMonitor = new DiskMonitor({ slowMs }, { clock, logger: silentLogger });
+    const world = { clock, disk: monitoredDisk(memberDisk(diskDependencies), diskMonitor) };
     const dependencies: MemberDependencies = {
       ...world,
+      diskMonitor,
       databases: new LsmDatabaseFiles({ ...tuning, isAlwaysCold: isCold }, world),
       lockFolder: async () => ({ release: async () => {} }),
       createTransport: ({ memberId }) => peers.transport(this, memberId),

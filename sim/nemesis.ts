@@ -29,6 +29,7 @@ const kinds = [
   "openNetwork",
   "badNetwork",
   "slowDisk",
+  "hungDisk",
   "diskError",
   "fullDisk",
   "databaseError",
@@ -73,6 +74,7 @@ export class Nemesis {
     for (const machine of machines) {
       this.#repairDisk(machine);
       machine.speed.maxMs = 2;
+      machine.speed.hungPath = undefined;
       if (machine.isPaused) machine.life.resume();
       if (machine.starts > 0) machine.start();
     }
@@ -127,9 +129,9 @@ export class Nemesis {
       case "badNetwork":
         return this.#degradeNetwork();
       case "slowDisk":
-        machine.speed.maxMs = random.pick([2, 20, 200, 1000]);
-        eventLog.note(machine.name, () => `disk latency is now up to ${machine.speed.maxMs} ms`);
-        return;
+        return this.#slowDown(random.chance(0.2) ? this.#world.machines : [machine]);
+      case "hungDisk":
+        return this.#hangDisk(machine);
       case "diskError":
       case "fullDisk":
       case "databaseError":
@@ -160,6 +162,25 @@ export class Nemesis {
       if (life.isOver || !life.isPaused) return;
       this.#world.eventLog.note(machine.name, () => "is resumed");
       life.resume();
+    });
+  }
+
+  #slowDown(machines: readonly Machine[]): void {
+    const maxMs = this.#random.pick([2, 20, 200, 1000, 2500]);
+    for (const { name, speed } of machines) {
+      speed.maxMs = maxMs;
+      this.#world.eventLog.note(name, () => `disk latency is now up to ${maxMs} ms`);
+    }
+  }
+
+  /** Hangs the whole disk, or only the WAL or the tables, as if they had a device of their own. */
+  #hangDisk({ name, speed }: Machine): void {
+    const { eventLog, queue } = this.#world;
+    speed.hungPath = this.#random.pick(["/", "/", "/wal", "/tables"]);
+    eventLog.note(name, () => `the disk hangs for paths with ${speed.hungPath}`);
+    queue.schedule(this.#random.float() * 6000, () => {
+      eventLog.note(name, () => "the disk no longer hangs");
+      speed.hungPath = undefined;
     });
   }
 

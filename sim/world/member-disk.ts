@@ -11,6 +11,8 @@ import type { ProcessLife } from "./process-life.ts";
 export interface DiskSpeed {
   minMs: number;
   maxMs: number;
+  /** Operations on paths that contain this text do not complete until it is unset. */
+  hungPath?: string | undefined;
 }
 
 export interface MemberDiskDependencies {
@@ -23,40 +25,49 @@ export interface MemberDiskDependencies {
   readonly delaysReads?: boolean;
 }
 
+const hungPollMs = 50;
+
 export function memberDisk(dependencies: MemberDiskDependencies): Disk {
   const { disk, queue, life, speed, random, delaysReads } = dependencies;
   const never = new Promise<never>(() => {});
-  /** Resolves after a random disk latency. */
-  const delay = (): Promise<void> =>
+  /** Resolves after a random disk latency, and not while `path` is hung. */
+  const delay = (path: string): Promise<void> =>
     new Promise((resolve) => {
-      const ms = speed.minMs + random.float() * (speed.maxMs - speed.minMs);
-      queue.schedule(ms, () => life.deliver(resolve));
+      const complete = (): void => {
+        const isHung = speed.hungPath !== undefined && path.includes(speed.hungPath);
+        if (isHung && !life.isOver) queue.schedule(hungPollMs, complete);
+        else life.deliver(resolve);
+      };
+      queue.schedule(speed.minMs + random.float() * (speed.maxMs - speed.minMs), complete);
     });
   const alive = async <Result>(action: () => Promise<Result>): Promise<Result> => {
     if (life.isOver) return never;
     const result = await action();
     return life.isOver ? never : result;
   };
-  const slow = async <Result>(action: () => Promise<Result>): Promise<Result> => {
+  const slow = async <Result>(path: string, action: () => Promise<Result>): Promise<Result> => {
     if (life.isOver) return never;
     const result = await action();
-    await delay();
+    await delay(path);
     return result;
   };
-  const wrap = (file: DiskFile, isDurable: boolean): DiskFile => ({
-    read: (buffer, position) => (delaysReads ? slow : alive)(() => file.read(buffer, position)),
+  const wrap = (file: DiskFile, path: string, isDurable: boolean): DiskFile => ({
+    read: (buffer, position) => {
+      const read = () => file.read(buffer, position);
+      return delaysReads ? slow(path, read) : alive(read);
+    },
     readNow: (buffer, length, position) => file.readNow(buffer, length, position),
     write: async (source, start, end, position) => {
       if (life.isOver) return never;
       await file.write(source, start, end, position);
-      await delay();
+      await delay(path);
       if (isDurable) await alive(() => file.datasync());
     },
     datasync: async () => {
-      await delay();
+      await delay(path);
       await alive(() => file.datasync());
     },
-    truncate: (sizeBytes) => slow(() => file.truncate(sizeBytes)),
+    truncate: (sizeBytes) => slow(path, () => file.truncate(sizeBytes)),
     size: () => alive(() => file.size()),
     close: () =>
       alive(() => {
@@ -69,14 +80,14 @@ export function memberDisk(dependencies: MemberDiskDependencies): Disk {
       alive(async () => {
         const file = await disk.open(path, cachedMode(mode));
         life.openFiles.add(file);
-        return wrap(file, mode.endsWith("durable"));
+        return wrap(file, path, mode.endsWith("durable"));
       }),
     list: (folder) => alive(() => disk.list(folder)),
     exists: (path) => alive(() => disk.exists(path)),
     makeFolder: (folder) => alive(() => disk.makeFolder(folder)),
-    rename: (from, to) => slow(() => disk.rename(from, to)),
+    rename: (from, to) => slow(to, () => disk.rename(from, to)),
     remove: (path) => alive(() => disk.remove(path)),
-    syncFolder: (folder) => slow(() => disk.syncFolder(folder)),
+    syncFolder: (folder) => slow(folder, () => disk.syncFolder(folder)),
   };
 }
 

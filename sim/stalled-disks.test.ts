@@ -1,0 +1,286 @@
+// Runs real members on simulated disks that hang or are slow, with no other fault. The random
+// simulation checks safety under these faults. These tests check that the cluster keeps serving.
+
+import { afterEach, describe, expect, it } from "vitest";
+import { Random } from "../src/base/random.ts";
+import { hungDiskError } from "../src/store/member/disk-health.ts";
+import { LogWriter } from "../src/store/member/loop/log-writer.ts";
+import { grantCommand, putCommand, testOptions } from "../src/store/member/testing/member-world.ts";
+import { byLength } from "../test/support/length.ts";
+import { EventLog } from "./event-log.ts";
+import { Machine } from "./machine.ts";
+import { replaceMethod } from "./planted/patch.ts";
+import { EventQueue } from "./world/event-queue.ts";
+import { PeerNetwork } from "./world/peer-network.ts";
+import { Turns } from "./world/turns.ts";
+
+const seeds = Array.from({ length: byLength({ short: 1, full: 4 }) }, (_, at) => at + 1);
+const turns = new Turns();
+let machines: Machine[] = [];
+let queue = new EventQueue();
+
+afterEach(() => {
+  for (const machine of machines) machine.life.end();
+  turns.restore();
+});
+
+/** Starts a cluster and returns its leader, followed by the other machines. */
+async function start(size: number, seed: number): Promise<[Machine, Machine, ...Machine[]]> {
+  const random = new Random(seed);
+  queue = new EventQueue();
+  const peers = new PeerNetwork(queue, random.fork());
+  const named = Array.from({ length: size }, (_, at) => ({
+    name: `m${at}`,
+    peerUrls: [`http://m${at}:2380`],
+  }));
+  const world = { queue, peers, eventLog: new EventLog(false, () => queue.nowMs), isCold: false };
+  const onBug = (_: Machine, error: Error) => expect.unreachable(error.stack);
+  const options = { ...testOptions, flushDelayMs: 1000, snapshotCount: 10_000 };
+  machines = named.map(
+    ({ name }) => new Machine(name, options, { ...world, onBug, random: random.fork() }, named),
+  );
+  turns.install();
+  for (const machine of machines) peers.attach(machine);
+  for (const machine of machines) machine.start();
+  expect(await pass(10_000, () => machines.every(({ replica }) => replica?.isReady))).toBe(true);
+  const first = leader() as Machine;
+  return [first, ...machines.filter((one) => one !== first)] as [Machine, Machine];
+}
+
+/** Runs the simulation for `ms`, or until `isDone` holds. Resolves to whether it does. */
+async function pass(ms: number, isDone = () => false): Promise<boolean> {
+  const endMs = queue.nowMs + ms;
+  do await turns.settle();
+  while (!isDone() && queue.runNext(endMs));
+  return isDone();
+}
+
+const replicaOf = (machine: Machine) => machine.replica as NonNullable<Machine["replica"]>;
+const term = () => Math.max(...machines.map(({ replica }) => replica?.raftTerm ?? 0));
+const leader = () => machines.find(({ replica }) => replica?.isLeader);
+const isReplaced = (old: Machine) => () => ![old, undefined].includes(leader());
+
+/** Repeats a call at a fixed rate, and collects the outcomes and the longest time without success. */
+function repeatCall(everyMs: number, call: () => Promise<unknown>) {
+  let successMs = queue.nowMs;
+  let gapMs = 0;
+  const errors: string[] = [];
+  const longestGapMs = () => Math.max(gapMs, queue.nowMs - successMs);
+  const onSuccess = () => {
+    gapMs = longestGapMs();
+    successMs = queue.nowMs;
+  };
+  const next = () => {
+    call().then(onSuccess, (error: Error) => errors.push(error.message));
+    queue.schedule(everyMs, next);
+  };
+  next();
+  return { errors, longestGapMs };
+}
+
+const put = (machine: Machine) =>
+  replicaOf(machine).proposeAsync(...putCommand("key", `${queue.nowMs}`));
+
+async function holdLease(machine: Machine, id: bigint, ttl: number) {
+  void replicaOf(machine).proposeAsync(...grantCommand(id, ttl));
+  await pass(100);
+  return repeatCall((ttl * 1000) / 3, () => replicaOf(machine).leaseCalls.renew(id));
+}
+
+function slowDown(minMs: number, maxMs: number, slow = machines): void {
+  for (const { speed } of slow) Object.assign(speed, { minMs, maxMs });
+}
+
+describe.each(seeds)("seed %i", (seed) => {
+  it.each([
+    [3, "/"],
+    [5, "/wal"],
+  ])("a leader of %i hands over when %s hangs, and live leases survive", async (size, path) => {
+    const [sick, well] = await start(size, seed);
+    const holders = [await holdLease(well, 1n, 3), await holdLease(sick, 2n, 3)];
+    void replicaOf(well).proposeAsync(...grantCommand(3n, 3));
+    await pass(500);
+    const before = term();
+    sick.speed.hungPath = path;
+    const writer = repeatCall(200, () => put(well));
+    expect(await pass(2000, isReplaced(sick))).toBe(true);
+    await pass(8000);
+    expect(replicaOf(well).lessor.leases()).toEqual([1n, 2n]);
+    expect(writer.errors).toEqual([]);
+    for (const holder of holders) {
+      expect(holder.errors).toEqual([]);
+      expect(holder.longestGapMs()).toBeLessThan(3000);
+    }
+
+    sick.speed.hungPath = undefined;
+    await pass(1000);
+    expect(replicaOf(sick).lessor.leases()).toEqual([1n, 2n]);
+    expect(term()).toBe(before + 1);
+  });
+
+  it("a leader hands over when only its flushes hang", async () => {
+    const [sick] = await start(3, seed);
+    sick.speed.hungPath = "/tables";
+    void put(sick);
+    expect(await pass(3000, () => replicaOf(sick).diskMonitor.stallMs > 0)).toBe(true);
+    expect(await pass(2000, isReplaced(sick))).toBe(true);
+  });
+
+  it("a leader with the only slow disk hands over once", async () => {
+    const [sick, well] = await start(3, seed);
+    const before = term();
+    slowDown(1500, 1500, [sick]);
+    repeatCall(200, () => put(well));
+    expect(await pass(2000, isReplaced(sick))).toBe(true);
+    await pass(10_000);
+    expect(term()).toBe(before + 1);
+  });
+
+  it("a hung leader passes over a voter whose tables hang", async () => {
+    const [sick, alsoSick, well] = await start(3, seed);
+    alsoSick.speed.hungPath = "/tables";
+    repeatCall(200, () => put(alsoSick));
+    await pass(12_000);
+    sick.speed.hungPath = "/";
+    expect(await pass(3000, isReplaced(sick))).toBe(true);
+    expect(leader()).toBe(well);
+  });
+
+  it("a hung leader stays if the others cannot elect a successor", async () => {
+    const [sick, well, dead] = await start(3, seed);
+    dead?.crash(false);
+    const before = term();
+    sick.speed.hungPath = "/";
+    repeatCall(200, () => put(well));
+    await pass(6000);
+    expect([leader(), term()]).toEqual([sick, before]);
+  });
+
+  it("leadership does not return to a member whose tables still hang", async () => {
+    const [first, sick] = await start(5, seed);
+    sick.speed.hungPath = "/tables";
+    void put(first);
+    await pass(5000);
+    replicaOf(first)
+      .reconfigurer.moveLeader(replicaOf(sick).memberId)
+      .catch(() => {});
+    expect(await pass(2000, isReplaced(first))).toBe(false);
+    for (let round = 0; round < 6; round++) {
+      const old = leader() as Machine;
+      if (round % 2 === 0) old.crash(false);
+      else old.life.pause();
+      const others = machines.filter((one) => one !== old);
+      expect(await pass(5000, () => others.some(({ replica }) => replica?.isLeader))).toBe(true);
+      expect(replicaOf(sick).isLeader).toBe(false);
+      if (old.isPaused) old.life.resume();
+      old.start();
+      await pass(1000);
+    }
+
+    sick.speed.hungPath = undefined;
+    await pass(500);
+    void replicaOf(leader() as Machine).reconfigurer.moveLeader(replicaOf(sick).memberId);
+    expect(await pass(1000, () => leader() === sick)).toBe(true);
+  });
+
+  it.each([
+    [1200, 1200, 0],
+    [3000, 3000, 0],
+    [0, 2500, 2],
+  ])("disks that all take %i to %i ms cause at most %i elections", async (minMs, maxMs, most) => {
+    const [, via] = await start(3, seed);
+    const before = term();
+    slowDown(minMs, maxMs);
+    repeatCall(500, () => put(via));
+    await pass(45_000);
+    expect(term() - before).toBeLessThanOrEqual(most);
+    expect(leader()).toBeDefined();
+  });
+
+  it("disks that all hang and recover cause no election", async () => {
+    const [first, via] = await start(3, seed);
+    const before = term();
+    repeatCall(500, () => put(via));
+    for (const hungMs of [1500, 5000, 1500]) {
+      for (const { speed } of machines) speed.hungPath = "/";
+      await pass(hungMs);
+      for (const { speed } of machines.toSorted((one) => (one === first ? 1 : -1))) {
+        speed.hungPath = undefined;
+        await pass(200);
+      }
+    }
+    expect(term()).toBe(before);
+  });
+
+  it("renews leases if all disks are slow", async () => {
+    const [, via] = await start(3, seed);
+    const holder = await holdLease(via, 1n, 10);
+    slowDown(1200, 1200);
+    await pass(15_000);
+    expect(holder.errors).toEqual([]);
+    expect(holder.longestGapMs()).toBeLessThan(10_000);
+  });
+
+  it("elects a leader although every write takes longer than the election timeout", async () => {
+    const [old, via] = await start(3, seed);
+    const before = term();
+    slowDown(1200, 1200);
+    repeatCall(500, () => put(via));
+    await pass(5000);
+    old.crash(false);
+    expect(await pass(40_000, isReplaced(old))).toBe(true);
+    expect(term() - before).toBeLessThanOrEqual(3);
+  });
+});
+
+it("a hung follower refuses requests at once, and queues a bounded number of writes", async () => {
+  const [first, sick] = await start(3, 1);
+  let queued = 0;
+  const restore = replaceMethod(
+    LogWriter,
+    "add",
+    (add) =>
+      function (this: LogWriter, message) {
+        if (message.from === replicaOf(sick).memberId) queued++;
+        add.call(this, message);
+      },
+  );
+  try {
+    sick.speed.hungPath = "/";
+    void put(first);
+    await pass(3000);
+    await expect(put(sick)).rejects.toThrow(hungDiskError.message);
+    await expect(replicaOf(sick).readIndexAsync()).rejects.toThrow(hungDiskError.message);
+    await pass(120_000);
+    expect(queued).toBeLessThan(1050);
+  } finally {
+    restore();
+  }
+  sick.speed.hungPath = undefined;
+  await pass(500);
+  const writer = repeatCall(200, () => put(sick));
+  await pass(1000);
+  expect([writer.errors, writer.longestGapMs() < 500]).toEqual([[], true]);
+});
+
+it("a probe finds the hung disk of an idle single member, and leaves no file behind", async () => {
+  const [only] = await start(1, 1);
+  const { diskProbe, diskMonitor } = replicaOf(only);
+  await pass(5000);
+  only.speed.hungPath = "/";
+  await pass(5000);
+  expect(diskMonitor.state).toBe("well");
+  let isProbed = false;
+  void diskProbe.run().then(() => {
+    isProbed = true;
+  });
+  expect(await pass(2500, () => isProbed)).toBe(true);
+  expect(replicaOf(only).status().errors).toEqual([
+    expect.stringMatching(/^the disk is hung: a write has been waiting for 2/),
+  ]);
+
+  only.speed.hungPath = undefined;
+  await pass(11_000);
+  expect(replicaOf(only).status().errors).toEqual([]);
+  expect(await only.disk.list("/data/member/snap")).toEqual(["db"]);
+});
