@@ -1,15 +1,23 @@
 // Sends the same random command sequences to Portal and to a real etcd. Responses, revisions,
-// errors, watch events and hashes must be identical. fast-check shrinks a failing sequence to a
-// short one.
+// errors, watch events and hashes must be identical, except for two bugs in etcd's ranges.
+// fast-check shrinks a failing sequence to a short one.
 //
 //     node test/interop/property.mjs [--runs N] [--seed N]
+import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual, parseArgs } from "node:util";
 import fc from "fast-check";
 import { createChecks } from "../support/checks.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { command, normalized, watch, withBase } from "./support/commands.mjs";
+import {
+  avoidingRangeBugs,
+  command,
+  normalized,
+  watch,
+  withBase,
+  withoutUnwantedValues,
+} from "./support/commands.mjs";
 
 const { values: options } = parseArgs({
   options: {
@@ -35,6 +43,7 @@ for (let part = 0; part < 4; part += 1) {
     300_000,
   );
 }
+await checks.check("only etcd has the two range bugs that the sequences avoid", checkRangeBugs);
 await checks.check("the history hashes are equal after the same writes", compareHashes);
 
 for (const client of Object.values(clients)) client.close();
@@ -96,14 +105,43 @@ async function answer(name, { name: method, request }, base) {
   const client = clients[name];
   try {
     const message = withBase(request, base);
-    const reply =
-      method === "rangeStream"
-        ? mergeChunks(await client.collect(method, message))
-        : await client.call(method, message);
+    const send = name === "etcd" ? sendAvoidingBugs : sendAsIs;
+    const reply = await send(client, method, message);
     return withoutVolatileFields(method, normalized(reply, base));
   } catch (error) {
     return { code: error.code, text: error.details };
   }
+}
+
+async function sendAsIs(client, method, message) {
+  return method === "rangeStream"
+    ? mergeChunks(await client.collect(method, message))
+    : client.call(method, message);
+}
+
+async function sendAvoidingBugs(client, method, message) {
+  const corrected = avoidingRangeBugs(message);
+  if (method !== "rangeStream" || corrected.sortOrder === message.sortOrder)
+    return withoutUnwantedValues(message, await sendAsIs(client, method, corrected));
+  // RangeStream rejects a sort order, so the stream supplies only the errors and Range the keys.
+  const streamed = await sendAsIs(client, method, message);
+  const { kvs } = await client.call("range", corrected);
+  return withoutUnwantedValues(message, { ...streamed, kvs });
+}
+
+/** Fails once etcd has fixed one of the bugs, so that `avoidingRangeBugs` can be reduced. */
+async function checkRangeBugs() {
+  const [lease] = leaseIds;
+  const found = {};
+  for (const [name, client] of Object.entries(clients)) {
+    await clear(client);
+    await client.call("leaseGrant", { ID: lease, TTL: 3_000 });
+    for (const key of ["c", "b", "a"]) await client.call("put", { key: Buffer.from(key), lease });
+    const listed = await client.call("range", { ...everything, keysOnly: true });
+    const oldest = await client.call("range", { ...everything, sortTarget: 2, limit: 1 });
+    found[name] = { lease: listed.kvs[0].lease, oldest: String(Buffer.from(oldest.kvs[0].key)) };
+  }
+  assert.deepEqual(found, { portal: { lease, oldest: "c" }, etcd: { lease: 0n, oldest: "b" } });
 }
 
 /**

@@ -137,6 +137,34 @@ export function hasOverlookedOverlap({ success, failure }) {
   );
 }
 
+/**
+ * Rewrites the ranges of a request so that etcd 3.7 avoids two bugs that Portal does not share. etcd
+ * reports lease 0 for a keys-only range, so it must read the values. It limits a range without a sort
+ * order before it sorts, so it must be given the order. Pass the reply to `withoutUnwantedValues`.
+ */
+export function avoidingRangeBugs(request) {
+  if ("keysOnly" in request) {
+    const sortOrder = request.sortOrder || (request.sortTarget === 0 ? 0 : 1);
+    return { ...request, keysOnly: false, sortOrder };
+  }
+  if (!("success" in request)) return request;
+  const rewrite = ({ request: { $case, value } }) => wrap($case, avoidingRangeBugs(value));
+  return {
+    ...request,
+    success: request.success.map(rewrite),
+    failure: request.failure.map(rewrite),
+  };
+}
+
+/** Empties the values in `reply` that belong to a keys-only range of `request`. */
+export function withoutUnwantedValues(request, reply) {
+  if (request.keysOnly) for (const kv of reply.kvs) kv.value = kv.value.subarray(0, 0);
+  const operations = (reply.succeeded ? request.success : request.failure) ?? [];
+  for (const [index, operation] of operations.entries())
+    withoutUnwantedValues(operation.request.value, reply.responses[index].response.value);
+  return reply;
+}
+
 const leaseId = fc.constantFrom(501n, 502n, 503n);
 const compaction = fc.record({ revision: fc.integer({ min: 0, max: 22 }), physical: flag });
 

@@ -335,7 +335,8 @@ const locks = [
   ],
   [
     "/v3/kv/range",
-    { key: b64("e/"), range_end: b64("e0"), keys_only: true },
+    // etcd 3.7 reports the leases of a keys-only range only if it sorts by value.
+    { key: b64("e/"), range_end: b64("e0"), keys_only: true, sort_target: "VALUE" },
     { pauseMs: 1_000, also: ["revision", "lease", "mod_revision", "create_revision"] },
   ],
   ["/v3/election/campaign", { name: b64("e"), lease: 98, value: b64("w") }],

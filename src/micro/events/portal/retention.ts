@@ -151,7 +151,7 @@ export class Retention {
     if (first === undefined) return;
     const end = `${(kvs.at(-1) ?? first).keyText}\0`;
     published.scanCursor = more ? end : "";
-    // etcd omits leases from a keys-only read, so check them with a comparison.
+    // etcd 3.7 omits leases from a keys-only read, so check them with a comparison.
     const haveLeases = compare.lease({ from: first.keyText, to: end }, "!=", 0n);
     if ((await this.#client.txn().when(haveLeases).commit()).succeeded) return;
     await this.withLease((lease) => {

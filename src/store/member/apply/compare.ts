@@ -4,12 +4,9 @@ import { compareBytes } from "../../../base/bytes.ts";
 import type { Compare } from "../../../wire/generated/rpc.ts";
 import type { KeyValueView } from "../../../wire/key-value.ts";
 
-/**
- * Returns true if the compare targets the value or the lease. Versions and revisions are known
- * without loading the key's value.
- */
+/** Returns true if the compare targets the value. A keys-only read has every other field. */
 export function needsValue({ target }: Compare): boolean {
-  return target === 3 || target === 4;
+  return target === 3;
 }
 
 /** Evaluates a compare for a missing key, whose version, revisions and lease count as 0. */

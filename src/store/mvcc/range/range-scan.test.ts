@@ -54,6 +54,7 @@ test.each([
     nameOf(keys - 1),
   ],
   ["first created", { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create }, nameOf(0)],
+  ["first created, without an order", { sortTarget: SortTarget.create }, nameOf(0)],
   ["first of equals", { sortOrder: SortOrder.descend, sortTarget: SortTarget.version }, "k/00000"],
 ])("finds one key of a prefix without reading all of them: %s", (_, options, key) => {
   expect([first(options), first(options)]).toEqual([key, key]);

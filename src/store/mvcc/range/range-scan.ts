@@ -1,6 +1,7 @@
 // Reads one range in steps at a fixed revision, regardless of writes between the steps. It follows
-// etcd's rules for the count, the order and the limit. When ordered by key, in either direction, it
-// stops at the limit and holds only one page in memory, and possibly a `ValueBatch`.
+// etcd's rules for the count, the order and the limit, except for the bugs that
+// docs/concepts/differences-from-etcd.md lists. When ordered by key, in either direction, it stops
+// at the limit and holds only one page in memory, and possibly a `ValueBatch`.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
@@ -9,14 +10,7 @@ import { type PendingLoad, prefetchedValues } from "../prefetcher.ts";
 import type { BytesVisitor, LiveVersion, Page, Reader } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 import { successor } from "../tables/folded-keys.ts";
-import {
-  hasFilters,
-  mayPass,
-  type RangeFailure,
-  type RangeOptions,
-  SortOrder,
-  SortTarget,
-} from "./range.ts";
+import { hasFilters, mayPass, type RangeFailure, type RangeOptions, SortOrder } from "./range.ts";
 import { countKeys } from "./range-count.ts";
 import { RangeSort } from "./range-sort.ts";
 import { ValueBatch } from "./value-batch.ts";
@@ -252,15 +246,13 @@ export class RangeScan {
   /** Passes one KeyValue to `visit` and returns its size. */
   #emit(key: string, found: LiveVersion, visit: BytesVisitor): number {
     const { reader } = this.#state;
-    const { keysOnly, sortTarget } = this.#options;
-    if (!keysOnly) return reader.loadInto(found, visit);
+    if (!this.#options.keysOnly) return reader.loadInto(found, visit);
     const { create, version, lease } = reader.metaOf(found);
     const head = encodeKeyValueHead(key, {
       createRevision: create,
       modRevision: found.main,
       version,
-      // etcd serves keys_only from its index, which has no leases, unless it has to sort by value.
-      lease: sortTarget === SortTarget.value ? lease : 0n,
+      lease,
     });
     visit(head, 0, head.length);
     return head.length;

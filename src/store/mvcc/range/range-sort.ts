@@ -1,6 +1,6 @@
 // Selects and orders, in steps, the keys of a range that is sorted by something other than the key.
 // With a limit, it keeps only the best rows so far and reads only the zones that could contain a
-// better one. Ties are ordered by key.
+// better one. The order is ascending unless the request says otherwise, and ties are ordered by key.
 
 import { type Steps, sortInSteps } from "../../../base/async/steps.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
@@ -10,7 +10,7 @@ import { prefetchedValues } from "../prefetcher.ts";
 import type { LiveVersion, Page } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
-import { hasFilters, mayPass, type RangeOptions, SortOrder, SortTarget } from "./range.ts";
+import { mayPass, type RangeOptions, SortOrder, SortTarget } from "./range.ts";
 import { type KeyNumbers, unknownZone, type Zone } from "./zone-map.ts";
 
 /** A position in the sort order: the value of the sort target, with the key to break ties. */
@@ -40,8 +40,6 @@ export class RangeSort {
    * truncated.
    */
   readonly #wanted: number;
-  /** Number of keys that may still be read. */
-  #unread: number;
   #rows: Row[] = [];
   /** The last row kept, set once there are enough rows. Rows that sort after it are discarded. */
   #last: Row | undefined;
@@ -52,10 +50,6 @@ export class RangeSort {
     this.#revision = revision;
     this.#isDescending = options.sortOrder === SortOrder.descend;
     this.#wanted = options.limit ? options.limit + 1 : Number.POSITIVE_INFINITY;
-    // Given a sort target but no sort order, etcd applies the limit while reading and then sorts
-    // ascending.
-    const readsAll = options.sortOrder || hasFilters(options);
-    this.#unread = readsAll ? Number.POSITIVE_INFINITY : this.#wanted;
   }
 
   /**
@@ -82,7 +76,7 @@ export class RangeSort {
 
   get #usesZones(): boolean {
     const isByValue = this.#options.sortTarget === SortTarget.value;
-    return !isByValue && Number.isFinite(this.#wanted) && !Number.isFinite(this.#unread);
+    return !isByValue && Number.isFinite(this.#wanted);
   }
 
   /**
@@ -101,7 +95,7 @@ export class RangeSort {
 
   *#read(zone: KeySpan): Steps {
     const state = this.#state;
-    for (let span: KeySpan | undefined = zone; span && this.#unread > 0; ) {
+    for (let span: KeySpan | undefined = zone; span; ) {
       yield;
       const page: Page = yield* state.page(span, state.stepKeys, this.#revision);
       if (this.#canAccessZones) this.#learn(span, page);
@@ -127,7 +121,7 @@ export class RangeSort {
     const isByValue = this.#options.sortTarget === SortTarget.value;
     let bytes = 0;
     let prefetchedTo = 0;
-    for (let i = 0; i < keys.length && this.#unread > 0; i++, this.#unread--) {
+    for (let i = 0; i < keys.length; i++) {
       if (i >= prefetchedTo && prefetcher.isCold) {
         prefetchedTo = i + prefetchedValues;
         const next = found.slice(i, prefetchedTo).filter((one) => isByValue || !("create" in one));

@@ -106,11 +106,7 @@ export class StoreModel {
     if (range.countOnly) return { kvs: [], count, more: false, revision };
     const { limit = 0, sortOrder = 0, sortTarget = 0 } = range;
     const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
-    const hasFilters = minModRevision || maxModRevision || minCreateRevision || maxCreateRevision;
-    // Like etcd, read only one key past the limit unless sorting or filtering needs all keys.
-    const inOrder = sortOrder === 0 || (sortTarget === 0 && sortOrder === 1);
-    let kvs = limit > 0 && inOrder && !hasFilters ? inRange.slice(0, limit + 1) : inRange;
-    kvs = kvs.filter(
+    let kvs = inRange.filter(
       (kv) =>
         (!maxModRevision || kv.modRevision <= maxModRevision) &&
         (!minModRevision || kv.modRevision >= minModRevision) &&
@@ -127,9 +123,7 @@ export class StoreModel {
     }
     const more = limit > 0 && kvs.length > limit;
     if (more) kvs = kvs.slice(0, limit);
-    if (range.keysOnly) {
-      kvs = kvs.map((kv) => ({ ...kv, value: "", lease: sortTarget === 4 ? kv.lease : 0n }));
-    }
+    if (range.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: "" }));
     return { kvs, count, more, revision };
   }
 
