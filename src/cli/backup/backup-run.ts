@@ -4,6 +4,7 @@
 import { orAborted } from "../../base/async/or-aborted.ts";
 import { type HostPort, parseAddress } from "../../base/text/address.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -165,7 +166,7 @@ async function destinationOf(
 ): Promise<Destination> {
   const storage = await storages.of(path);
   if (!(await storage.isFolder(path))) return { storage, path };
-  if (storage === localStorage) await systemDisk.makeFolder(path);
+  if (storage === localStorage) await makeDurableFolder(systemDisk, path);
   return { storage, path, temporaryName };
 }
 

@@ -6,6 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { StatusError } from "../../base/status.ts";
 import { isDirectory } from "../../io/disk/directory-access.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { type BackupName, hasBackupSuffix } from "./backup-names.ts";
@@ -73,7 +74,7 @@ export const localStorage: Storage = {
     await systemDisk.syncFolder(dirname(path));
   },
   async lock(folder) {
-    await systemDisk.makeFolder(folder);
+    await makeDurableFolder(systemDisk, folder);
     return lockDirectory(folder).catch((error) => {
       if (!(error instanceof StatusError)) throw error;
       throw new CommandError(ExitCode.error, `another backup to ${folder} is in progress`);

@@ -7,6 +7,7 @@ import type { Client } from "../../client/client.ts";
 import { CompactedError } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import type { Sample } from "./full-backup.ts";
 import type { BackupLease, IncrementEnd, Predecessor } from "./increment-format.ts";
 import { BackupError, HistoryCompactedError } from "./increment-reader.ts";
@@ -61,7 +62,7 @@ export async function takeIncrement(
   if (last === since) return undefined;
   const { authRevision } = await client.auth.status();
   const leases = await activeLeases(client);
-  await disk.makeFolder(dirname(path));
+  await makeDurableFolder(disk, dirname(path));
   const writer = await IncrementWriter.create(disk, path, {
     format: 1,
     clusterId,

@@ -57,7 +57,10 @@ export interface Disk {
   /** Returns the sorted names in a directory, or an empty list if the directory does not exist. */
   list(folder: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
-  /** Creates the directory and its parents with mode 0700. */
+  /**
+   * Creates the directory and its parents with mode 0700. A power failure may undo that, so data
+   * that must last needs `makeDurableFolder`.
+   */
   makeFolder(folder: string): Promise<void>;
   /**
    * Replaces a file at `to`. For Windows' sake, the caller must not keep that file open, or any file

@@ -1,5 +1,6 @@
 // Reads and atomically replaces small files. A reader sees either the old or the new contents.
 
+import { dirname } from "node:path";
 import type { Disk } from "./disk.ts";
 import { readAt, withFile } from "./with-file.ts";
 
@@ -28,8 +29,8 @@ export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | 
 }
 
 /**
- * Replaces the file atomically. With `durable`, even a power failure leaves either the old or the
- * new contents. Concurrent writes to the same path are not allowed.
+ * Replaces the file atomically. With `durable`, a power failure leaves either the old or the new
+ * contents, and the new ones once this has resolved. Concurrent writes to the same path are not allowed.
  */
 export async function writeTextFile(
   disk: Disk,
@@ -45,4 +46,5 @@ export async function writeTextFile(
     if (options.durable) await file.datasync();
   });
   await disk.rename(part, path);
+  if (options.durable) await disk.syncFolder(dirname(path));
 }

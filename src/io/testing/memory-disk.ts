@@ -3,7 +3,8 @@
 // both this and the real disk.
 //
 // Directory changes are ordered as in a journaling file system: a crash keeps a prefix of the
-// unsynced ones.
+// unsynced ones. A new or renamed directory is an exception. Until its own parent is synced, a crash
+// may lose it together with its contents.
 //
 // The disk also enforces Windows' rules for open files (see disk/sharing-retries.ts), so that code
 // which passes its tests works on every system. Paths may use either separator.
@@ -51,6 +52,8 @@ export class MemoryDisk implements Disk {
   /** The files that were removed while open. Their names are unusable until they are closed. */
   readonly #pendingRemovals = new Map<string, Content>();
   #folders = new Set<string>(["/", "."]);
+  /** The directories whose parent has not been synced since they got their name. */
+  #unsyncedFolders = new Set<string>();
   /**
    * Number of crashes so far. Files that were opened before the last crash can no longer be used.
    */
@@ -101,8 +104,10 @@ export class MemoryDisk implements Disk {
 
   async makeFolder(folder: string): Promise<void> {
     this.#check(undefined, folder);
-    for (let at = withSlashes(folder); !this.#folders.has(at); at = dirname(at))
+    for (let at = withSlashes(folder); !this.#folders.has(at); at = dirname(at)) {
       this.#folders.add(at);
+      this.#unsyncedFolders.add(at);
+    }
   }
 
   async rename(givenFrom: string, givenTo: string): Promise<void> {
@@ -120,6 +125,8 @@ export class MemoryDisk implements Disk {
     for (const [path, content] of this.#names) if (path !== to) renamed.set(moved(path), content);
     this.#names = renamed;
     this.#folders = new Set([...this.#folders].map(moved));
+    this.#unsyncedFolders = new Set([...this.#unsyncedFolders].map(moved));
+    if (this.#folders.has(to)) this.#unsyncedFolders.add(to);
     this.#recordNameChange();
   }
 
@@ -133,14 +140,16 @@ export class MemoryDisk implements Disk {
       if (name === path || name.startsWith(`${path}/`)) this.#names.delete(name);
     }
     for (const folder of [...this.#folders]) {
-      if (folder === path || folder.startsWith(`${path}/`)) this.#folders.delete(folder);
+      if (folder !== path && !folder.startsWith(`${path}/`)) continue;
+      this.#folders.delete(folder);
+      this.#unsyncedFolders.delete(folder);
     }
     this.#recordNameChange();
   }
 
   /**
-   * Makes all directory changes durable, as a journal commit does. With `reordersNames`, it affects
-   * only this directory.
+   * Makes this directory's subdirectories and the names of all files durable, as a journal commit
+   * does. With `reordersNames`, it affects only the files in this directory.
    */
   async syncFolder(givenFolder: string): Promise<void> {
     const folder = withSlashes(givenFolder);
@@ -148,6 +157,8 @@ export class MemoryDisk implements Disk {
     if (!this.#folders.has(folder)) throw systemError("ENOENT", folder);
     if (this.reordersNames) this.#persistNames((path) => dirname(path) === folder);
     else this.#durableNames = new Map(this.#names);
+    for (const one of this.#unsyncedFolders)
+      if (dirname(one) === folder) this.#unsyncedFolders.delete(one);
     this.#unsyncedNames = [];
   }
 
@@ -161,6 +172,8 @@ export class MemoryDisk implements Disk {
     else if (kept > 0) {
       this.#durableNames = new Map((this.#unsyncedNames[kept - 1] as NameChange).names);
     }
+    for (const folder of this.#unsyncedFolders) if (this.#random.chance(0.5)) this.#lose(folder);
+    this.#unsyncedFolders.clear();
     this.#names = new Map(this.#durableNames);
     this.#unsyncedNames = [];
     this.#pendingRemovals.clear();
@@ -231,6 +244,11 @@ export class MemoryDisk implements Disk {
       if (content === undefined) this.#durableNames.delete(path);
       else this.#durableNames.set(path, content);
     }
+  }
+
+  #lose(folder: string): void {
+    for (const paths of [this.#durableNames, this.#folders])
+      for (const path of paths.keys()) if (`${path}/`.startsWith(`${folder}/`)) paths.delete(path);
   }
 
   #recordNameChange(): void {

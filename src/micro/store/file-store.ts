@@ -8,13 +8,15 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import {
   ignoresCase,
   renameEntries,
   withCaseTag,
   withoutCaseTag,
 } from "../../io/disk/letter-case.ts";
-import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { readTextFile } from "../../io/disk/text-file.ts";
+import { withFile } from "../../io/disk/with-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { ComponentRules } from "../component-rules.ts";
 import { usageError } from "../usage-error.ts";
@@ -75,6 +77,7 @@ export class FileStore implements Store {
   /** The store's directory, and the names of the service and the table as file names. */
   readonly #place: readonly [string, string, string];
   #isCaseBlind = false;
+  #isFolderDurable = false;
   #prepared: Promise<void> | undefined;
 
   constructor(rawOptions: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
@@ -113,11 +116,19 @@ export class FileStore implements Store {
     const path = this.#pathOf(key);
     const text = Buffer.from(bytes).toString("base64");
     const record: FileRecord = { value: text, ...(await this.#expiry.after(ttlMs)) };
-    await this.#disk.makeFolder(this.#folder);
+    // The directory is checked every time, because a user may remove it to empty the table.
+    if (!this.#isFolderDurable || !(await this.#disk.exists(this.#folder))) {
+      this.#isFolderDurable = false;
+      await makeDurableFolder(this.#disk, this.#folder);
+      this.#isFolderDurable = true;
+    }
     // Write to a unique temporary file first, because another process may be writing the same key.
     const temporary = this.#temporaryPath();
     try {
-      await writeTextFile(this.#disk, temporary, JSON.stringify(record), { durable: true });
+      const json = Buffer.from(JSON.stringify(record));
+      await withFile(this.#disk, temporary, "create-exclusive-durable", (file) =>
+        file.write(json, 0, json.length, 0),
+      );
       await this.#disk.rename(temporary, path);
     } catch (error) {
       // Report the original error, not a failure to clean up.
@@ -133,6 +144,7 @@ export class FileStore implements Store {
     // again at the end, because a reader may have just parked the record.
     for (const one of [parkedSuffix, recordSuffix, parkedSuffix])
       await this.#disk.remove(this.#pathOf(key, one));
+    await this.#disk.syncFolder(this.#folder).catch(ignoring("ENOENT"));
   }
 
   async list(options: ListOptions = {}): Promise<readonly string[]> {

@@ -13,6 +13,7 @@
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import {
   ignoresCase,
   renameEntries,
@@ -97,7 +98,7 @@ export class AgentDirectory {
     options: AgentDirectoryOptions,
     { disk, randomId }: AgentDirectoryDependencies,
   ): Promise<AgentDirectory> {
-    await disk.makeFolder(join(options.path, instancesFolderName));
+    await makeDurableFolder(disk, join(options.path, instancesFolderName));
     const folder = new AgentDirectory(
       options,
       disk,

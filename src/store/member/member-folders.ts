@@ -5,6 +5,7 @@ import { join, resolve } from "node:path";
 import { repeat } from "../../base/async/repeat.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import type { MemberDependencies } from "./member-options.ts";
@@ -12,7 +13,7 @@ import type { MemberDependencies } from "./member-options.ts";
 const checkIntervalMs = 2_000;
 
 /**
- * Creates the data and WAL directories if necessary and locks them. Rejects with
+ * Makes the data and WAL directories durable, creating them if necessary, and locks them. Rejects with
  * FAILED_PRECONDITION if another process holds a lock.
  */
 export async function lockMemberFolders(
@@ -21,7 +22,7 @@ export async function lockMemberFolders(
   { disk, lockFolder: lock = lockDirectory }: MemberDependencies,
 ): Promise<DirectoryLock> {
   const memberFolder = join(dataDir, "member");
-  await disk.makeFolder(memberFolder);
+  await makeDurableFolder(disk, memberFolder);
   // Keep the lock's files inside member/, so that removing that directory after a crash leaves the
   // data directory empty.
   const data = await lock(dataDir, memberFolder);
@@ -31,7 +32,7 @@ export async function lockMemberFolders(
   )
     return data;
   try {
-    await disk.makeFolder(walDir);
+    await makeDurableFolder(disk, walDir);
     const log = await lock(walDir, walDir);
     return { release: () => log.release().finally(() => data.release()) };
   } catch (error) {

@@ -5,7 +5,7 @@
 import { realDateNow } from "../../../io/time/real-date.ts";
 import "reflect-metadata"; // @peculiar/x509 requires this import to come first.
 import { webcrypto, X509Certificate } from "node:crypto";
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import {
   BasicConstraintsExtension,
@@ -17,6 +17,10 @@ import {
   SubjectAlternativeNameExtension,
   X509CertificateGenerator,
 } from "@peculiar/x509";
+import { allowReading } from "../../../io/disk/directory-access.ts";
+import { systemDisk as disk } from "../../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
+import { writeTextFile } from "../../../io/disk/text-file.ts";
 import { isIpAddress } from "../listen-url.ts";
 
 export interface CertificateFiles {
@@ -39,9 +43,12 @@ export async function ensureSelfSigned(
   const keyFile = join(folder, "key.pem");
   if (await isUsable(certFile, keyFile)) return { certFile, keyFile, isNew: false };
   const { certificate, key } = await makeSelfSigned(hosts, validityYears, new Date(realDateNow()));
-  await mkdir(folder, { recursive: true, mode: 0o700 });
-  await writeFile(keyFile, key, { mode: 0o600 });
-  await writeFile(certFile, certificate);
+  // The certificate is removed first and written last, so that no crash pairs it with another key.
+  await disk.remove(certFile);
+  await makeDurableFolder(disk, folder);
+  await writeTextFile(disk, keyFile, key, { durable: true });
+  await writeTextFile(disk, certFile, certificate, { durable: true });
+  await allowReading(certFile);
   return { certFile, keyFile, isNew: true };
 }
 

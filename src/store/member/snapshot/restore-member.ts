@@ -8,6 +8,7 @@
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { ConfChange, ConfChangeType } from "../../../wire/generated/raft.ts";
 import { EntryType } from "../../raft/types.ts";
@@ -99,7 +100,7 @@ export async function restoreMember(
   const walFolder = walDir ?? join(memberFolder, "wal");
   const scratchFolder = join(memberFolder, "restore.tmp");
   const created = (await disk.exists(dataDir)) ? memberFolder : dataDir;
-  await disk.makeFolder(memberFolder);
+  await makeDurableFolder(disk, memberFolder);
   try {
     // With the placeholder and no log, an interrupted restore cannot be mistaken for a new member.
     await ensurePlaceholder(disk, memberFolder);
@@ -109,7 +110,6 @@ export async function restoreMember(
     await disk.remove(scratchFolder);
     await writeLog(disk, walFolder, bootstrap);
     await disk.syncFolder(memberFolder);
-    await disk.syncFolder(dataDir);
   } catch (error) {
     await disk.remove(created);
     await disk.remove(walFolder);

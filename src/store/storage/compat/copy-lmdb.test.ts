@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { Random } from "../../../base/random.ts";
+import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { type Backend, tableNames, WriteBatch } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
@@ -19,7 +20,7 @@ const releasedHash = "2e1b6c5194b7d4b1411dd80dea62a55673b8647538aef3c94a320e9c08
 async function diskWith(bytes: Buffer, seed = 1) {
   const disk = new MemoryDisk(seed);
   disk.reordersNames = true;
-  await disk.makeFolder("/m");
+  await makeDurableFolder(disk, "/m");
   disk.replace("/m/db", Buffer.from(bytes));
   return disk;
 }
