@@ -2,8 +2,11 @@
 
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
+import type { Logger } from "../../base/log/logger.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { logDiscard, retainedRange } from "../../store/wal/log-discard.ts";
 
 export class PodVolume {
   readonly #dataDir: string;
@@ -23,10 +26,14 @@ export class PodVolume {
   }
 
   /** Deletes the member's files. The rename keeps a crash from leaving half of a member. */
-  async discardMember(): Promise<void> {
+  async discardMember(log: Logger): Promise<void> {
     const discarded = `${this.#memberFolder}.discarded`;
     await this.#disk.remove(discarded);
     if (!(await this.hasMemberFolder())) return;
+    const path = this.#memberFolder;
+    // A log that cannot be read is reported without its range.
+    const range = await retainedRange(this.#disk, join(path, "wal")).catch(() => ({}));
+    if (range) logDiscard(log, "replacedMember", range, { path });
     await this.#disk.rename(this.#memberFolder, discarded);
     await this.#disk.syncFolder(this.#dataDir);
     await this.#disk.remove(discarded);
@@ -42,9 +49,8 @@ export class PodVolume {
 
   async beginFounding(): Promise<string> {
     const token = randomUUID();
-    await this.#disk.makeFolder(this.#dataDir);
+    await makeDurableFolder(this.#disk, this.#dataDir);
     await writeTextFile(this.#disk, this.#tokenFile, token, { durable: true });
-    await this.#disk.syncFolder(this.#dataDir);
     return token;
   }
 

@@ -146,7 +146,7 @@ class PodStart {
         try {
           const launch = await this.#tryAdmission(volume, network, status);
           if (launch !== undefined) {
-            await this.#volume.discardMember();
+            await this.#volume.discardMember(this.#log);
             return launch;
           }
         } catch (error) {

@@ -6,15 +6,20 @@
 // - `snap/` holds snapshots in transit and the placeholder for etcd's database.
 
 import { join } from "node:path";
+import { closeAll, closeAndThrow } from "../../base/async/close-all.ts";
 import { silentLogger } from "../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import { Random } from "../../base/random.ts";
 import { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
+import type { Transport } from "../peer/types.ts";
 import { LogStorage } from "../raft/log-storage.ts";
+import type { RaftConfig } from "../raft/raft-config.ts";
 import { RawNode } from "../raft/raw-node.ts";
+import { logDiscard } from "../wal/log-discard.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
 import { DiskProbe } from "./disk-probe.ts";
 import { CatchUps } from "./loop/catch-ups.ts";
@@ -70,8 +75,7 @@ export async function openMember(
     await dependencies.beforeOpening?.();
     return await openLocked(options, dependencies, lock);
   } catch (error) {
-    await lock.release();
-    throw error;
+    return closeAndThrow(error, () => lock.release());
   }
 }
 
@@ -81,34 +85,35 @@ async function openLocked(
   lock: DirectoryLock | undefined,
 ): Promise<OpenedMember> {
   const state = await openState(options, dependencies);
+  const { memberId, clusterId } = state;
+  let transport: Transport | undefined;
   let replica: MemberReplica | undefined;
+  const closeState = () =>
+    closeAll(
+      () => (replica ?? transport)?.close(),
+      // The replica has closed the log, unless it is missing or has failed to close.
+      () => state.log.close(),
+      () => state.store.close(),
+      () => state.takeover?.undo(),
+    );
   try {
     await createPlaceholder(options, dependencies);
-    replica = buildReplica(options, dependencies, state);
+    transport = dependencies.createTransport?.({ memberId, clusterId }) ?? new NoTransport();
+    replica = buildReplica(options, dependencies, state, transport);
     if (state.applied.index > 0) await dependencies.checkData?.(replica);
     await replica.start(
       state.knownMembers
-        .filter((member) => member.ID !== state.memberId)
+        .filter((member) => member.ID !== memberId)
         .map((member) => ({ id: member.ID, urls: member.peerURLs })),
     );
   } catch (error) {
-    if (replica) await replica.close();
-    else await state.log.close();
-    await state.store.close();
-    await state.takeover?.undo();
-    throw error;
+    return closeAndThrow(error, closeState);
   }
-  const opened = replica;
-  const close = async () => {
-    try {
-      await opened.close();
-    } finally {
-      await state.store.close();
-      await state.takeover?.undo();
-      await lock?.release();
-    }
+  return {
+    replica,
+    finishTakeover: async () => state.takeover?.finish(),
+    close: () => closeAll(closeState, () => lock?.release()),
   };
-  return { replica: opened, finishTakeover: async () => state.takeover?.finish(), close };
 }
 
 /**
@@ -131,6 +136,7 @@ function buildReplica(
   options: MemberOptions,
   dependencies: MemberDependencies,
   state: OpenedState,
+  transport: Transport,
 ): MemberReplica {
   const { clock, disk } = dependencies;
   const { memberId, clusterId, store, log, hardState, applied } = state;
@@ -146,7 +152,6 @@ function buildReplica(
   });
   const raw = new RawNode(coreConfig(options, dependencies, state, storage));
   if (state.founders.length > 0) raw.bootstrap(state.founders);
-  const transport = dependencies.createTransport?.(ids) ?? new NoTransport();
   let replica: MemberReplica;
   const stateMachine = new StateMachine(ids, {
     store,
@@ -307,11 +312,13 @@ export function openLessor(
 
 function coreConfig(
   options: MemberOptions,
-  { clock, random, trace }: MemberDependencies,
+  { clock, random, trace, logger }: MemberDependencies,
   { memberId, applied }: OpenedState,
   storage: LogStorage,
-) {
+): RaftConfig {
   const { electionTimeoutMs, heartbeatMs, preVote, maxPendingBytes } = options;
+  // A full disk refuses every batch that clients send, so the log must not grow with their number.
+  const fullDiskLines = new RateLimitedLogger({ maxLines: 10, periodMs: 10_000 }, clock);
   return {
     id: memberId,
     electionTick: Math.max(2, Math.round(electionTimeoutMs / heartbeatMs)),
@@ -326,10 +333,14 @@ function coreConfig(
     maxInflightBytes,
     checkQuorum: true,
     preVote,
-    readOnlyOption: options.readsByLease === true ? ("leaseBased" as const) : ("safe" as const),
+    readOnlyOption: options.readsByLease === true ? "leaseBased" : "safe",
     stepDownOnRemoval: true,
     omitsRedundantMessages: true,
     random: random ?? new Random(memberId ^ BigInt(Math.floor(clock.wallNow() * 1000))),
     trace,
+    onDiscard(cause, range) {
+      if (cause !== "abandoned") logDiscard(logger, cause, range);
+      else fullDiskLines.log((suppressed) => logDiscard(logger, "diskFull", range, { suppressed }));
+    },
   };
 }

@@ -3,6 +3,7 @@
 // steps.
 
 import { join } from "node:path";
+import { closeAndThrow } from "../../base/async/close-all.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { withFile } from "../../io/disk/with-file.ts";
@@ -17,6 +18,7 @@ import type { DatabaseFiles } from "../storage/database-files.ts";
 import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { tablesFolderOf } from "../storage/lsm/version-set.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
+import { logDiscard } from "../wal/log-discard.ts";
 import { Wal } from "../wal/wal.ts";
 import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
 import { type Log, MemoryLog } from "./loop/log.ts";
@@ -24,7 +26,7 @@ import { lastSegmentIn } from "./member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { etcdServerVersion } from "./member-status.ts";
 import { type BootstrapState, bootstrapMember } from "./membership/bootstrap.ts";
-import { forceNewCluster, NotVoterError } from "./membership/force-new-cluster.ts";
+import { forceNewCluster } from "./membership/force-new-cluster.ts";
 import { Membership } from "./membership/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
 import { adoptEtcdData, type Takeover, TakeoverLog } from "./snapshot/adopt-etcd-data.ts";
@@ -98,8 +100,7 @@ export async function openState(
     const state = await openFiles(files, options, dependencies);
     return { ...state, takeover, log: new TakeoverLog(state.log, takeover) };
   } catch (error) {
-    await takeover.undo();
-    throw error;
+    return closeAndThrow(error, () => takeover.undo());
   }
 }
 
@@ -118,6 +119,7 @@ async function openFiles(
 ): Promise<OpenedState> {
   if (!hasLog) await checkNotHalfRestored(memberFolder, dependencies);
   let backend = await databases.open(databasePath(memberFolder));
+  let wal: Wal | undefined;
   try {
     await defragmentIfNeeded(backend, options, dependencies);
     const applied = appliedOf(backend);
@@ -127,15 +129,16 @@ async function openFiles(
         throw lonePlaceholderError(memberFolder, folder);
       }
       const bootstrap = await runBootstrap(options, dependencies);
-      const log = await createLog(folder, bootstrap, options, dependencies);
-      return newState(options, bootstrap, databases, backend, log);
+      wal = await createLog(folder, bootstrap, options, dependencies);
+      return newState(options, bootstrap, databases, backend, wal);
     }
     let opened = await openLog(folder, applied, options, dependencies);
+    wal = opened.wal;
     const { snapshot } = opened.recovered;
     if (snapshot.index > applied.index) {
       // The member crashed after the WAL recorded the snapshot but before the database was
       // replaced.
-      await opened.wal.close();
+      await wal.close();
       await backend.close();
       dependencies.logger?.named("node/open-state").info("Recovering from snapshot backend", {
         "snapshot-index": snapshot.index,
@@ -144,6 +147,7 @@ async function openFiles(
       await finishInstall(databases, memberFolder, snapshot.index);
       backend = await databases.open(databasePath(memberFolder));
       opened = await openLog(folder, appliedOf(backend), options, dependencies);
+      wal = opened.wal;
     }
     await removeUnusedDatabases(databases, memberFolder);
     if (opened.recovered.lastIndex === 0) {
@@ -153,20 +157,21 @@ async function openFiles(
         opened,
         await runBootstrap(options, dependencies, nodeId),
       );
-      const state = newState(options, bootstrap, databases, backend, opened.wal);
+      const state = newState(options, bootstrap, databases, backend, wal);
       // A joining member may have voted before it received any entry, so its hard state must be
       // kept.
       return bootstrap.founders.length > 0
         ? state
         : { ...state, hardState: { ...hardState, commit: 0 } };
     }
-    return await restartedState(options, databases, backend, opened).catch(async (error) => {
-      if (error instanceof NotVoterError) await opened.wal.close();
-      throw error;
-    });
+    const state = restartedState(options, databases, backend, opened);
+    return options.forceNewCluster ? await forcedState(state, wal, options, dependencies) : state;
   } catch (error) {
-    await backend.close();
-    throw error;
+    return closeAndThrow(
+      error,
+      () => wal?.close(),
+      () => backend.close(),
+    );
   }
 }
 
@@ -210,12 +215,12 @@ function checkSameMember(
 
 type OpenedLog = Awaited<ReturnType<typeof Wal.open>>;
 
-async function restartedState(
+function restartedState(
   options: MemberOptions,
   databases: DatabaseFiles,
   backend: Backend,
   { wal, recovered }: OpenedLog,
-): Promise<OpenedState> {
+): OpenedState {
   const store = Store.open(storeOptionsOf(options), { backend });
   const applied = { ...appliedOf(backend) };
   if (applied.term === 0 && applied.index > 0) {
@@ -229,7 +234,7 @@ async function restartedState(
     // the WAL.
     store.setMeta(MetaKey.confState, snapshot.confState);
   }
-  const state: OpenedState = {
+  return {
     memberId: recovered.nodeId,
     clusterId: recovered.clusterId,
     databases,
@@ -241,16 +246,28 @@ async function restartedState(
     founders: [],
     knownMembers: [],
   };
-  if (!options.forceNewCluster) return state;
-  const membership = new Membership(store.getMeta(MetaKey.members));
-  const { voters, learners, votersOutgoing } = confStateOfStore(store, membership);
-  const forced = forceNewCluster({
-    ...state,
-    voterIds: [...voters, ...votersOutgoing],
-    learnerIds: learners,
-    requiresVoter: options.forcesOnlyVoter === true,
+}
+
+/** Commits the whole log, and removes all other members. */
+async function forcedState(
+  state: OpenedState,
+  wal: Wal,
+  options: MemberOptions,
+  { logger }: MemberDependencies,
+): Promise<OpenedState> {
+  const membership = new Membership(state.store.getMeta(MetaKey.members), options);
+  const confState = confStateOfStore(state.store, membership);
+  const requiresVoter = options.forcesOnlyVoter === true;
+  const forced = forceNewCluster({ ...state, membership, confState, requiresVoter });
+  logger?.named("node/open-state").warn("forcing a new cluster from this member's whole log", {
+    "recorded-commit-index": state.hardState.commit,
+    "last-index": (state.entries.at(-1) ?? state.applied).index,
   });
-  await wal.append(forced.added, forced.hardState, true);
+  for (const { index, term } of forced.discarded) {
+    const range = { firstIndex: index, lastIndex: index, firstTerm: term, lastTerm: term };
+    logDiscard(logger, "forced", range);
+  }
+  await wal.appendAtomically(forced.added, forced.hardState);
   return { ...state, hardState: forced.hardState, entries: forced.entries };
 }
 
@@ -338,20 +355,20 @@ function createLog(
   folder: string,
   { memberId, clusterId }: BootstrapState,
   { walSegmentBytes: segmentBytes, maxWals }: MemberOptions,
-  { disk }: MemberDependencies,
+  dependencies: MemberDependencies,
 ): Promise<Wal> {
   const options = { folder, nodeId: memberId, clusterId, segmentBytes, maxWals };
-  return Wal.create(options, { disk });
+  return Wal.create(options, dependencies);
 }
 
 function openLog(
   folder: string,
   { index, term }: { readonly index: number; readonly term: number },
   { walSegmentBytes: segmentBytes, maxWals }: MemberOptions,
-  { disk }: MemberDependencies,
+  dependencies: MemberDependencies,
 ): Promise<OpenedLog> {
   const from = { index, term: term || undefined };
-  return Wal.open({ folder, from, segmentBytes, maxWals }, { disk });
+  return Wal.open({ folder, from, segmentBytes, maxWals }, dependencies);
 }
 
 function storeOptionsOf({

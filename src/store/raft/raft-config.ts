@@ -5,6 +5,7 @@ import { assert } from "../../base/assert.ts";
 import type { Random } from "../../base/random.ts";
 import type { LogStorage } from "./log-storage.ts";
 import { isLocalThread } from "./make-message.ts";
+import type { DiscardListener } from "./raft-log.ts";
 
 export interface RaftConfig {
   readonly id: bigint;
@@ -81,6 +82,8 @@ export interface RaftConfig {
    * proposals.
    */
   readonly trace?: ((line: string) => void) | undefined;
+  /** Called when uncommitted entries leave the log. */
+  readonly onDiscard?: DiscardListener | undefined;
 }
 
 export type CompleteConfig = { readonly [Field in keyof RaftConfig]-?: RaftConfig[Field] };
@@ -119,6 +122,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     omitsRedundantMessages: config.omitsRedundantMessages ?? false,
     random: config.random,
     trace: config.trace,
+    onDiscard: config.onDiscard,
   };
   assert(
     complete.maxInflightBytes === 0 || complete.maxInflightBytes >= complete.maxSizePerMsg,

@@ -68,7 +68,7 @@ export class RaftCore {
     this.config = completeConfig(config);
     this.id = config.id;
     const { storage, maxCommittedSizePerReady, maxInflightMsgs, maxInflightBytes } = this.config;
-    this.log = new RaftLog(storage, maxCommittedSizePerReady);
+    this.log = new RaftLog(storage, maxCommittedSizePerReady, config.onDiscard);
     this.tracker = new Tracker({
       maxInflightMessages: maxInflightMsgs,
       maxInflightBytes,

@@ -17,6 +17,12 @@ export interface LogPosition {
   readonly term: number;
 }
 
+/** Receives the range of the uncommitted entries that are about to leave the log. */
+export type DiscardListener = (
+  cause: "overwritten" | "snapshot" | "abandoned",
+  range: Readonly<Record<"firstIndex" | "lastIndex" | "firstTerm" | "lastTerm", number>>,
+) => void;
+
 const noEntries: readonly Entry[] = [];
 
 export class RaftLog {
@@ -33,8 +39,10 @@ export class RaftLog {
   readonly #maxApplyingBytes: number;
   #applyingBytes = 0;
   #applyingPaused = false;
+  readonly #onDiscard: DiscardListener | undefined;
 
-  constructor(storage: LogStorage, maxApplyingBytes: number) {
+  constructor(storage: LogStorage, maxApplyingBytes: number, onDiscard?: DiscardListener) {
+    this.#onDiscard = onDiscard;
     this.storage = storage;
     this.unstable = new UnstableLog(storage.lastIndex() + 1);
     this.#maxApplyingBytes = maxApplyingBytes;
@@ -104,7 +112,16 @@ export class RaftLog {
       first.index > this.committed,
       `cannot replace entry ${first.index}, which is already committed`,
     );
+    this.#reportDiscard("overwritten", first.index);
     this.unstable.append(entries, start);
+  }
+
+  /** Reports the entries from `firstIndex` on, if there are any. */
+  #reportDiscard(cause: Parameters<DiscardListener>[0], firstIndex: number): void {
+    const lastIndex = this.lastIndex();
+    if (firstIndex > lastIndex) return;
+    const firstTerm = this.term(firstIndex) ?? 0;
+    this.#onDiscard?.(cause, { firstIndex, lastIndex, firstTerm, lastTerm: this.lastTerm() });
   }
 
   /**
@@ -235,6 +252,9 @@ export class RaftLog {
 
   /** Replaces the log with a snapshot from the leader. */
   restore(snapshot: Snapshot): void {
+    // A log that ends in the snapshot's term is a prefix of that leader's log, so nothing is lost.
+    if (this.lastTerm() !== snapshot.metadata.term)
+      this.#reportDiscard("snapshot", this.committed + 1);
     this.committed = snapshot.metadata.index;
     this.unstable.restore(snapshot);
   }
@@ -331,7 +351,9 @@ export class RaftLog {
     while (durable >= this.unstable.offset && this.storage.term(durable) !== this.term(durable)) {
       durable -= 1;
     }
-    const dropped = this.unstable.truncate(Math.max(durable, this.committed) + 1);
+    const firstDropped = Math.max(durable, this.committed) + 1;
+    this.#reportDiscard("abandoned", firstDropped);
+    const dropped = this.unstable.truncate(firstDropped);
     if (this.unstable.offsetInProgress > durable + 1) {
       this.unstable.offsetInProgress = Math.max(durable + 1, this.unstable.offset);
     }

@@ -12,6 +12,7 @@
 // of the log to `zeroedTo`.
 
 import { assert } from "../../base/assert.ts";
+import { closeAndThrow } from "../../base/async/close-all.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 
@@ -64,7 +65,8 @@ export class SegmentFile {
    */
   static async open(disk: Disk, path: string): Promise<SegmentFile> {
     const file = await disk.open(path, "read-write-durable");
-    return new SegmentFile(path, file, await file.size());
+    const sizeBytes = await file.size().catch((error) => closeAndThrow(error, () => file.close()));
+    return new SegmentFile(path, file, sizeBytes);
   }
 
   get zeroedTo(): number {

@@ -7,9 +7,12 @@
 
 import { basename, dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
+import { closeAndThrow } from "../../base/async/close-all.ts";
 import { failpoints } from "../../base/failpoint.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { EntryReader } from "./entry-reader.ts";
 import { toRefusedError, WalFailedError } from "./errors.ts";
 import {
@@ -21,6 +24,7 @@ import {
   type WalMetadata,
   type WalSnapshot,
 } from "./format.ts";
+import { logDiscard } from "./log-discard.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import {
   listSegments,
@@ -47,6 +51,7 @@ export interface WalOptions {
 
 export interface WalDependencies {
   readonly disk: Disk;
+  readonly logger?: Logger | undefined;
 }
 
 /** The records of one durable write. */
@@ -54,6 +59,7 @@ interface Batch {
   readonly entries?: readonly WalEntry[];
   readonly hardState?: WalHardState | undefined;
   readonly snapshot?: WalSnapshot;
+  readonly isAtomic?: boolean;
 }
 
 const resolved = Promise.resolve();
@@ -67,6 +73,7 @@ const appendWeight = 1 / 64;
 
 export class Wal {
   readonly #disk: Disk;
+  readonly #logger: Logger | undefined;
   readonly #folder: string;
   readonly #segmentBytes: number;
   readonly #maxWals: number;
@@ -97,6 +104,7 @@ export class Wal {
     state: { tail: SegmentFile; at: WalTail; recovered: WalRecovered | undefined },
   ) {
     this.#disk = dependencies.disk;
+    this.#logger = dependencies.logger?.named("wal/wal");
     this.#folder = options.folder;
     this.#segmentBytes = options.segmentBytes ?? defaultSegmentBytes;
     this.#maxWals = options.maxWals ?? 1;
@@ -156,7 +164,7 @@ export class Wal {
       await disk.syncFolder(folder);
       await disk.remove(stagingFolder);
     } else await disk.rename(stagingFolder, folder);
-    await disk.syncFolder(dirname(folder));
+    await makeDurableFolder(disk, folder);
     const tail = await SegmentFile.open(disk, join(folder, fileName));
     const at = { segments: [name], position: header.length, tornEnd: 0, crc: header.crc };
     return new Wal(
@@ -184,8 +192,27 @@ export class Wal {
     }
     const last = at.segments[at.segments.length - 1] as SegmentName;
     const path = join(folder, segmentFileName(last.sequence, last.firstIndex));
+    // A killed process may have named the last segment without syncing the directory.
+    await disk.syncFolder(folder);
     const tail = await SegmentFile.open(disk, path);
-    if (at.tornEnd > at.position) await tail.erase(at.position, at.tornEnd);
+    if (at.tornEnd > at.position) {
+      const { lastIndex, entries, startTerm } = recovered;
+      logDiscard(
+        dependencies.logger,
+        "tornWrite",
+        { firstIndex: lastIndex + 1 },
+        {
+          path,
+          offset: at.position,
+          bytes: at.tornEnd - at.position,
+          "last-good-index": lastIndex,
+          "last-good-term": entries.at(-1)?.term ?? startTerm,
+        },
+      );
+      await tail
+        .erase(at.position, at.tornEnd)
+        .catch((error) => closeAndThrow(error, () => tail.close()));
+    }
     const wal = new Wal(options, dependencies, recovered, { tail, at, recovered });
     return { wal, recovered };
   }
@@ -253,6 +280,14 @@ export class Wal {
   }
 
   /**
+   * Like a durable `append`, but a crash keeps either all of the entries or none. They start a new
+   * segment, so this is only for rare writes.
+   */
+  appendAtomically(entries: readonly WalEntry[], hardState: WalHardState): Promise<void> {
+    return this.#enqueue(() => this.#write({ entries, hardState, isAtomic: entries.length > 0 }));
+  }
+
+  /**
    * Durably records that a snapshot covers the log up to its index. `release` never removes entries
    * after the latest one.
    */
@@ -280,6 +315,7 @@ export class Wal {
       await this.#finishing; // The segment may still be being truncated.
       const path = join(this.#folder, segmentFileName(sequence, firstIndex));
       await (this.#disk.removeGently?.(path) ?? this.#disk.remove(path));
+      this.#logger?.info("removed a WAL segment whose entries are all applied", { path });
       removed++;
     }
     if (removed > 0) await this.#disk.syncFolder(this.#folder);
@@ -296,8 +332,7 @@ export class Wal {
     await last.catch(() => undefined); // A deferred hard state need not be durable.
     await this.#finishing;
     await this.#probe.close();
-    await this.#tail.close();
-    await this.#spare.close();
+    await this.#tail.close().finally(() => this.#spare.close());
   }
 
   /**
@@ -318,9 +353,10 @@ export class Wal {
     return this.#lastCall;
   }
 
-  async #write({ entries = [], hardState = this.#deferredState, snapshot }: Batch): Promise<void> {
+  async #write(batch: Batch): Promise<void> {
+    const { entries = [], hardState = this.#deferredState, snapshot, isAtomic = false } = batch;
     const records = this.#records;
-    const startsSegment = this.#position >= this.#segmentBytes;
+    const startsSegment = isAtomic || this.#position >= this.#segmentBytes;
     records.reset(this.#crc);
     if (startsSegment) {
       records.openingCrc();

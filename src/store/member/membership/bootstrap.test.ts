@@ -1,12 +1,8 @@
 import { expect, test } from "vitest";
-import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
-import { ConfChange } from "../../../wire/generated/raft.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { PeerClient, RemoteCluster, RemoteVersions } from "../../peer/peer-client.ts";
-import { EntryType } from "../../raft/types.ts";
 import { noPeerClient } from "../no-peers.ts";
 import { type BootstrapOptions, bootstrapMember } from "./bootstrap.ts";
-import { type ForcedLog, forceNewCluster, NotVoterError } from "./force-new-cluster.ts";
 import { sameUrls } from "./same-urls.ts";
 
 const three = [
@@ -170,76 +166,4 @@ test("reports why a member cannot join", async () => {
   await expect(join(running, "not_decided")).rejects.toThrow(incompatible);
   const learners = running.map((one) => ({ ...one, isLearner: true }));
   await expect(join(learners)).rejects.toThrow("too many learner members in cluster");
-});
-
-function entry(index: number, change?: { type: ConfChangeKind; nodeId: bigint }) {
-  return change
-    ? { term: 2, index, type: EntryType.confChange, data: encodeConfChange(change) }
-    : { term: 2, index, type: EntryType.normal, data: new Uint8Array() };
-}
-
-test("forceNewCluster drops uncommitted entries and removes the other members", () => {
-  const forced = forceNewCluster({
-    memberId: 2n,
-    applied: { index: 10, term: 2 },
-    voterIds: [1n, 2n],
-    learnerIds: [3n],
-    requiresVoter: true,
-    hardState: { term: 5, vote: 1n, commit: 9 },
-    entries: [entry(11, { type: ConfChangeKind.addNode, nodeId: 4n }), entry(12)],
-  });
-  // The persisted commit index is behind, but the applied entries count as committed.
-  expect([forced.dropped, forced.entries.length, forced.hardState.commit]).toEqual([2, 2, 12]);
-  expect(forced.added.map((one) => [one.index, one.term])).toEqual([
-    [11, 5],
-    [12, 5],
-  ]);
-  const changes = forced.added.map((one) => ConfChange.decode(one.data));
-  expect(changes.map(({ type, nodeId }) => [type, nodeId])).toEqual([
-    [ConfChangeKind.removeNode, 1n],
-    [ConfChangeKind.removeNode, 3n],
-  ]);
-});
-
-test("forceNewCluster refuses a learner until its promotion is committed", () => {
-  const force = (commit: number, more: Partial<ForcedLog> = {}) =>
-    forceNewCluster({
-      memberId: 2n,
-      applied: { index: 10, term: 2 },
-      voterIds: [1n],
-      learnerIds: [2n],
-      requiresVoter: false,
-      hardState: { term: 5, vote: 1n, commit },
-      entries: [entry(11, { type: ConfChangeKind.addNode, nodeId: 2n })],
-      ...more,
-    });
-  expect(() => force(10)).toThrow(NotVoterError);
-  expect(force(11).added).toHaveLength(1);
-  expect(() => force(10, { learnerIds: [], requiresVoter: true })).toThrow(NotVoterError);
-});
-
-test("forceNewCluster honors committed configuration changes and re-adds this member if necessary", () => {
-  const forced = forceNewCluster({
-    memberId: 2n,
-    applied: { index: 10, term: 2 },
-    voterIds: [2n, 3n],
-    learnerIds: [],
-    requiresVoter: false,
-    hardState: { term: 5, vote: 1n, commit: 12 },
-    entries: [
-      entry(11, { type: ConfChangeKind.addLearnerNode, nodeId: 9n }),
-      entry(12, { type: ConfChangeKind.removeNode, nodeId: 2n }),
-      entry(13, { type: ConfChangeKind.addNode, nodeId: 7n }),
-    ],
-  });
-  const changes = forced.added.map((one) => ConfChange.decode(one.data));
-  expect(changes.map(({ type, nodeId }) => [type, nodeId])).toEqual([
-    [ConfChangeKind.addNode, 2n],
-    [ConfChangeKind.removeNode, 3n],
-    [ConfChangeKind.removeNode, 9n],
-  ]);
-  expect(String(Buffer.from(changes[0]?.context ?? []))).toBe(
-    '{"id":2,"peerURLs":["http://localhost:2380"]}',
-  );
-  expect(forced.entries.map((one) => one.index)).toEqual([11, 12, 13, 14, 15]);
 });
