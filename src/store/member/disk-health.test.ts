@@ -40,7 +40,8 @@ test.each([systemError("ENOSPC", "file"), unnamedQuota])(
     world.disk.fault = () => undefined;
     await world.pass(1500);
     expect(world.replica.status().errors).toEqual([]);
-    expect(lines).toEqual([logFull, "the log can be written again"]);
+    const discarded = expect.stringContaining("discarding log entries");
+    expect(lines).toEqual([logFull, discarded, "the log can be written again"]);
   },
 );
 

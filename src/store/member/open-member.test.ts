@@ -67,11 +67,11 @@ class Process {
     const copyTree = async (path: string): Promise<void> => {
       const names = await this.memory.list(path);
       for (const name of names) await copyTree(`${path}/${name}`);
-      if (names.length > 0 || path === "") return;
+      if (names.length > 0) return;
       await copy.memory.makeFolder(dirname(path));
       copy.memory.replace(path, Buffer.from(this.memory.bytesOf(path)));
     };
-    await copyTree("");
+    if (await this.memory.exists("/data")) await copyTree("/data");
     return copy;
   }
 

@@ -31,6 +31,7 @@ import { dirname, join } from "node:path";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
+import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import { withFile } from "../../../io/disk/with-file.ts";
 import { type Manifest, ManifestEncoder } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
@@ -181,9 +182,7 @@ export class VersionSet {
 
   async #makeFolder(): Promise<void> {
     const disk = this.#disk;
-    await disk.makeFolder(this.folder);
-    await disk.syncFolder(dirname(this.folder));
-    await disk.syncFolder(dirname(this.path));
+    await makeDurableFolder(disk, this.folder);
     this.#skipNumbersOf(await disk.list(this.folder));
     await this.removeUnused();
   }
