@@ -249,8 +249,8 @@ describe("the pods of a StatefulSet", () => {
     };
     const refusesClients = async () => {
       await logs(0, "refusing clients until authentication is enabled");
-      const refusal = { cause: { code: "ECONNREFUSED" } };
-      await expect(fetch(`${set.clientUrlOf(0)}/version`)).rejects.toMatchObject(refusal);
+      expect((await fetch(`${set.clientUrlOf(0)}/version`)).status).toBe(503);
+      expect((await fetch(`${set.clientUrlOf(0)}/livez`)).status).toBe(200);
     };
     void set.start(0);
     await refusesClients();

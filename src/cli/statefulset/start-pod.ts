@@ -11,11 +11,14 @@ import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { ServerConfig } from "../../store/config/server-config.ts";
+import { ServerTls } from "../../store/config/tls/server-tls.ts";
 import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
 import { NotVoterError } from "../../store/member/membership/force-new-cluster.ts";
 import { clusterIdOf, memberIdOf } from "../../store/member/membership/identity.ts";
 import type { MemberOptions, TransportIdentity } from "../../store/member/open-member.ts";
 import type { Replica } from "../../store/member/replica-types.ts";
+import { ClientListeners } from "../../store/server/client-listeners.ts";
+import { GatedServices } from "../../store/server/gated-services.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import { type PeerExtension, PeerNetwork } from "../../store/server/peer-network.ts";
 import { type RunningServer, startServer } from "../../store/server/start-server.ts";
@@ -139,8 +142,16 @@ class PodStart {
     const { disk, clock, log, signal } = this.#dependencies;
     const status = new StatusLog("waiting to become a member", this.#log);
     const extension = this.#reporting(() => ({ kind: volume }));
+    // The pod has no member yet, but it must already pass its liveness probe.
+    const listeners = new ClientListeners(
+      config,
+      new GatedServices(),
+      await ServerTls.load(config),
+      log,
+    );
     const network = await PeerNetwork.open(config, disk, log, clock, extension);
     try {
+      await listeners.open();
       for (;;) {
         signal.throwIfAborted();
         try {
@@ -155,7 +166,7 @@ class PodStart {
         await delay(clock, intervalMs / 2, signal);
       }
     } finally {
-      await network.close();
+      await Promise.all([listeners.close(0), network.close()]);
     }
   }
 
@@ -268,7 +279,7 @@ class PodStart {
   }
 
   /**
-   * Keeps the client listeners closed until this member enforces authentication. A follower also
+   * Keeps clients out until this member enforces authentication. A follower also
    * enables it, because in a rolling update the leader may still run without the password file.
    */
   async #awaitAuthentication(replica: Replica): Promise<void> {

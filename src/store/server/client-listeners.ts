@@ -18,12 +18,14 @@ import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { ServerTls } from "../config/tls/server-tls.ts";
 import { bindTarget } from "./bind-target.ts";
+import type { GatedServices } from "./gated-services.ts";
+import { holdingNetwork } from "./held-connections.ts";
 import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
-import type { MemberServices } from "./member-services.ts";
+import { maxMessageBytes } from "./member-services.ts";
 
 export class ClientListeners {
   readonly #config: ServerConfig;
-  readonly #services: MemberServices;
+  readonly #gated: GatedServices;
   readonly #log: Logger;
   readonly #tlsRules: TlsRules;
   readonly #listeners: {
@@ -35,14 +37,9 @@ export class ClientListeners {
   #tls: ServerTls | undefined;
   #certificates: FileReloader<ServerTls> | undefined;
 
-  constructor(
-    config: ServerConfig,
-    services: MemberServices,
-    tls: ServerTls | undefined,
-    log: Logger,
-  ) {
+  constructor(config: ServerConfig, gated: GatedServices, tls: ServerTls | undefined, log: Logger) {
     this.#config = config;
-    this.#services = services;
+    this.#gated = gated;
     this.#tls = tls;
     this.#log = log.named("api/client-listeners");
     const message = "rejected connection on client endpoint";
@@ -60,7 +57,7 @@ export class ClientListeners {
    */
   async open(): Promise<readonly string[]> {
     const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls, ioThreads } = this.#config;
-    const { grpc, http } = this.#services;
+    const { onGrpcStream, clientHttp, metricsHttp } = this.#gated;
     const servesHttp = listenClientHttpUrls.length === 0;
     if (ioThreads > 0) {
       const { ThreadedNetwork } = await import("../../io/net/threads/threaded-network.ts");
@@ -69,16 +66,16 @@ export class ClientListeners {
     const ports = new Map<ListenUrl, number>();
     for (const group of groupByAddress(listenClientUrls)) {
       const { port } = await this.#listen(group, {
-        onGrpcStream: grpc.onStream,
-        httpHandler: servesHttp ? http.client : undefined,
+        onGrpcStream,
+        httpHandler: servesHttp ? clientHttp : undefined,
       });
       for (const url of group.urls) ports.set(url, port);
     }
     for (const group of groupByAddress(listenClientHttpUrls)) {
-      await this.#listen(group, { httpHandler: http.client });
+      await this.#listen(group, { httpHandler: clientHttp });
     }
     for (const group of groupByAddress(listenMetricsUrls)) {
-      await this.#listen(group, { httpHandler: http.metrics });
+      await this.#listen(group, { httpHandler: metricsHttp });
     }
     this.#watchCertificates();
     return listenClientUrls.map((url) => realUrl(url, ports.get(url) ?? 0));
@@ -113,10 +110,11 @@ export class ClientListeners {
    */
   async close(graceMs: number): Promise<void> {
     this.#certificates?.close();
-    this.#services.endStreams();
+    this.#gated.gate.onClosing();
+    this.#gated.services?.endStreams();
     await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)));
     await this.#threads?.close();
-    await this.#services.closeTracing();
+    await this.#gated.services?.closeTracing();
   }
 
   get #network(): Network {
@@ -132,7 +130,7 @@ export class ClientListeners {
   }
 
   async #listenNative(group: ListenGroup): Promise<NativeListener> {
-    const { native } = this.#services;
+    const native = { maxPayloadBytes: maxMessageBytes(this.#config), open: this.#gated.openNative };
     const listener = await bindTarget(group.target, this.#config, (address) =>
       NativeListener.open(
         { ...address, ...this.#tlsOf(group), ...native },
@@ -151,7 +149,7 @@ export class ClientListeners {
     const options: ListenOptions = {
       ...this.#tlsOf(group),
       ...handlers,
-      httpBodyBytesMax: maxHttpBodyBytes(this.#config.kv.maxRequestBytes),
+      httpBodyBytesMax: maxHttpBodyBytes(maxMessageBytes(this.#config)),
       http2Options: {
         ...etcdHeaderLimits,
         maxConcurrentStreams,
@@ -159,8 +157,11 @@ export class ClientListeners {
       onSession: (session) => this.#admit(session),
       sessionEvents: { onPing: (session) => this.#onPing(session) },
     };
+    const network = handlers.onGrpcStream
+      ? holdingNetwork(this.#network, this.#gated.gate)
+      : this.#network;
     const listener = await bindTarget(group.target, this.#config, (address) =>
-      listen({ ...address, ...options }, { network: this.#network, log: this.#log }),
+      listen({ ...address, ...options }, { network, log: this.#log }),
     );
     this.#listeners.push({ listener, secure: group.secure });
     return listener;
@@ -208,8 +209,8 @@ export class ClientListeners {
  * Returns the limit for an HTTP body: the largest gRPC message in base64, plus the surrounding
  * JSON, and at least 4 MiB.
  */
-function maxHttpBodyBytes(maxRequestBytes: number): number {
-  return Math.max(4 << 20, Math.ceil(((maxRequestBytes + (512 << 10)) * 4) / 3) + (64 << 10));
+function maxHttpBodyBytes(messageBytes: number): number {
+  return Math.max(4 << 20, Math.ceil((messageBytes * 4) / 3) + (64 << 10));
 }
 
 function realUrl(url: ListenUrl, port: number): string {

@@ -18,9 +18,11 @@ import type { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import type { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
+import type { MemberGate } from "./member-gate.ts";
 
 export interface MemberHttpDependencies {
   readonly replica: MemberReplica;
+  readonly gate: MemberGate;
   readonly config: ServerConfig;
   readonly log: Logger;
   readonly registry: MetricRegistry;
@@ -32,7 +34,7 @@ export interface MemberHttpDependencies {
 }
 
 export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
-  const { replica, config, log, registry, grpc, callers, versions } = dependencies;
+  const { replica, gate, config, log, registry, grpc, callers, versions } = dependencies;
   const raft = () => raftStatus(replica);
   const profiles = config.enablePprof
     ? adminEndpoints(
@@ -44,7 +46,7 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
     ([path, endpoint]) => [path, dependencies.crossSite.wrapEndpoint(endpoint)] as const,
   );
   return new HttpRouter({
-    health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000),
+    health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000, gate),
     registry,
     versions,
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,

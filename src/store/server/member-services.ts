@@ -6,7 +6,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
-import type { NativeListenOptions } from "../../rpc/native/native-listener.ts";
+import type { OpenSession } from "../../rpc/native/native-session.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { ElectionDefinition } from "../../wire/generated/election.ts";
 import { LockDefinition } from "../../wire/generated/lock.ts";
@@ -38,6 +38,7 @@ import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 import { fileLimits } from "./file-limits.ts";
 import { memberAuth } from "./member-auth.ts";
+import type { MemberGate } from "./member-gate.ts";
 import { memberHttp, versionsOf } from "./member-http.ts";
 import { memberRegistry } from "./member-registry.ts";
 import { memberTracing } from "./member-tracing.ts";
@@ -50,14 +51,18 @@ import { MemberSession } from "./native/native-session.ts";
  */
 const messageOverheadBytes = 512 * 1024;
 
+/** Returns the size limit of a gRPC message or a native payload. */
+export function maxMessageBytes(config: ServerConfig): number {
+  return config.kv.maxRequestBytes + messageOverheadBytes;
+}
+
 export interface MemberServices {
   readonly grpc: GrpcServer;
   readonly http: HttpRouter;
   readonly versions: () => Versions;
   readonly registry: MetricRegistry;
   readonly callers: Callers;
-  /** Options for the native protocol's listeners. */
-  readonly native: Pick<NativeListenOptions, "maxPayloadBytes" | "open">;
+  readonly openNative: OpenSession;
   /** Ends long-lived streams, such as watches, that would otherwise block a drain. */
   endStreams(): void;
   /** Flushes the buffered spans. Call it after all calls have finished. */
@@ -66,6 +71,7 @@ export interface MemberServices {
 
 export function memberServices(
   replica: MemberReplica,
+  gate: MemberGate,
   config: ServerConfig,
   log: Logger,
   clock: Clock,
@@ -96,7 +102,7 @@ export function memberServices(
       crossSite,
       ...(rules === undefined ? [] : [rules.guard]),
     ],
-    maxReceiveMessageBytes: config.kv.maxRequestBytes + messageOverheadBytes,
+    maxReceiveMessageBytes: maxMessageBytes(config),
     slowCalls: slowCallLog(config.warnUnaryMs, log, () => clock.wallNow(), times.observe),
     causeOfFailure,
     onHandlerError: (error, method) =>
@@ -118,7 +124,7 @@ export function memberServices(
   const registry = memberRegistry(replica, grpc, watch, times);
   const history = new MetricsHistory({ registry, clock });
   const versions = () => versionsOf(replica);
-  const maxPayloadBytes = config.kv.maxRequestBytes + messageOverheadBytes;
+  const maxPayloadBytes = maxMessageBytes(config);
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
   const native = {
     grpc,
@@ -131,12 +137,13 @@ export function memberServices(
   };
   return {
     grpc,
-    native: { maxPayloadBytes, open: (peer) => new MemberSession(native, peer) },
+    openNative: (peer) => new MemberSession(native, peer),
     versions,
     registry,
     callers,
     http: memberHttp({
       replica,
+      gate,
       config,
       log,
       registry,

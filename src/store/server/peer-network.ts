@@ -29,6 +29,7 @@ import {
 import { HttpPeerClient } from "../peer/peer-client.ts";
 import { type PeerReply, requestPeer } from "../peer/peer-request.ts";
 import { bindTarget } from "./bind-target.ts";
+import { kindOfPeerPath, type MemberGate } from "./member-gate.ts";
 
 const startingResponse: PeerHttpReply = {
   status: 503,
@@ -44,8 +45,8 @@ export interface PeerExtension {
   /** Called before the member contacts any peer. If it throws, the start fails with that error. */
   readonly checkIdentity?: ((identity: TransportIdentity) => void) | undefined;
   /**
-   * Called once the member is open, which can be long before it has a quorum. The client listeners
-   * open after it has resolved. An aborted or failed start closes the member without waiting for it.
+   * Called once the member is open, which can be long before it has a quorum. Clients are served
+   * only after it has resolved. An aborted or failed start closes the member without waiting for it.
    */
   onOpened?(replica: Replica, network: PeerNetwork): Promise<void>;
 }
@@ -62,7 +63,7 @@ export class PeerNetwork {
   #serverName: string | undefined;
   #extension: PeerExtension | undefined;
   #transport: PeerTransport | undefined;
-  #pages: PeerEndpoints | undefined;
+  #endpoints: PeerHttpHandler | undefined;
   #certificates: FileReloader<PeerTls> | undefined;
 
   private constructor(config: ServerConfig, tls: PeerTls, disk: Disk, log: Logger, clock: Clock) {
@@ -144,9 +145,11 @@ export class PeerNetwork {
     this.#useCertificates(this.#tls);
   }
 
-  /** Starts serving the peer HTTP endpoints. Until this is called, they respond with 503. */
-  serveHttp(source: PeerEndpointsSource): void {
-    this.#pages = new PeerEndpoints(source);
+  /** Starts serving the peer HTTP endpoints that `gate` allows. The others respond with 503. */
+  serveHttp(source: PeerEndpointsSource, gate: MemberGate): void {
+    const { answer } = new PeerEndpoints(source);
+    this.#endpoints = (request) =>
+      gate.serves(kindOfPeerPath(request.path)) ? answer(request) : startingResponse;
   }
 
   /** Sends a GET request to a peer URL. Rejects if there is no reply in time. */
@@ -164,7 +167,7 @@ export class PeerNetwork {
   readonly #httpHandler: PeerHttpHandler = (request) => {
     if (request.method === "GET" && request.path === this.#extension?.path)
       return this.#extension.answer();
-    return this.#pages?.answer(request) ?? startingResponse;
+    return this.#endpoints?.(request) ?? startingResponse;
   };
 
   async #listen(url: ListenUrl): Promise<void> {

@@ -1,5 +1,6 @@
-// Starts a server by wiring all of its components together. It opens the member's data directory,
-// registers the services, listens on every address and publishes the member to the cluster.
+// Starts a server by wiring all of its components together. It listens on every address, opens
+// the member's data directory, registers the services and publishes the member to the cluster.
+// member-gate.ts defines what the member answers along the way.
 
 import { uptime } from "node:os";
 import { hasNativeCrc32c } from "../../base/encoding/crc32c.ts";
@@ -22,7 +23,7 @@ import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { validityWarning } from "../config/tls/pem-files.ts";
 import { ServerTls } from "../config/tls/server-tls.ts";
-import { hasOlderData, refuseOlderMember } from "../member/compat/format-one.ts";
+import { refuseOlderMember } from "../member/compat/format-one.ts";
 import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
 import { watchLogFolder } from "../member/member-folders.ts";
 import type { Registry } from "../member/membership/discovery.ts";
@@ -31,12 +32,12 @@ import type { MemberReplica } from "../member/replica.ts";
 import { CommandField } from "../member/replica-types.ts";
 import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
+import { GatedServices } from "./gated-services.ts";
 import { readTokenKeys } from "./member-auth.ts";
 import { MemberRemovedError } from "./member-removed-error.ts";
 import { memberServices } from "./member-services.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
 import { type PeerExtension, PeerNetwork } from "./peer-network.ts";
-import { probeClientAddresses } from "./probe-client-addresses.ts";
 
 export interface RunningServer {
   /** Client URLs, with the ports that were actually bound. */
@@ -110,11 +111,26 @@ export async function startServer(
   const diskMonitor = new DiskMonitor({ slowMs }, { clock, logger: log });
   const plainDisk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   const disk = monitoredDisk(plainDisk, diskMonitor);
+  const gated = new GatedServices();
+  const { gate } = gated;
+  const listeners = new ClientListeners(config, gated, tls, log);
   const components: Components = {
     clock,
+    listeners,
     network: await openPeerNetwork(config, disk, log, clock, options),
   };
+  let clientUrls: readonly string[] = [];
+  let nativeUrls: readonly string[] = [];
+  // The listeners open once the directory is locked, so that a second process reports the lock and
+  // not the port. They open before the data, because its conversion is irreversible and a start
+  // that is bound to fail must not begin one.
+  const beforeOpening = async () => {
+    if (!options.memory) await refuseOlderMember(config.dataDir);
+    clientUrls = await listeners.open();
+    nativeUrls = await listeners.openNative();
+  };
   try {
+    if (options.memory) await beforeOpening();
     const { openRegistry, signal } = options;
     const sources = { log, network: components.network, openRegistry, signal };
     components.member = await withBootstrapLookups(config, sources, (lookups) =>
@@ -124,7 +140,7 @@ export async function startServer(
         disk,
         diskMonitor,
         logger: log,
-        beforeOpening: () => prepareConversion(config, disk),
+        beforeOpening,
         ...lookups,
         trace: (line) => log.named("raft/raw-node").info(line),
         ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
@@ -140,6 +156,7 @@ export async function startServer(
     const { interceptors } = options;
     const services = memberServices(
       replica,
+      gate,
       config,
       log,
       clock,
@@ -147,12 +164,11 @@ export async function startServer(
       interceptors,
       limitsFile,
     );
-    components.network?.serveHttp({
-      replica,
-      callers: services.callers,
-      versions: services.versions,
-      isDowngrading: () => replica.downgrade.enabled,
-    });
+    gated.services = services;
+    gate.onOpened(clock, config.member.electionTimeoutMs);
+    const { callers, versions } = services;
+    const isDowngrading = () => replica.downgrade.enabled;
+    components.network?.serveHttp({ replica, callers, versions, isDowngrading }, gate);
     const extending =
       components.network && options.peerExtension?.onOpened?.(replica, components.network);
     if (extending) await Promise.race([extending, failure, abortOf(signal)]);
@@ -162,15 +178,13 @@ export async function startServer(
       const peers = () => replica.peers();
       registerNetworkMetrics(services.registry, { memberId, metrics, peers });
     }
-    components.listeners = new ClientListeners(config, services, tls, log);
-    const clientUrls = await components.listeners.open();
-    const nativeUrls = await components.listeners.openNative();
     const advertised = config.advertiseClientUrls.map((url) =>
       withRealPort(url, config, clientUrls),
     );
     const publishing = replica.publish({ name: config.member.name, clientUrls: advertised });
     await Promise.race([publishing, failure, abortOf(signal)]);
     await components.member.finishTakeover();
+    gate.onComplete();
     components.maintenance = createMaintenance(replica, config, log, components);
     components.maintenance.start();
     if (!options.memory) {
@@ -181,7 +195,8 @@ export async function startServer(
         (error) => replica.fail(error),
       );
     }
-    const failedChecks = () => failedReadinessChecks(healthSourceOf(replica, readinessTimeoutMs));
+    const health = healthSourceOf(replica, readinessTimeoutMs, gate);
+    const failedChecks = () => failedReadinessChecks(health);
     return { clientUrls, nativeUrls, failure, failedChecks, close: () => closeAll(components) };
   } catch (error) {
     await closeAll(components);
@@ -189,20 +204,11 @@ export async function startServer(
   }
 }
 
-/**
- * Runs the checks that precede the conversion of an earlier release's data. A conversion is
- * irreversible, so a start that is bound to fail must not begin one.
- */
-async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void> {
-  await refuseOlderMember(config.dataDir);
-  if (await hasOlderData(config.dataDir, disk)) await probeClientAddresses(config);
-}
-
 /** The components that are open so far. `closeAll` closes them in this order. */
 interface Components {
   logWatch?: Timer;
   maintenance?: PeriodicMaintenance;
-  listeners?: ClientListeners;
+  readonly listeners: ClientListeners;
   member?: OpenedMember;
   readonly network: PeerNetwork | undefined;
   readonly clock: Clock;
@@ -212,7 +218,7 @@ async function closeAll(components: Components): Promise<void> {
   const { logWatch, maintenance, listeners, member, network } = components;
   logWatch?.cancel();
   maintenance?.stop();
-  await listeners?.close(drainMs);
+  await listeners.close(drainMs);
   try {
     await member?.close();
   } finally {

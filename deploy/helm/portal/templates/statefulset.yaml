@@ -124,13 +124,7 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # A pod is not live until it is a member and has seen a quorum. A restart does not speed
-          # that up and would interrupt a snapshot transfer, so the pod gets a day.
-          startupProbe:
-            httpGet: { path: /livez, port: metrics }
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 43200
+          # A pod is live as soon as it listens, also while it waits for a quorum or a snapshot.
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 10

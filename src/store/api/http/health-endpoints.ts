@@ -9,6 +9,8 @@ import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./
 
 /** The member state that the health checks read. */
 export interface HealthSource {
+  /** Returns true while the member is alive but does not serve clients yet. */
+  isStarting?(): boolean;
   /** Returns the names of the active alarms, such as "NOSPACE" and "CORRUPT". */
   alarms(): readonly string[];
   /** Returns a description while this member's own disk is full, which is reported as NOSPACE. */
@@ -22,6 +24,8 @@ export interface HealthSource {
 }
 
 type Check = (source: HealthSource) => Promise<void> | void;
+
+const stillStarting = "the member is still starting";
 
 const serializableRead: Check = (source) => source.read(true);
 
@@ -151,6 +155,7 @@ export class HealthEndpoints {
     const hungDisk = serializable ? undefined : await this.#source.hungDisk?.();
     if (hungDisk !== undefined) return `DISK ERROR: ${hungDisk}`;
     if (!serializable && !this.#source.hasLeader()) return "RAFT NO LEADER";
+    if (!serializable && this.#source.isStarting?.()) return `RANGE ERROR:${stillStarting}`;
     try {
       await this.#source.read(serializable);
       return "";
@@ -186,6 +191,9 @@ export class HealthEndpoints {
     const result = this.#results.get(key) ?? { success: 0, error: 0, last: 0 };
     this.#results.set(key, result);
     try {
+      // Only the disk can be judged before the member has caught up.
+      if (type === "readyz" && name !== "disk" && this.#source.isStarting?.())
+        throw new Error(stillStarting);
       await checks[type][name]!(this.#source);
       result.success++;
       result.last = 1;

@@ -10,10 +10,26 @@ const alarmNames = new Map<number, string>([
   [AlarmType.CORRUPT, "CORRUPT"],
 ]);
 
+/** The health of a member whose replica is not open yet. */
+export const openingHealth: HealthSource = {
+  isStarting: () => true,
+  alarms: () => [],
+  hasLeader: () => false,
+  isLearner: () => false,
+  read: async () => {},
+};
+
 /** `timeoutMs` is the time limit for a linearizable read. */
-export function healthSourceOf(replica: Replica, timeoutMs: number): HealthSource {
+export function healthSourceOf(
+  replica: Replica,
+  timeoutMs: number,
+  gate: { readonly isStarting: boolean },
+): HealthSource {
   return {
-    alarms: () => replica.alarms().map((alarm) => alarmNames.get(alarm.type) ?? "UNKNOWN"),
+    isStarting: () => gate.isStarting,
+    // A starting member may have applied the activation of an alarm and not yet its deactivation.
+    alarms: () =>
+      gate.isStarting ? [] : replica.alarms().map(({ type }) => alarmNames.get(type) ?? "UNKNOWN"),
     fullDisk: () => replica.fullDisk,
     async hungDisk() {
       await replica.diskProbe.run();
@@ -26,7 +42,6 @@ export function healthSourceOf(replica: Replica, timeoutMs: number): HealthSourc
     isLearner: () => replica.status().isLearner,
     async read(serializable) {
       if (replica.isStopped) throw new Error(EtcdErrors.stopped.message);
-      if (!replica.isReady) throw new Error("the member is still starting");
       if (!serializable) await within(timeoutMs, replica.readIndexAsync());
       replica.store.getCurrent(anyKey);
     },

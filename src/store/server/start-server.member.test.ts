@@ -23,7 +23,7 @@ function makeFolder(): string {
   return folder;
 }
 
-test("does not probe the client port if there is no data to convert", async () => {
+test("binds the client port only once", async () => {
   const [port] = await freePorts(1);
   const listen = vi.spyOn(systemNetwork, "listen");
   onTestFinished(() => listen.mockRestore());
