@@ -229,8 +229,15 @@ class Member {
   }
 
   /** Starts the process; resolves when it is healthy, unless `wait` is false. */
-  async start({ state = "new", args = [], env: more, wait = true, isLearner = false } = {}) {
-    const { name, port, peerPort, peerUrl, dataDir, kind, options } = this.#config;
+  async start({
+    state = "new",
+    args = [],
+    env: more,
+    wait = true,
+    isLearner = false,
+    kind = this.kind,
+  } = {}) {
+    const { name, port, peerPort, peerUrl, dataDir, options } = this.#config;
     const clientUrl = `http://127.0.0.1:${port}`;
     const words = [
       ...commandOf(kind, options),

@@ -110,6 +110,7 @@ describe("the pods of a StatefulSet", () => {
     await set.loseVolumes(0);
     const started = set.start(0);
     await logs(0, "exists, but no pod leads it");
+    expect((await fetch(`${set.clientUrlOf(0)}/livez`)).status).toBe(200);
     await Promise.all([started, set.start(1, 2)]);
     await hasKey(0);
     expect(await settled(3)).toEqual({ ...voters, "db-0": expect.any(BigInt) });

@@ -1,0 +1,132 @@
+// Holds a member before it has opened its data, or before it has a quorum, and checks how clients
+// fare. test/cluster/starting-member.process.test.ts tries every kind of request.
+
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { connect } from "node:http2";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { connect as connectGrpcJs } from "../../../test/support/etcd-client.mjs";
+import { freePorts } from "../../../test/support/free-ports.mjs";
+import { silentLogger } from "../../base/log/logger.ts";
+import { Client } from "../../client/client.ts";
+import { Portal } from "../../portal.ts";
+import { MessageType } from "../../wire/generated/portal.ts";
+import { buildServerConfig } from "../config/server-config.ts";
+import { MemberGate } from "./member-gate.ts";
+import { plainGet, plainSet, RawPeer } from "./native/testing/raw-peer.ts";
+import { type StartOptions, startServer } from "./start-server.ts";
+import type { Flags } from "./testing/auth-fixture.ts";
+
+/** Starts a member that stays in its start until `hold` releases it, and waits until it is alive. */
+async function startHeld(flags: Flags, hold: StartOptions) {
+  const [port, nativePort, peerPort] = await freePorts(3);
+  const url = `http://127.0.0.1:${port}`;
+  const nativeUrl = `tcp://127.0.0.1:${nativePort}`;
+  const dataDir = mkdtempSync(join(tmpdir(), "portal-gate-"));
+  const all: Flags = {
+    "data-dir": dataDir,
+    "listen-client-urls": url,
+    "advertise-client-urls": url,
+    "listen-native-urls": nativeUrl,
+    "listen-peer-urls": `http://127.0.0.1:${peerPort}`,
+    ...flags,
+  };
+  const { config } = buildServerConfig("portal", new Map(Object.entries(all)) as never);
+  const abort = new AbortController();
+  const started = startServer(config, silentLogger, { ...hold, signal: abort.signal });
+  const closed = started.catch(() => undefined);
+  onTestFinished(async () => {
+    abort.abort();
+    await (await closed)?.close();
+    rmSync(dataDir, { recursive: true });
+  });
+  const status = async (path: string) => (await fetch(url + path)).status;
+  await expect.poll(() => status("/livez")).toBe(200);
+  return { url, nativeUrl, status, started, abort };
+}
+
+/** Holds the start once the replica is open. */
+function holdOpened() {
+  let release = () => {};
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const peerExtension = {
+    path: "/unused",
+    answer: () => Promise.reject(),
+    onOpened: () => released,
+  };
+  return { peerExtension, release };
+}
+
+test("is alive and not ready during discovery, also over HTTP/2", async () => {
+  const flags = { "discovery-token": "t", "discovery-endpoints": "http://127.0.0.1:1" };
+  let fail = (_error: Error) => {};
+  const registry = new Promise<never>((_, reject) => {
+    fail = reject;
+  });
+  const { url, status, started } = await startHeld(flags, { openRegistry: () => registry });
+  const paths = ["/health?serializable=true", "/readyz", "/readyz/non_learner", "/health"];
+  expect(await Promise.all(paths.map(status))).toEqual([200, 503, 503, 503]);
+  const session = connect(url).on("error", () => {});
+  const [headers] = await once(session.request({ ":path": "/livez" }), "response");
+  expect(headers[":status"]).toBe(200);
+  session.destroy();
+  fail(new Error("no registry"));
+  await expect(started).rejects.toThrow("no registry");
+  await expect(status("/livez")).rejects.toThrow();
+});
+
+test.each(["0", "1"])(
+  "serves early clients once it has started (%s I/O threads)",
+  async (threads) => {
+    const { release, ...hold } = holdOpened();
+    const flags = { "election-timeout": "50000", "io-threads": threads };
+    const { url, nativeUrl, status } = await startHeld(flags, hold);
+    const grpcJs = connectGrpcJs(url.replace("http://", ""));
+    onTestFinished(() => grpcJs.close());
+    await using client = new Client({ endpoints: [url], timeoutMs: Number.POSITIVE_INFINITY });
+    const native = await RawPeer.connect(nativeUrl);
+    onTestFinished(() => native.destroy());
+    native.send(plainSet("native", "1"), plainGet("native"));
+    let answered = 0;
+    const requests = [
+      grpcJs.call("put", { key: Buffer.from("grpc-js") }),
+      client.put("client", "1"),
+      fetch(`${url}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}' }).then(({ ok }) => ok),
+      native.take(2).then((frames) => frames.at(-1)?.type === MessageType.MsgGetRsp),
+    ].map((request) => request.finally(() => answered++));
+    for (let i = 0; i < 10; i++) expect(await status("/readyz")).toBe(503);
+    expect(answered).toBe(0);
+    release();
+    for (const result of await Promise.all(requests)) expect(result).toBeTruthy();
+  },
+);
+
+test("a client writes to its next endpoint while the first one is starting", async () => {
+  const { url } = await startHeld({}, holdOpened());
+  await using other = await Portal.start({ memory: true });
+  await using client = new Client({ endpoints: [url, ...other.endpoints], timeoutMs: 60_000 });
+  await client.put("key", "1");
+  expect((await other.client.get("key"))?.version).toBe(1);
+});
+
+test("limits the waiting requests, and refuses them when their client leaves or the start fails", () => {
+  const gate = new MemberGate();
+  const decisions: string[] = [];
+  const send = (name: string, signal = new AbortController().signal) =>
+    gate.admit("other", { bytes: 12 << 20, signal }, (isServed) =>
+      decisions.push(`${name} ${isServed}`),
+    );
+  const leaving = new AbortController();
+  send("a", leaving.signal);
+  send("b");
+  send("c");
+  leaving.abort();
+  send("d");
+  expect(decisions).toEqual(["c false", "a false"]);
+  gate.onClosing();
+  expect(decisions.slice(2)).toEqual(["b false", "d false"]);
+});

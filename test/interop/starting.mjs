@@ -1,0 +1,42 @@
+// Compares what Portal and etcd answer while they start, for every method, gateway route and HTTP
+// endpoint. Prints "N passed, N failed".
+
+import assert from "node:assert/strict";
+import { createChecks } from "../support/checks.mjs";
+import { withheld } from "../support/probe-member.mjs";
+import { runScenario, scenarios } from "../support/starting-member.mjs";
+import { binary } from "./binaries.mjs";
+
+const checks = createChecks("starting");
+const tools = { etcdBinary: binary("etcd"), etcdutl: binary("etcdutl") };
+
+/** Portal's outcomes where it differs on purpose. */
+const differences = [
+  // etcd does not attend to its client port before it is ready.
+  [/^client \/(livez|health\?serializable=true|metrics)( |$)/, "HTTP 200"],
+  // etcd checks a forwarded promotion against the users that it has so far.
+  [/^peer /, withheld],
+  [/^native /, withheld],
+];
+
+for (const name of Object.keys(scenarios)) {
+  await checks.check(
+    `answers as etcd does during ${name}`,
+    async () => {
+      const [etcd, portal] = await Promise.all(
+        ["etcd", "portal"].map((kind) => runScenario(name, { kind, ...tools })),
+      );
+      const expected = Object.keys(portal.held).map((probe) => [
+        probe,
+        differences.find(([pattern]) => pattern.test(probe))?.[1] ?? etcd.held[probe],
+      ]);
+      assert.deepEqual(portal.held, Object.fromEntries(expected));
+      assert.equal(portal.watched.cancelReason, etcd.watched.cancelReason);
+      const calls = ({ serving }) =>
+        Object.entries(serving).filter(([probe]) => /^(grpc|gateway) /.test(probe));
+      assert.deepEqual(Object.fromEntries(calls(portal)), Object.fromEntries(calls(etcd)));
+    },
+    180_000,
+  );
+}
+checks.finish();
