@@ -5,6 +5,7 @@ import { afterEach, expect, test } from "vitest";
 import { silentLogger } from "../src/base/log/logger.ts";
 import { Client } from "../src/client/client.ts";
 import { prefix } from "../src/index.ts";
+import { ManualClock } from "../src/io/testing/manual-clock.ts";
 import { Portal } from "../src/portal.ts";
 import { Channel } from "../src/rpc/grpc/client/channel.ts";
 import { GrpcServer } from "../src/rpc/grpc/server/server.ts";
@@ -22,6 +23,7 @@ afterEach(async () => {
 async function start(options: Partial<GrpcProxyOptions> = {}) {
   const portal = await Portal.start({ memory: true });
   cleanups.push(() => portal.close());
+  const cacheClock = new ManualClock();
   const proxy = new GrpcProxy(
     {
       listen: { host: "127.0.0.1", port: 0 },
@@ -43,6 +45,7 @@ async function start(options: Partial<GrpcProxyOptions> = {}) {
       ...options,
     },
     silentLogger,
+    cacheClock,
   );
   await proxy.open();
   cleanups.push(() => proxy.close());
@@ -57,7 +60,7 @@ async function start(options: Partial<GrpcProxyOptions> = {}) {
     const page = await (await fetch(`${url}/proxy/metrics`)).text();
     return Number(new RegExp(`^etcd_grpc_proxy_${name} (\\S+)$`, "m").exec(page)?.[1]);
   };
-  return { portal, url, clientOf, metric };
+  return { portal, url, clientOf, metric, cacheClock };
 }
 
 test("caches serializable reads until it forwards a write to the key", async () => {
@@ -71,6 +74,36 @@ test("caches serializable reads until it forwards a write to the key", async () 
   expect((await client.get("k"))?.text).toBe("2");
   await client.put("k", "3");
   expect((await client.get("k", { serializable: true }))?.text).toBe("3");
+});
+
+test("ends shared watches and cached reads when their credentials lose access", async () => {
+  const { portal, clientOf, cacheClock } = await start();
+  const anonymous = clientOf();
+  await anonymous.put("k", "1");
+  await anonymous.get("k");
+  const eve = clientOf("eve");
+  const [first, second, kept] = [anonymous.watch("k"), clientOf().watch("k"), eve.watch("k")];
+  await Promise.all([first.ready, second.ready, kept.ready]);
+  const { auth } = portal.client;
+  for (const name of ["root", "eve"]) {
+    await auth.userAdd(name, { password: name });
+    await auth.userGrantRole(name, "root");
+  }
+  await auth.enable();
+  const root = clientOf("root");
+  await root.put("other", "1");
+  cacheClock.advance(1000);
+  await expect(anonymous.get("k", { serializable: true })).rejects.toThrow("user name is empty");
+  await root.put("k", "2");
+  const next = (watcher: typeof kept) => watcher[Symbol.asyncIterator]().next();
+  for (const watcher of [first, second])
+    await expect(next(watcher)).rejects.toThrow("user name is empty");
+  // A client with a password logs in and misses nothing.
+  const events = kept[Symbol.asyncIterator]();
+  expect((await events.next()).value?.kv.text).toBe("2");
+  await root.auth.userRevokeRole("eve", "root");
+  await root.put("k", "3");
+  await expect(events.next()).rejects.toThrow("permission denied");
 });
 
 test("coalesces watches of one range into one upstream watch, and delivers every event to each", async () => {

@@ -51,6 +51,7 @@ export class AuthStore {
   onChanged: ((change: AuthChange) => void) | undefined;
   /** Called on every member when it applies the entry that assigns a simple token to a user. */
   onTokenAssigned: ((user: string, token: string) => void) | undefined;
+  readonly #subscribers = new Set<() => void>();
   readonly #rows: AuthRows;
   readonly #users = new Map<string, AuthUser>();
   readonly #roles = new Map<string, AuthRole>();
@@ -79,7 +80,16 @@ export class AuthStore {
   /** Replaces the whole state with that of another database, such as a received snapshot. */
   adopt(tables: AuthTables): void {
     this.#load(tables);
-    this.onChanged?.({ type: "adopted" });
+    this.changed({ type: "adopted" });
+  }
+
+  /**
+   * Calls `listener` after each change, until the returned function is called. It runs after
+   * `onChanged` and before the next entry is applied.
+   */
+  subscribe(listener: () => void): () => void {
+    this.#subscribers.add(listener);
+    return () => void this.#subscribers.delete(listener);
   }
 
   get enabled(): boolean {
@@ -267,12 +277,13 @@ export class AuthStore {
   }
 
   /**
-   * Invalidates cached permissions and notifies the listener. Call this when a command has finished
+   * Invalidates cached permissions and notifies the listeners. Call this when a command has finished
    * its changes.
    */
   changed(change: AuthChange): void {
     this.#invalidatePermissions();
     this.onChanged?.(change);
+    for (const listener of this.#subscribers) listener();
   }
 
   #checkRange(

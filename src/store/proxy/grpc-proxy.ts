@@ -66,7 +66,7 @@ export class GrpcProxy {
   readonly #clock: Clock = systemClock;
   readonly #upstream: Upstream;
   readonly #self: Upstream | undefined;
-  readonly #cache = new RangeCache();
+  readonly #cache: RangeCache;
   readonly #watches: WatchProxy;
   readonly #cluster: ClusterProxy;
   readonly #server: GrpcServer;
@@ -76,7 +76,8 @@ export class GrpcProxy {
   #certificates: FileReloader<ServerTls> | undefined;
 
   /** Throws a `StatusError` if an endpoint is malformed. */
-  constructor(options: GrpcProxyOptions, log: Logger) {
+  constructor(options: GrpcProxyOptions, log: Logger, cacheClock: Clock = systemClock) {
+    this.#cache = new RangeCache(undefined, cacheClock);
     this.#options = options;
     this.#log = log;
     this.#tls = options.tls;

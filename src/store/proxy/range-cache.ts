@@ -1,8 +1,10 @@
 // The proxy's LRU cache of range responses for serializable reads, limited in entries and in bytes.
 // An entry is invalidated when this proxy forwards a write to its range. Writes that bypass the
-// proxy are not noticed, which is acceptable because serializable reads may be stale.
+// proxy are not noticed, which is acceptable because serializable reads may be stale. The proxy
+// does not notice a revoked permission either, so an entry expires soon after the cluster allowed it.
 
 import { latin1 } from "../../base/bytes.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 
 interface Entry {
   readonly id: string;
@@ -11,6 +13,7 @@ interface Entry {
   readonly end: string;
   readonly revision: number;
   readonly answer: Uint8Array;
+  readonly expiresMs: number;
 }
 
 export interface CachedRange {
@@ -26,13 +29,16 @@ export interface CachedRange {
 export interface PendingRead {
   readonly key: string;
   readonly end: string;
+  readonly startedMs: number;
   isStale: boolean;
 }
 
 const maxEntries = 2048;
+const maxAgeMs = 1000;
 
 export class RangeCache {
   readonly #maxBytes: number;
+  readonly #clock: Clock;
   /** All entries, least recently used first. */
   readonly #entries = new Map<string, Entry>();
   /**
@@ -47,7 +53,8 @@ export class RangeCache {
   hits = 0;
   misses = 0;
 
-  constructor(maxBytes = 64 * 1024 * 1024) {
+  constructor(maxBytes = 64 * 1024 * 1024, clock: Clock = systemClock) {
+    this.#clock = clock;
     this.#maxBytes = maxBytes;
   }
 
@@ -61,7 +68,8 @@ export class RangeCache {
       return "compacted";
     }
     const entry = this.#entries.get(id);
-    if (entry === undefined) {
+    if (entry === undefined || entry.expiresMs <= this.#clock.now()) {
+      if (entry !== undefined) this.#remove(entry);
       this.misses += 1;
       return undefined;
     }
@@ -73,7 +81,8 @@ export class RangeCache {
 
   /** Registers a read before it is sent to the cluster. Call `keep` or `drop` when it finishes. */
   beginRead(key: Uint8Array, rangeEnd: Uint8Array): PendingRead {
-    const read = { key: latin1(key), end: latin1(rangeEnd), isStale: false };
+    const startedMs = this.#clock.now();
+    const read = { key: latin1(key), end: latin1(rangeEnd), startedMs, isStale: false };
     this.#reads.add(read);
     return read;
   }
@@ -88,7 +97,8 @@ export class RangeCache {
     if (isOld || answer.length > this.#maxBytes / 16) return;
     const former = this.#entries.get(id);
     if (former !== undefined) this.#remove(former);
-    const entry = { id, key: latin1(key), end: latin1(rangeEnd), revision, answer };
+    const expiresMs = read.startedMs + maxAgeMs;
+    const entry = { id, key: latin1(key), end: latin1(rangeEnd), revision, answer, expiresMs };
     this.#entries.set(id, entry);
     this.#bytes += bytesOf(entry);
     if (revision === 0) this.#index(entry);

@@ -117,8 +117,8 @@ export function memberServices(
   grpc.addService(MaintenanceDefinition, new MaintenanceService(replica, log));
   grpc.addService(ClusterDefinition, new ClusterService(replica, callers));
   grpc.addService(AuthDefinition, auth.service);
-  grpc.addService(LockDefinition, new LockService(grpc));
-  grpc.addService(ElectionDefinition, new ElectionService(grpc));
+  grpc.addService(LockDefinition, new LockService(grpc, callers));
+  grpc.addService(ElectionDefinition, new ElectionService(grpc, callers));
   const health = new HealthService();
   health.register(grpc);
   const registry = memberRegistry(replica, grpc, watch, times);

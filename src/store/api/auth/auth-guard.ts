@@ -1,8 +1,10 @@
 // The interceptor that enforces each method's `auth` rule from rpc-methods.ts. If a call's token
-// cannot be validated yet, the call is held until it can. Permissions on keys are not checked here:
-// the handler or the apply step checks them. Registering a method that has no rule throws.
+// cannot be validated yet, the call is held until it can. A stream ends when it no longer meets
+// its rule. Permissions on keys are not checked here: the handler or the apply step checks them.
+// Registering a method that has no rule throws.
 
 import { statusOfError } from "../../../rpc/grpc/rpc-error.ts";
+import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type {
   MethodInfo,
   RawStreamCall,
@@ -14,6 +16,7 @@ import type {
   ServerInterceptor,
 } from "../../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
+import type { EtcdError } from "../../../wire/errors.ts";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmRequest,
@@ -48,6 +51,10 @@ export class AuthGuard implements ServerInterceptor {
     if (rule === "none") return opener;
     const open: RawStreamOpener = (call) => {
       this.#check(rule, call, noBytes, 0, 0);
+      if (rule !== "handler" && call instanceof ServerCallBase) {
+        const end = ({ code, message }: EtcdError) => call.failCall(code, message);
+        call.observe({ onEnd: this.#callers.monitor(call, rule !== "user", end) });
+      }
       return opener(call);
     };
     return (call) => {

@@ -3,7 +3,15 @@
 //
 // This runs for every request. It costs one boolean check while authentication is disabled, and one
 // identity comparison when consecutive calls share a header list.
+//
+// A stream has the permissions that its user has now, not those from when it was opened. Whatever
+// sends data without a further request subscribes to the auth store and repeats its check at each
+// change. That happens synchronously while the entry or snapshot is applied, so nothing that was
+// written later can be sent first. The check asks whether the login still stands, and not whether
+// the token would be accepted for a new call. Otherwise every expiry would end a stream, and with
+// JWTs so would every change to any user. etcd checks a watch only when it is created.
 
+import { randomUUID } from "node:crypto";
 import { StatusError } from "../../../base/status.ts";
 import type { Peer, ServerCall } from "../../../rpc/grpc/types.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
@@ -47,12 +55,17 @@ export interface CallerSource {
 }
 
 /**
- * The user of an open stream. The stream survives the expiry of its token, but not the token's
- * revocation.
+ * The user of an open stream. Once the stream's token has been accepted, the stream keeps that user
+ * until the user is deleted or the password changes.
  */
 export interface StreamCaller {
   /** Returns the stream's user, or throws like `CallerSource.requireUser`. */
   requireUser(): AuthInfo | undefined;
+}
+
+/** A token for in-process calls. It is valid until it is disposed of, and must never be sent out. */
+export interface Delegation extends Disposable {
+  readonly token: string;
 }
 
 export interface CallersDependencies {
@@ -82,6 +95,7 @@ export class Callers implements CallerSource {
   // list is cheaper than caching many.
   #lastHeaders: HeaderList = [];
   #last: Credentials = { token: undefined, isThroughGateway: false, holder: undefined };
+  readonly #delegations = new Map<string, TokenHolder>();
   readonly #certificates = new WeakMap<Peer, AuthInfo>();
 
   constructor(dependencies: CallersDependencies) {
@@ -115,16 +129,65 @@ export class Callers implements CallerSource {
   }
 
   stream(call: Call): StreamCaller {
-    let holder: TokenHolder | undefined;
+    const auth = this.#auth;
+    let login: { info: AuthInfo; passwordHash: string; holder: TokenHolder } | undefined;
     const requireUser = (): AuthInfo | undefined => {
-      if (!this.#auth.enabled) return undefined;
-      const before = holder?.useExpired(this.#auth);
-      if (before !== undefined) return before;
-      const info = this.requireUser(call);
-      holder = this.#credentialsOf(call.headers).holder;
+      if (!auth.enabled) return undefined;
+      if (login && auth.user(login.info.user)?.passwordHash === login.passwordHash) {
+        // This extends the lifetime of a simple token.
+        login.holder.use(auth);
+        if (login.info.revision !== auth.revision) login.info = auth.infoOf(login.info.user);
+        return login.info;
+      }
+      // A JWT can be newer than this member's state, and is then valid despite a changed password.
+      const info = this.requireUser(call) as AuthInfo;
+      const isCurrent = info.revision >= auth.revision;
+      if (login && !isCurrent) throw new CallerRefusedError(EtcdErrors.invalidAuthToken);
+      const { holder } = this.#credentialsOf(call.headers);
+      const passwordHash = auth.user(info.user)?.passwordHash;
+      if (holder && isCurrent && passwordHash !== undefined) login = { info, passwordHash, holder };
       return info;
     };
     return { requireUser };
+  }
+
+  /**
+   * Calls `onRefused` when a change of users or roles takes the root role from the user of an open
+   * stream, or only its login if `needsRoot` is false. Returns a function that ends the monitoring.
+   */
+  monitor(call: Call, needsRoot: boolean, onRefused: (error: EtcdError) => void): () => void {
+    const caller = this.stream(call);
+    caller.requireUser();
+    return this.#auth.subscribe(() => {
+      const info = userOrRefusal(caller);
+      if (info instanceof CallerRefusedError) return onRefused(info);
+      const refusal = needsRoot ? this.#auth.checkAdmin(info) : undefined;
+      if (refusal) onRefused(refusal);
+    });
+  }
+
+  /**
+   * Returns a token for the inner calls of a long call, which identifies its user as `stream` does.
+   * Returns undefined if the call has no valid token.
+   */
+  delegate(call: Call): Delegation | undefined {
+    const caller = this.stream(call);
+    const use = () => {
+      const info = userOrRefusal(caller);
+      return info instanceof CallerRefusedError ? undefined : info;
+    };
+    return tokenOf(call.headers) !== undefined && use() ? this.#delegateTo({ use }) : undefined;
+  }
+
+  /** Returns a token with which the member acts on its own behalf, with the root role. */
+  delegateRoot(): Delegation {
+    return this.#delegateTo({ use: (auth) => auth.rootInfo });
+  }
+
+  #delegateTo(holder: TokenHolder): Delegation {
+    const token = randomUUID();
+    this.#delegations.set(token, holder);
+    return { token, [Symbol.dispose]: () => void this.#delegations.delete(token) };
   }
 
   /** Returns true if the call's token is not known to this member yet but may soon prove valid. */
@@ -158,7 +221,7 @@ export class Callers implements CallerSource {
   }
 
   #ofToken(credentials: Credentials, token: string): AuthInfo {
-    const holder = this.#dependencies.tokens.find(token);
+    const holder = this.#delegations.get(token) ?? this.#dependencies.tokens.find(token);
     const info = holder?.use(this.#auth);
     if (info === undefined) {
       this.#dependencies.onInvalidToken?.(fingerprintOf(token));
@@ -176,6 +239,16 @@ export class Callers implements CallerSource {
     const info = this.#auth.infoOf(name);
     this.#certificates.set(peer, info);
     return info;
+  }
+}
+
+/** Works like `requireUser`, but returns a refusal instead of throwing it. */
+export function userOrRefusal(caller: StreamCaller): AuthInfo | CallerRefusedError | undefined {
+  try {
+    return caller.requireUser();
+  } catch (error) {
+    if (error instanceof CallerRefusedError) return error;
+    throw error;
   }
 }
 

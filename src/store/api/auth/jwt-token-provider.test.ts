@@ -38,7 +38,6 @@ test("verifies a token once, accepts it until it expires and keeps its revision"
   expect(holder?.use(auth)).toBe(info);
   clock.advance(1);
   expect(holder?.use(auth)).toBeUndefined();
-  expect(holder?.useExpired(auth)).toBe(info);
   expect(world().kind.isUndecided("a.b.c")).toBe(false);
 });
 

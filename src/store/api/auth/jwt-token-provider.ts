@@ -37,14 +37,6 @@ class JwtToken implements TokenHolder {
   use(): AuthInfo | undefined {
     return this.#clock.wallNow() < this.#expiresWallMs ? this.#info : undefined;
   }
-
-  /**
-   * Returns the identity with the token's own auth revision, so any later change of users or roles
-   * still invalidates it.
-   */
-  useExpired(): AuthInfo {
-    return this.#info;
-  }
 }
 
 export class JwtTokenProvider implements TokenProvider {

@@ -43,28 +43,3 @@ test("returns the same AuthInfo object until the auth store changes", () => {
   auth.bumpRevision();
   expect(token?.use(auth)?.revision).toBe(auth.revision);
 });
-
-test("useExpired accepts an expired token until the password changes, and never a revoked one", () => {
-  const auth = new AuthStore({ stage: () => {} });
-  const alice = {
-    name: "alice",
-    passwordHash: "h",
-    roles: [],
-    noPassword: false,
-    hasOptions: true,
-  };
-  auth.putUser(alice);
-  const tokens = new SimpleTokens(limits);
-  tokens.assign("old", "alice", "h", 0);
-  tokens.assign("revoked", "alice", "h", 10_000);
-  const [old, revoked] = [tokens.find("old"), tokens.find("revoked")];
-  tokens.sweep(5000);
-  tokens.revokeUser("alice");
-  expect(old?.use(auth)).toBeUndefined();
-  expect(old?.useExpired(auth)?.user).toBe("alice");
-  expect(revoked?.useExpired(auth)).toBeUndefined();
-  auth.putUser({ ...alice, passwordHash: "other" });
-  expect(old?.useExpired(auth)).toBeUndefined();
-  auth.deleteUser("alice");
-  expect(old?.useExpired(auth)).toBeUndefined();
-});

@@ -16,8 +16,6 @@ export class SimpleToken implements TokenHolder {
   /** The user's password hash when the token was issued. */
   readonly passwordHash: string;
   isDropped = false;
-  /** Whether the token was revoked, as opposed to expired or evicted. */
-  isRevoked = false;
   /** Whether the token has been used since the last sweep. */
   wasUsed = false;
   expiresMs: number;
@@ -33,18 +31,6 @@ export class SimpleToken implements TokenHolder {
   use(auth: AuthStore): AuthInfo | undefined {
     if (this.isDropped) return undefined;
     this.wasUsed = true;
-    return this.#infoNow(auth);
-  }
-
-  useExpired(auth: AuthStore): AuthInfo | undefined {
-    if (!this.isDropped) return this.use(auth);
-    // Revocation does not reach a token that was already dropped, so check its user here.
-    const user = auth.user(this.user);
-    if (this.isRevoked || user?.passwordHash !== this.passwordHash) return undefined;
-    return this.#infoNow(auth);
-  }
-
-  #infoNow(auth: AuthStore): AuthInfo {
     if (this.#info?.revision !== auth.revision) this.#info = auth.infoOf(this.user);
     return this.#info as AuthInfo;
   }
@@ -101,11 +87,11 @@ export class SimpleTokens {
   }
 
   revokeUser(user: string): void {
-    for (const token of this.#byUser.get(user) ?? []) this.#revoke(token);
+    for (const token of this.#byUser.get(user) ?? []) this.#drop(token);
   }
 
   revokeWhere(shouldRevoke: (token: SimpleToken) => boolean): void {
-    for (const token of this.#tokens.values()) if (shouldRevoke(token)) this.#revoke(token);
+    for (const token of this.#tokens.values()) if (shouldRevoke(token)) this.#drop(token);
   }
 
   #evictOne(user: string): void {
@@ -113,11 +99,6 @@ export class SimpleTokens {
     const hasMany = own !== undefined && own.size > this.#options.manyPerUser;
     const [oldest] = hasMany ? own : this.#tokens.values();
     this.#drop(oldest);
-  }
-
-  #revoke(token: SimpleToken): void {
-    token.isRevoked = true;
-    this.#drop(token);
   }
 
   #drop(token: SimpleToken | undefined): void {

@@ -11,11 +11,6 @@ export interface TokenHolder {
    * until the auth state changes.
    */
   use(auth: AuthStore): AuthInfo | undefined;
-  /**
-   * Works like `use`, but accepts an expired token. Returns undefined only if the token was
-   * revoked.
-   */
-  useExpired(auth: AuthStore): AuthInfo | undefined;
 }
 
 /** Returns a short hash that identifies a token in logs without disclosing it. */

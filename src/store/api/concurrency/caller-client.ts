@@ -52,17 +52,18 @@ export class CallerClient implements QueueStore {
 
   /**
    * Creates a client that acts on behalf of `call`. Inner calls are cancelled by `signal`, which
-   * defaults to the outer call's signal.
+   * defaults to the outer call's signal. A `token` replaces the outer call's credentials.
    */
   constructor(
     server: LocalServer,
     call: CallContext,
-    signal: AbortSignal | undefined = call.signal,
+    { signal = call.signal, token }: { signal?: AbortSignal; token?: string | undefined } = {},
   ) {
     const { address, secure, certificate } = call.peer;
     this.#server = server;
     this.#session = new LocalSession(address, secure, certificate as PeerCertificate | undefined);
-    const metadata: string[] = [];
+    // The first token in the metadata takes precedence.
+    const metadata: string[] = token === undefined ? [] : ["token", token];
     for (const [name, value] of call.metadata) {
       if (inheritedMetadata.has(name) && typeof value === "string") metadata.push(name, value);
     }

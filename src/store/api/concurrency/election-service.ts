@@ -4,11 +4,13 @@
 
 import { StatusError } from "../../../base/status.ts";
 import { type Contender, KeyQueue, leave, proclaim } from "../../../client/key-queue/key-queue.ts";
+import type { CallContext } from "../../../rpc/grpc/types.ts";
 import type {
   ElectionDefinition,
   LeaderKey,
   LeaderResponse,
 } from "../../../wire/generated/election.ts";
+import type { Callers } from "../auth/callers.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 import { CallerClient, type LocalServer, unknownError } from "./caller-client.ts";
 import { leaseOrNew, waitInQueue } from "./wait-in-queue.ts";
@@ -17,13 +19,15 @@ type Handlers = TypedHandlers<typeof ElectionDefinition>;
 
 export class ElectionService implements Handlers {
   readonly #server: LocalServer;
+  readonly #callers: Callers;
 
-  constructor(server: LocalServer) {
+  constructor(server: LocalServer, callers: Callers) {
     this.#server = server;
+    this.#callers = callers;
   }
 
   readonly campaign: Handlers["campaign"] = async (request, call) => {
-    const { contender, header } = await waitInQueue(this.#server, call, request);
+    const { contender, header } = await waitInQueue(this.#server, this.#callers, call, request);
     if (header === undefined) throw notLeader();
     const { key, revision: rev, lease } = contender;
     return { header: contender.header, leader: { name: request.name, key, rev, lease } };
@@ -51,18 +55,17 @@ export class ElectionService implements Handlers {
     return leader;
   };
 
-  readonly observe: Handlers["observe"] = ({ name }, call) =>
-    untilFailure(new KeyQueue(name, new CallerClient(this.#server, call)).observe());
-}
+  readonly observe: Handlers["observe"] = ({ name }, call) => this.#observe(name, call);
 
-/** Yields the leaders and ends without an error when observing the election fails. */
-async function* untilFailure(
-  leaders: AsyncIterable<LeaderResponse>,
-): AsyncGenerator<LeaderResponse> {
-  try {
-    yield* leaders;
-  } catch (error) {
-    if (!(error instanceof StatusError)) throw error;
+  /** Yields the leaders. As in etcd, it ends without an error when observing the election fails. */
+  async *#observe(name: Uint8Array, call: CallContext): AsyncGenerator<LeaderResponse> {
+    using delegation = this.#callers.delegate(call);
+    const client = new CallerClient(this.#server, call, { token: delegation?.token });
+    try {
+      yield* new KeyQueue(name, client).observe();
+    } catch (error) {
+      if (!(error instanceof StatusError)) throw error;
+    }
   }
 }
 

@@ -3,6 +3,7 @@
 // deleted.
 
 import type { LockDefinition } from "../../../wire/generated/lock.ts";
+import type { Callers } from "../auth/callers.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 import { CallerClient, headerOf, type LocalServer, unknownError } from "./caller-client.ts";
 import { waitInQueue } from "./wait-in-queue.ts";
@@ -11,13 +12,15 @@ type Handlers = TypedHandlers<typeof LockDefinition>;
 
 export class LockService implements Handlers {
   readonly #server: LocalServer;
+  readonly #callers: Callers;
 
-  constructor(server: LocalServer) {
+  constructor(server: LocalServer, callers: Callers) {
     this.#server = server;
+    this.#callers = callers;
   }
 
   readonly lock: Handlers["lock"] = async (request, call) => {
-    const { contender, header } = await waitInQueue(this.#server, call, request);
+    const { contender, header } = await waitInQueue(this.#server, this.#callers, call, request);
     if (header === undefined) throw unknownError("mutex: session is expired");
     return { header, key: contender.key };
   };

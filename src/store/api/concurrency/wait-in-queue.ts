@@ -9,6 +9,7 @@ import {
 } from "../../../client/key-queue/key-queue.ts";
 import type { CallContext } from "../../../rpc/grpc/types.ts";
 import type { ResponseHeader } from "../../../wire/generated/rpc.ts";
+import type { Callers } from "../auth/callers.ts";
 import { CallerClient, type LocalServer } from "./caller-client.ts";
 
 /**
@@ -17,6 +18,7 @@ import { CallerClient, type LocalServer } from "./caller-client.ts";
  */
 export async function waitInQueue(
   server: LocalServer,
+  callers: Callers,
   call: CallContext,
   {
     name,
@@ -24,10 +26,13 @@ export async function waitInQueue(
     value,
   }: { readonly name: Uint8Array; readonly lease: bigint; readonly value?: Uint8Array },
 ): Promise<{ readonly contender: EnteredContender; readonly header: ResponseHeader | undefined }> {
-  const client = new CallerClient(server, call);
+  using delegation = callers.delegate(call);
+  const token = delegation?.token;
+  const client = new CallerClient(server, call, { token });
   // This client ignores cancellation. Otherwise a key could be created without this function
   // learning of it, and it would not be deleted.
-  const detached = new CallerClient(server, call, new AbortController().signal);
+  const { signal } = new AbortController();
+  const detached = new CallerClient(server, call, { signal, token });
   const contender = await new KeyQueue(name, detached).enter(
     await leaseOrNew(client, lease),
     value,
@@ -36,7 +41,11 @@ export async function waitInQueue(
     if (contender.isNew) client.throwIfCancelled();
     return { contender, header: await new KeyQueue(name, client).untilFirst(contender) };
   } catch (error) {
-    await leave(detached, contender).catch(() => undefined);
+    // The caller may have lost the permission to delete the key that this call created, and that
+    // key would block the queue.
+    using root = contender.isNew ? callers.delegateRoot() : undefined;
+    const cleaner = root ? new CallerClient(server, call, { signal, token: root.token }) : detached;
+    await leave(cleaner, contender).catch(() => undefined);
     throw error;
   }
 }

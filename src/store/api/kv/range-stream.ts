@@ -18,7 +18,7 @@ import {
 import { rangeErrorOf, rangeOptionsOf } from "../../member/apply/range-options.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
-import { type CallerSource, refuseStale } from "../auth/callers.ts";
+import type { CallerSource } from "../auth/callers.ts";
 import type { FairTaskQueue } from "../limits/fair-task-queue.ts";
 import { checkRange } from "./txn-check.ts";
 
@@ -95,15 +95,16 @@ export class RangeStream implements RawStreamHandler {
     checkRequest(request);
     if (!request.serializable) await this.#replica.readIndexAsync();
     const { auth } = this.#replica;
-    const principal = this.#callers.of(this.#call);
-    const refusal = auth.checkRange(principal, request.key, request.rangeEnd);
-    if (refusal) throw toStatusError(refusal);
-    await this.#run(request);
-    const stale = refuseStale(auth, principal);
-    if (stale) throw toStatusError(stale);
+    const caller = this.#callers.stream(this.#call);
+    await this.#run(request, () => {
+      const refusal = auth.checkRange(caller.requireUser(), request.key, request.rangeEnd);
+      if (refusal) throw toStatusError(refusal);
+    });
   }
 
-  async #run(request: RangeRequest): Promise<void> {
+  /** Calls `authorize` before each step, because permissions can change between two steps. */
+  async #run(request: RangeRequest, authorize: () => void): Promise<void> {
+    authorize();
     const { store } = this.#replica;
     const revision = store.currentRevision;
     const scan = store.scan(rangeOptionsOf(request));
@@ -115,6 +116,7 @@ export class RangeStream implements RawStreamHandler {
       const load = store.prefetcher.takePending();
       if (this.#isFull) await this.#drained();
       await new Promise<void>((resolve) => this.#turns.addAfter(load, resolve));
+      authorize();
     }
   }
 

@@ -2,6 +2,7 @@
 // keep them.
 
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
+import type { Watcher } from "../../mvcc/watch/watcher.ts";
 
 const none = Buffer.alloc(0);
 const noPut = 0;
@@ -108,4 +109,22 @@ export class WatchRequestView {
 function readWatchId(reader: FieldReader): WatchId {
   const rounded = reader.int64();
   return Number.isSafeInteger(rounded) ? rounded : reader.int64Big();
+}
+
+/** The lowest key. As a `range_end`, it means that the range has no upper bound. */
+export const zeroByte: Buffer = Buffer.alloc(1);
+
+/**
+ * Converts a request's `range_end` for the hub. An empty value (one key) becomes undefined, and a
+ * single zero byte (no upper bound) becomes an empty buffer.
+ */
+export function rangeEndOf(rangeEnd: Buffer): Buffer | undefined {
+  if (rangeEnd.length === 0) return undefined;
+  return rangeEnd.length === 1 && rangeEnd[0] === 0 ? Buffer.alloc(0) : rangeEnd;
+}
+
+/** Returns the `key` and `range_end` of the request that created a watcher. */
+export function requestedRangeOf({ group }: Watcher): [key: Buffer, rangeEnd: Buffer] {
+  const { start, end = "" } = group.range;
+  return [Buffer.from(start, "latin1"), end === null ? zeroByte : Buffer.from(end, "latin1")];
 }

@@ -10,7 +10,12 @@ import { WatchDefinition } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import { CallerRefusedError, type CallerSource, type StreamCaller } from "../auth/callers.ts";
+import {
+  CallerRefusedError,
+  type CallerSource,
+  type StreamCaller,
+  userOrRefusal,
+} from "../auth/callers.ts";
 import { TurnQuota } from "../limits/turn-quota.ts";
 import { addRawService } from "../service-handlers.ts";
 import { OutputPool } from "./output-pool.ts";
@@ -79,6 +84,7 @@ export class WatchService {
   readonly #streams = new Map<WatchStream, ProgressTicker>();
   readonly #withOutput: WatchStream[] = [];
   readonly #wantProgress = new Set<WatchStream>();
+  readonly #unsubscribe: () => void;
   #openedStreams = 0;
   #header: Buffer | undefined;
   #headerRevision = -1;
@@ -101,6 +107,9 @@ export class WatchService {
       dependencies.replica.clusterId,
       dependencies.replica.memberId,
     );
+    this.#unsubscribe = dependencies.replica.auth.subscribe(() => {
+      if (this.isAuthEnabled) for (const stream of this.#streams.keys()) stream.reauthorize();
+    });
   }
 
   register(server: GrpcServer): void {
@@ -145,12 +154,9 @@ export class WatchService {
    * allowed.
    */
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined {
-    try {
-      return this.#dependencies.replica.auth.checkRange(caller.requireUser(), key, rangeEnd);
-    } catch (error) {
-      if (error instanceof CallerRefusedError) return error;
-      throw error;
-    }
+    const user = userOrRefusal(caller);
+    if (user instanceof CallerRefusedError) return user;
+    return this.#dependencies.replica.auth.checkRange(user, key, rangeEnd);
   }
 
   /** Maximum buffered output of one stream, in bytes. It shrinks as the number of streams grows. */
@@ -161,6 +167,7 @@ export class WatchService {
 
   /** Ends every stream. The service cannot be used afterwards. */
   close(): void {
+    this.#unsubscribe();
     for (const stream of [...this.#streams.keys()]) {
       stream.end(EtcdErrors.stopped.code, EtcdErrors.stopped.message);
     }

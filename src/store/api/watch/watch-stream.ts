@@ -17,7 +17,13 @@ import type { TurnQuota } from "../limits/turn-quota.ts";
 import type { OutputPool } from "./output-pool.ts";
 import { encodeIdField, type ResponseLimit, Subscription } from "./subscription.ts";
 import type { UnreadResponses } from "./unread-responses.ts";
-import { type WatchId, WatchRequestView } from "./watch-request.ts";
+import {
+  rangeEndOf,
+  requestedRangeOf,
+  type WatchId,
+  WatchRequestView,
+  zeroByte,
+} from "./watch-request.ts";
 import { type SenderLimits, WatchSender } from "./watch-sender.ts";
 
 /** The watch id of responses that concern no watcher, or every watcher on the stream. */
@@ -207,6 +213,27 @@ export class WatchStream implements RawStreamHandler {
     this.#endIfFinished();
   }
 
+  /**
+   * Cancels the watchers whose keys the user may no longer read. If the credentials themselves are
+   * no longer valid, ends the stream with UNAVAILABLE, on which clients log in again and resume.
+   */
+  reauthorize(): void {
+    // One check is enough for a user who may read every key.
+    if (this.#subscriptions.size === 0 || !this.#refusal(zeroByte, zeroByte)) return;
+    for (const subscription of this.#subscriptions.values()) {
+      const watcher = subscription.watcher as Watcher;
+      const refusal = this.#refusal(...requestedRangeOf(watcher));
+      if (refusal === undefined) continue;
+      // Nothing can follow a part of a revision. The client resumes, and is refused then.
+      if (this.#reservedFor) return this.abort(refusal.message);
+      if (refusal !== EtcdErrors.permissionDenied)
+        return this.end(Status.UNAVAILABLE, refusal.message);
+      watcher.cancel();
+      this.onLost(subscription, 0, watchRefusalText(refusal));
+      this.onCaughtUp();
+    }
+  }
+
   onCaughtUp(): void {
     if (this.#isProgressRequested) this.#service.retryProgress(this);
   }
@@ -330,8 +357,9 @@ export class WatchStream implements RawStreamHandler {
       this.#refuse(EtcdErrors.compacted.message);
       return;
     }
-    const key = request.key.length === 0 ? Buffer.alloc(1) : request.key;
-    if (this.#service.isAuthEnabled && !this.#mayWatch(key, request.rangeEnd)) return;
+    const key = request.key.length === 0 ? zeroByte : request.key;
+    const refusal = this.#service.isAuthEnabled && this.#refusal(key, request.rangeEnd);
+    if (refusal) return this.#refuse(watchRefusalText(refusal));
     const rangeEnd = rangeEndOf(request.rangeEnd);
     if (this.#service.hub.isEmptyRange(key, rangeEnd)) {
       this.#refuse(emptyRange);
@@ -362,12 +390,9 @@ export class WatchStream implements RawStreamHandler {
     if (request.progressNotify) this.#service.scheduleProgress(this);
   }
 
-  /** Returns whether the user may read the keys. If not, sends the refusal. */
-  #mayWatch(key: Buffer, rangeEnd: Buffer): boolean {
+  #refusal(key: Buffer, rangeEnd: Buffer): EtcdError | undefined {
     this.#caller ??= this.#service.callerOf(this.#call);
-    const refusal = this.#service.refusal(this.#caller, key, rangeEnd);
-    if (refusal !== undefined) this.#refuse(watchRefusalText(refusal));
-    return refusal === undefined;
+    return this.#service.refusal(this.#caller, key, rangeEnd);
   }
 
   #takeId(): number {
@@ -472,13 +497,4 @@ const canceledFields = encodeFields({ canceled: true });
 
 function encodeFields(fields: Partial<WatchResponse>): Uint8Array {
   return WatchResponse.encode(WatchResponse.fromPartial(fields)).finish();
-}
-
-/**
- * Converts a request's `range_end` for the hub. An empty value (one key) becomes undefined, and a
- * single zero byte (no upper bound) becomes an empty buffer.
- */
-function rangeEndOf(rangeEnd: Buffer): Buffer | undefined {
-  if (rangeEnd.length === 0) return undefined;
-  return rangeEnd.length === 1 && rangeEnd[0] === 0 ? empty : rangeEnd;
 }

@@ -1,4 +1,4 @@
-// Test helpers: an in-memory member with authentication, and clients that call it with arbitrary
+// Test helpers: a member with authentication, and clients that call it with arbitrary
 // credentials.
 
 import { createLogger } from "../../../base/log/logger.ts";
@@ -109,7 +109,8 @@ export class AuthFixture {
     const write = (line: string): void => void lines.push(line);
     const log = createLogger({ level: "debug", format: "json", write, now: () => 0 });
     const { config } = buildServerConfig("portal", texts);
-    const server = await startServer(config, log, { memory: true, embedded: true });
+    const memory = flags["data-dir"] === undefined;
+    const server = await startServer(config, log, { memory, embedded: true });
     return new AuthFixture(server, lines);
   }
 
