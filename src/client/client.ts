@@ -3,6 +3,7 @@
 
 import { hint } from "../base/options/lenient-rules.ts";
 import { Kind } from "../base/options/option-rules.ts";
+import { findStrayAddress } from "../base/options/stray-address.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
 import { patienceFor } from "../io/time/failover-timing.ts";
@@ -16,7 +17,7 @@ import { Caller, type RetryOptions } from "./connection/caller.ts";
 import { type Credentials, TokenSource } from "./connection/credentials.ts";
 import { connectTransport, type TlsOptions } from "./connection/grpc-transport.ts";
 import type { Transport } from "./connection/transport.ts";
-import { toPortalError } from "./errors.ts";
+import { invalidArgument, toPortalError } from "./errors.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
 import { Keyspace } from "./kv/keyspace.ts";
 import { KeepAlive } from "./lease/keep-alive.ts";
@@ -28,7 +29,8 @@ export interface ClientOptions {
   /**
    * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`. When
    * one fails or stops responding, the client moves to another.
-   * Defaults to 127.0.0.1:2379.
+   * Defaults to 127.0.0.1:2379, unless an unknown option such as `hosts` names another address,
+   * which is an error.
    */
   readonly endpoints?: string | readonly string[];
   /**
@@ -138,7 +140,7 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   readonly #dependencies: ClientDependencies;
 
   constructor(given: ClientOptions = {}, dependencies: ClientDependencies = {}) {
-    const options = clientRules.read(given);
+    const options = readClientOptions(given, DEFAULT_ENDPOINT);
     const connections = connect(options, dependencies);
     super(new Keyspace(options.namespace), connections);
     this.#connections = connections;
@@ -188,6 +190,21 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   }
 }
 
+/**
+ * @internal Validates a client's options. `fallback` is the address that applies without
+ * `endpoints`. Throws if the caller has named another one in a way that would be ignored.
+ */
+export function readClientOptions(given: ClientOptions, fallback: string): ClientOptions {
+  if (given && (typeof given !== "object" || Array.isArray(given) || given instanceof URL))
+    throw invalidArgument('Cannot create a client: pass options, as in { endpoints: "host:port" }');
+  const stray = findStrayAddress(given, "endpoints", fallback, ["namespace"]);
+  if (stray === undefined) return clientRules.read(given ?? {});
+  const tls = "credentials" in given ? ", and tls instead of credentials" : "";
+  throw invalidArgument(
+    `Cannot create a client: "${stray}" is not an option, so the client would connect to ${fallback}. Use endpoints: "host:port"${tls}`,
+  );
+}
+
 interface Connections {
   readonly endpoints: readonly string[];
   readonly transport: Transport;
@@ -198,8 +215,10 @@ interface Connections {
 }
 
 function connect(options: ClientOptions, dependencies: ClientDependencies): Connections {
-  const { endpoints: given = DEFAULT_ENDPOINT, auth } = options;
+  const { auth } = options;
+  const given = options.endpoints ?? DEFAULT_ENDPOINT;
   const endpoints = typeof given === "string" ? [given] : [...given];
+  if (endpoints.length === 0) throw invalidArgument("Cannot create a client: endpoints is empty");
   const transport: Transport =
     dependencies.transport ??
     connectTransport({

@@ -77,7 +77,8 @@ export class CommandRun {
     if (globals.discovery === undefined) return new CommandRun(cli, globals);
     const { discoverEndpoints } = await import("./discover-endpoints.ts");
     const found = await discoverEndpoints(globals.discovery, (line) => cli.note(line));
-    return new CommandRun(cli, { ...globals, ...found });
+    const endpointsError = found.endpoints ? undefined : globals.endpointsError;
+    return new CommandRun(cli, { ...globals, ...found, endpointsError });
   }
 
   /**
@@ -85,8 +86,10 @@ export class CommandRun {
    */
   forCluster(endpoints: readonly string[], access: Access): CommandRun {
     const { globals } = this;
-    const serverName = endpoints === globals.endpoints ? globals.serverName : undefined;
-    return new CommandRun(this.cli, { ...globals, ...access, endpoints, serverName });
+    const { serverName, endpointsError }: Partial<GlobalOptions> =
+      endpoints === globals.endpoints ? globals : {};
+    const own = { endpoints, serverName, endpointsError };
+    return new CommandRun(this.cli, { ...globals, ...access, ...own });
   }
 
   /** Options for a short call, which is limited by --command-timeout. */
@@ -114,6 +117,7 @@ export class CommandRun {
     endpoints: readonly string[] = this.globals.endpoints,
     dependencies: ClientDependencies = {},
   ): Promise<Result> {
+    if (this.globals.endpointsError) throw this.globals.endpointsError;
     const [{ Client }, options] = await Promise.all([
       import("../../client/client.ts"),
       this.#clientOptions(endpoints),

@@ -7,8 +7,8 @@ import { CommandError, ExitCode } from "../exit-code.ts";
 import type { GlobalOptions, SrvDiscovery } from "./global-options.ts";
 
 /**
- * Returns the options that discovery overrides. If no record is acceptable, --endpoints stays in
- * effect. Throws a CommandError if the domain has no records.
+ * Returns the options that discovery overrides. If no record is acceptable, an explicit --endpoints
+ * stays in effect. Throws a CommandError if the domain has no records.
  */
 export async function discoverEndpoints(
   { domain, suffix, isInsecure }: SrvDiscovery,

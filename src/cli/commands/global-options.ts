@@ -2,14 +2,21 @@
 // variables. A flag overrides PORTAL_X, which overrides ETCDCTL_X.
 
 import { type Command, Option } from "commander";
+import { findStrayVariable } from "../../base/options/stray-address.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 
+const defaultEndpoint = "127.0.0.1:2379";
 const outputFormats = ["simple", "json", "fields", "table"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
 
 export interface GlobalOptions {
   readonly endpoints: readonly string[];
+  /**
+   * Set if `endpoints` holds the default although the user has named another address. A command
+   * fails with this error instead of connecting.
+   */
+  readonly endpointsError?: CommandError | undefined;
   /** Set if DNS SRV records take the place of `endpoints`. */
   readonly discovery?: SrvDiscovery | undefined;
   /** The name for which the servers' certificates must be valid, instead of their hosts. */
@@ -72,7 +79,7 @@ export const globalFlags: readonly GlobalFlag[] = [
     flags: "--endpoints <list>",
     name: "endpoints",
     help: "comma-separated client addresses of the members",
-    default: "127.0.0.1:2379",
+    default: defaultEndpoint,
   },
   {
     flags: "-d, --discovery-srv <domain>",
@@ -183,7 +190,7 @@ export function resolveGlobalOptions(
   const flag = (name: string) => parsed[camelCase(name)] === true || isTrue(name, text(name));
   const isOn = (name: string) =>
     (parsed[camelCase(name)] as boolean | undefined) ?? isTrue(name, text(name) ?? "true");
-  const list = parsed.endpoints as string[] | undefined;
+  const list = (parsed.endpoints as string[] | undefined) ?? text("endpoints")?.split(",");
   const [user, password] = splitUser(text("user"), text("password"));
   const domain = nonEmpty(text("discovery-srv"));
   const discovery = domain && {
@@ -193,7 +200,8 @@ export function resolveGlobalOptions(
   };
   return {
     ...(discovery && { discovery }),
-    endpoints: endpointList(list ?? text("endpoints")?.split(",") ?? ["127.0.0.1:2379"]),
+    endpoints: endpointList(list ?? [defaultEndpoint]),
+    endpointsError: list ? undefined : refuseDefault(domain, env),
     writeOut: outputFormat(text("write-out") ?? "simple"),
     hex: flag("hex"),
     debug: flag("debug"),
@@ -209,6 +217,23 @@ export function resolveGlobalOptions(
     password,
     token: nonEmpty(text("auth-jwt-token")),
   };
+}
+
+/** Returns an error if the user has named another address, so that the default must not apply. */
+function refuseDefault(
+  domain: string | undefined,
+  env: Readonly<Record<string, string | undefined>>,
+): CommandError | undefined {
+  if (domain !== undefined) {
+    const hint = "pass --insecure-discovery to accept endpoints without TLS, or use --endpoints";
+    return badArguments(`the SRV records of ${domain} list no TLS endpoint`, hint);
+  }
+  const stray = findStrayVariable(env, /^(PORTAL|ETCDCTL)_/i, defaultEndpoint);
+  if (stray === undefined) return undefined;
+  return badArguments(
+    `the variable ${stray} is not read, so the command would connect to ${defaultEndpoint}`,
+    "set PORTAL_ENDPOINTS or pass --endpoints",
+  );
 }
 
 function endpointList(list: readonly string[]): string[] {

@@ -82,7 +82,7 @@ export function parseListenAddress(text: string, flag: string): { host: string; 
 
 /**
  * Looks up the members in the SRV records of --discovery-srv. Returns an empty list if that flag is
- * not set.
+ * not set, or if no record is acceptable and --endpoints can be used instead.
  */
 export async function discover(
   flags: SettingsOf<typeof commonProxyFlags>,
@@ -96,7 +96,11 @@ export async function discover(
   if (flags.insecureDiscovery) return records;
   if (records.some(({ secure }) => !secure))
     log.warn("ignoring discovered endpoints without TLS. --insecure-discovery accepts them");
-  return records.filter(({ secure }) => secure);
+  const accepted = records.filter(({ secure }) => secure);
+  if (accepted.length > 0 || flags.endpoints.length > 0) return accepted;
+  throw new ConfigError(`the SRV records of ${domain} list no TLS endpoint`, {
+    hint: "Pass --insecure-discovery to accept endpoints without TLS, or use --endpoints.",
+  });
 }
 
 function helpOf<Table extends FlagTable>({ name, summary, flags }: ProxyCommand<Table>): string {

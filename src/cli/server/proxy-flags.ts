@@ -56,6 +56,8 @@ export function parseProxyFlags<const Table extends FlagTable>(
     checkValue(flag, value);
     texts.set(name, value);
   }
+  // The default address is not a fallback for a failed discovery.
+  if (texts.get("discovery-srv") && !texts.has("endpoints")) texts.set("endpoints", "");
   if (words.join(" ") === "start") return readSettings(table, texts);
   if (words.length === 0 || words[0] === "help") return "help";
   throw new ConfigError(`unknown command "${words.join(" ")}"`, {

@@ -6,6 +6,7 @@ import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
+import { findStrayAddress } from "../../base/options/stray-address.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { HostPort } from "../../base/text/address.ts";
 import { type Connection, systemNetwork } from "../../io/net/network.ts";
@@ -137,6 +138,11 @@ export async function listenFrames(
 
 /** Connects to a frame server. Rejects with UNAVAILABLE if the connection cannot be established. */
 export async function connectFrames(input: FrameConnectOptions): Promise<FrameConnection> {
+  const stray = findStrayAddress(input, "host", `127.0.0.1:${input?.port}`, ["port"]);
+  if (stray !== undefined) {
+    const text = `Cannot connect: "${stray}" is not an option of connectFrames; use host and port`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text);
+  }
   const options = connectRules.read(input);
   const { port, host = "127.0.0.1", signal, connectTimeoutMs } = options;
   const connection = await dial({ host, port, signal }, connectTimeoutMs);

@@ -193,3 +193,13 @@ test("a send after close rejects without causing an unhandled rejection", async 
   await new Promise((resolve) => setImmediate(resolve));
   await expect(client.send(1, "too late")).rejects.toMatchObject({ code: Status.UNAVAILABLE });
 });
+
+test("connectFrames does not use the default host if another option names one", async () => {
+  const { port } = await listen();
+  for (const name of ["hostname", "address", "Host"]) {
+    await expect(connectFrames({ port, [name]: "prod.invalid" })).rejects.toMatchObject({
+      code: Status.INVALID_ARGUMENT,
+      message: expect.stringContaining("use host"),
+    });
+  }
+});

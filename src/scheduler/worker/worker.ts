@@ -2,6 +2,8 @@
 // an agent, so that a worker can be run by hand.
 
 import { errorText } from "../../base/error-text.ts";
+import { findStrayVariable } from "../../base/options/stray-address.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { AgentLink } from "./agent-link.ts";
@@ -164,25 +166,42 @@ export class Worker {
    * PORTAL_ENDPOINTS or 127.0.0.1:2379. It authenticates with PORTAL_USER ("name:password"), which
    * can be one of the worker's secrets.
    *
-   * All calls return the same client, so only the first call's options apply. The client is closed
-   * when the worker stops.
+   * All calls return the same client, so only the first call's options apply. A later call that names
+   * other endpoints is rejected. The client is closed when the worker stops.
    */
-  client(options: ClientOptions = {}): Promise<Client> {
+  async client(options: ClientOptions = {}): Promise<Client> {
+    const isFirst = this.#client === undefined;
     this.#client ??= this.#createClient(options);
-    return this.#client;
+    const client = await this.#client;
+    if (isFirst) return client;
+    const { readClientOptions } = await import("../../client/client.ts");
+    const used = client.endpoints.join(",");
+    const named = readClientOptions(options, used).endpoints ?? [];
+    const wanted = typeof named === "string" ? [named] : [...named];
+    if (wanted.length === 0 || wanted.some((one) => client.endpoints.includes(one))) return client;
+    const text = `Cannot connect to ${wanted}: the worker's client already uses ${used}. Call new Client() for another cluster`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
 
-  async #createClient(options: ClientOptions): Promise<Client> {
+  async #createClient(given: ClientOptions): Promise<Client> {
     // Import the client lazily, so that workers that do not need it start faster.
-    const { Client, DEFAULT_ENDPOINT } = await import("../../client/client.ts");
-    const endpoints = this.#environment.PORTAL_ENDPOINTS || DEFAULT_ENDPOINT;
+    const { Client, DEFAULT_ENDPOINT, readClientOptions } = await import("../../client/client.ts");
+    const variable = this.#environment.PORTAL_ENDPOINTS;
+    const fallback = variable || DEFAULT_ENDPOINT;
+    const options = readClientOptions(given, fallback);
+    const isDefault = !variable && !options.endpoints;
+    const stray = isDefault && findStrayVariable(this.#environment, /^PORTAL_/i, fallback);
+    if (stray) {
+      const text = `Cannot create a client: ${stray} is not read, so the client would connect to ${fallback}. Set PORTAL_ENDPOINTS`;
+      throw new StatusError(Status.INVALID_ARGUMENT, text);
+    }
     const [, name, password] = /^([^:]+):(.*)$/s.exec(this.#environment.PORTAL_USER ?? "") ?? [];
     const auth = name !== undefined && password !== undefined ? { auth: { name, password } } : {};
     const client = new Client({
-      endpoints: endpoints.split(","),
       holdsProcess: true,
       ...auth,
       ...options,
+      endpoints: options.endpoints ?? fallback.split(","),
     });
     this.#shutdown.addLast(() => client.close());
     return client;

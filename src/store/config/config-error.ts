@@ -1,5 +1,7 @@
 // The error for invalid settings, and helpers for its messages and hints.
 
+import { editDistance } from "../../base/text/edit-distance.ts";
+
 /** Thrown when a flag, variable, configuration file or option is invalid. */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
@@ -43,17 +45,4 @@ export function nearest(word: string, candidates: Iterable<string>): string | un
     }
   }
   return best;
-}
-
-function editDistance(a: string, b: string): number {
-  let previous = Array.from({ length: b.length + 1 }, (_, column) => column);
-  for (let row = 1; row <= a.length; row++) {
-    const current = [row];
-    for (let column = 1; column <= b.length; column++) {
-      const replaced = previous[column - 1]! + (a[row - 1] === b[column - 1] ? 0 : 1);
-      current.push(Math.min(replaced, previous[column]! + 1, current[column - 1]! + 1));
-    }
-    previous = current;
-  }
-  return previous[b.length]!;
 }
