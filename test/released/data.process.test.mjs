@@ -3,11 +3,12 @@
 // and a backup series on S3 must continue.
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { syncBuiltinESMExports } from "node:module";
+import os, { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { MockS3 } from "../../src/cli/backup/s3/testing/mock-s3.ts";
 import { waitFor } from "../support/scheduler.mjs";
 import { Client, Portal, prefix } from "./built-package.mjs";
@@ -26,6 +27,17 @@ const interruptedStart = fileURLToPath(new URL("interrupted-start.mjs", import.m
 const portalScript = fileURLToPath(new URL("../../bin/portal", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "portal-released-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+// The scheduler's events are recorded with leases of one day. A member counts its downtime against
+// leases, up to the machine's uptime, so the members in this process see a machine that just booted.
+const { uptime } = os;
+beforeAll(() => setUptime(() => process.uptime()));
+afterAll(() => setUptime(uptime));
+
+function setUptime(read) {
+  os.uptime = read;
+  syncBuiltinESMExports();
+}
 
 const dataDirectories = releases().flatMap(({ number: release, folder: released }) =>
   readdirSync(join(released, "data"), { withFileTypes: true })
