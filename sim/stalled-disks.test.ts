@@ -215,7 +215,8 @@ describe.each(seeds)("seed %i", (seed) => {
   it("renews leases if all disks are slow", async () => {
     const [, via] = await start(3, seed);
     const holder = await holdLease(via, 1n, 10);
-    slowDown(1200, 1200);
+    slowDown(1300, 1300);
+    repeatCall(500, () => put(via));
     await pass(15_000);
     expect(holder.errors).toEqual([]);
     expect(holder.longestGapMs()).toBeLessThan(10_000);
