@@ -75,7 +75,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "the log acknowledges what it has not written",
     maxSeeds: 50,
-    likelySeed: 4,
+    likelySeed: 1,
     plant: () =>
       replaceMethod(
         Wal,
@@ -153,7 +153,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "lease renewals are not logged",
     maxSeeds: 50,
-    likelySeed: 8,
+    likelySeed: 3,
     plant: () =>
       replaceMethod(
         Lessor,
