@@ -40,6 +40,11 @@ closeDeadTerminalsOnExit();
 const outlivesTerminal = ignoresHangups(process.env);
 if (outlivesTerminal) process.on("SIGHUP", () => {});
 
+// Operations on a hung disk keep their threads in libuv's pool. The default of four would leave none
+// for the log, name resolution and cryptography. libuv reads the variable at the pool's first use.
+if (["server", "etcd", "statefulset"].includes(command ?? ""))
+  process.env.UV_THREADPOOL_SIZE ||= "32";
+
 void main();
 
 async function main(): Promise<void> {
@@ -52,7 +57,7 @@ async function main(): Promise<void> {
   else if (command === "server") await serve("portal", rest);
   else if (command === "statefulset") {
     const { runStatefulSet } = await import("./cli/statefulset/statefulset-command.ts");
-    finish(await runStatefulSet(rest, processIo()));
+    await runUntilExit((io) => runStatefulSet(rest, io));
   } else {
     const { runCli } = await import("./cli/cli.ts");
     await runCli(process.argv.slice(2), tool);
@@ -75,7 +80,7 @@ async function serve(program: Program, argv: readonly string[]): Promise<void> {
   const interceptors = await headerTraces();
   const start: StartServer = (config, log, options) =>
     startServer(config, log, { ...options, interceptors });
-  finish(await runServer(program, argv, start, processIo()));
+  await runUntilExit((io) => runServer(program, argv, start, io));
 }
 
 async function headerTraces(): Promise<readonly ServerInterceptor[]> {
@@ -90,10 +95,10 @@ async function headerTraces(): Promise<readonly ServerInterceptor[]> {
 async function serveProxy(name: string | undefined, argv: readonly string[]): Promise<void> {
   if (name === "gateway") {
     const { runGateway } = await import("./cli/server/gateway-command.ts");
-    finish(await runGateway(argv, processIo()));
+    await runUntilExit((io) => runGateway(argv, io));
   } else {
     const { runGrpcProxy } = await import("./cli/server/grpc-proxy-command.ts");
-    finish(await runGrpcProxy(argv, processIo()));
+    await runUntilExit((io) => runGrpcProxy(argv, io));
   }
 }
 
@@ -101,10 +106,15 @@ function tool(): string {
   return toolName({ path: installation.commandPath(), environment: process.env });
 }
 
+async function runUntilExit(run: (io: ServerIo) => Promise<ServerExit>): Promise<void> {
+  const { captureProcessOutputs } = await import("./io/log/process-outputs.ts");
+  const logOutputs = captureProcessOutputs();
+  const end = await run({ ...processIo(), logOutputs });
+  await logOutputs.flush();
+  finish(end);
+}
+
 function processIo(): ServerIo {
-  // An unhandled stream error, from a full disk or a closed pipe, would crash the process. Later
-  // writes are still attempted.
-  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   return {
     environment: process.env,
     stdout: process.stdout,

@@ -1,5 +1,6 @@
 // The environment and standard streams that commands use. Tests substitute in-memory versions.
 
+import type { Logger } from "../base/log/logger.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
 
 export interface OutputStream {
@@ -20,10 +21,10 @@ export interface CliIo {
    */
   readonly tool?: () => string;
   /**
-   * Makes later write errors non-fatal. Long-running commands call it so that they survive the loss
-   * of their log output.
+   * Makes later writes non-blocking and their errors non-fatal. Long-running commands call it so
+   * that they survive a log output that fails or hangs. `log` receives the reports about that.
    */
-  readonly treatOutputAsLog?: () => void;
+  readonly treatOutputAsLog?: (log: Logger) => Promise<void>;
 }
 
 /**

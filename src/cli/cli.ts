@@ -2,6 +2,7 @@
 // ...", followed by "Hint: ..." if there is a remedy.
 
 import { CommanderError } from "commander";
+import type { LogOutputs } from "../io/log/log-outputs.ts";
 import { normalizeArguments } from "./arguments.ts";
 import type { CliIo } from "./cli-io.ts";
 import { Cli } from "./commands/command-run.ts";
@@ -13,11 +14,11 @@ import { spellQuotedCommands } from "./tool-name.ts";
  * Runs `argv`, which excludes the program name, and exits the process with the command's exit code.
  */
 export async function runCli(argv: readonly string[], tool: () => string): Promise<void> {
-  let isOutputLog = false;
+  let logOutputs: LogOutputs | undefined;
   for (const stream of [process.stdout, process.stderr]) {
     // EPIPE means that the reader closed the pipe, as `head` does. That is not a failure.
     stream.on("error", (error: NodeJS.ErrnoException) => {
-      if (isOutputLog) return;
+      if (logOutputs) return;
       process.exit(error.code === "EPIPE" ? ExitCode.success : ExitCode.error);
     });
   }
@@ -27,8 +28,9 @@ export async function runCli(argv: readonly string[], tool: () => string): Promi
     stdout,
     stderr,
     tool,
-    treatOutputAsLog: () => {
-      isOutputLog = true;
+    treatOutputAsLog: async (log) => {
+      logOutputs ??= (await import("../io/log/process-outputs.ts")).captureProcessOutputs();
+      logOutputs.log = log;
     },
     // Node initializes stdin on first access, and few commands need it.
     get stdin() {
@@ -36,7 +38,7 @@ export async function runCli(argv: readonly string[], tool: () => string): Promi
     },
   });
   // Flush pending output before exiting, because writes to a pipe can be asynchronous.
-  await new Promise<void>((resolve) => stdout.write("", () => resolve()));
+  await (logOutputs?.flush() ?? new Promise<void>((resolve) => stdout.write("", () => resolve())));
   process.exit(exitCode);
 }
 

@@ -11,6 +11,8 @@ export const nodeChildProcess = () =>
   load<typeof import("node:child_process")>("node:child_process");
 export const nodeCluster = () => load<typeof import("node:cluster").default>("node:cluster");
 export const nodeTty = () => load<typeof import("node:tty")>("node:tty");
+export const nodeWorkerThreads = () =>
+  load<typeof import("node:worker_threads")>("node:worker_threads");
 export const nodeZlib = () => load<typeof import("node:zlib")>("node:zlib");
 
 function load<Module>(name: string): Module {

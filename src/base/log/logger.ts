@@ -38,6 +38,21 @@ export function isLogLevel(text: string): text is LogLevel {
 
 export type LogFields = Readonly<Record<string, unknown>>;
 
+/** @internal */
+export interface LogOutputState {
+  /** "stderr", "stdout" or the path of a file. */
+  readonly name: string;
+  /** How long the write in flight has taken so far if the output is stalled, and otherwise 0. */
+  readonly stalledMs: number;
+  /** The number of lines lost to a full queue or a failed write since the process started. */
+  readonly droppedLines: number;
+}
+
+/** @internal */
+export interface LogOutputStatus {
+  states(): LogOutputState[];
+}
+
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
@@ -53,6 +68,8 @@ export interface Logger {
    * level at run time.
    */
   readonly threshold?: LogThreshold;
+  /** @internal The outputs behind this logger, if Portal opened them. */
+  readonly outputs?: LogOutputStatus | undefined;
   /**
    * Returns a logger that writes to the same output under another caller name, such as
    * "node/replica". `fields` are added to every line.
@@ -72,6 +89,8 @@ export interface LogOptions {
   readonly write: (line: string) => void;
   /** Returns the milliseconds since 1970, with a fraction. */
   readonly now: () => number;
+  /** @internal */
+  readonly outputs?: LogOutputStatus;
 }
 
 /** Creates a structured logger whose lines have etcd's format. */
@@ -90,6 +109,10 @@ class LineLogger implements Logger {
     this.threshold = threshold;
     this.#caller = caller;
     this.#fields = fields;
+  }
+
+  get outputs(): LogOutputStatus | undefined {
+    return this.#options.outputs;
   }
 
   debug(message: string, fields?: LogFields): void {

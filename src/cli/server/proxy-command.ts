@@ -47,7 +47,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
     }
     const level = command.isDebugging(values) ? "debug" : "info";
     const settings = { level, format: "json", outputs: ["default"], isStructured: true } as const;
-    const log = openServerLog(settings, io);
+    const log = await openServerLog(settings, io);
     log.named(`cli/${command.name}`).info("Running: ", { args: [command.name, ...argv] });
     notices = new SystemdNotifier(io.environment, log);
     proxy = await command.start(values, log.named(`proxy/${command.name}`));

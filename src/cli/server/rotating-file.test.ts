@@ -1,17 +1,18 @@
 // Tests that log rotation follows lumberjack's rules for names, counts, ages and compression.
 
-import { openSync, renameSync } from "node:fs";
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { LogOutputs } from "../../io/log/log-outputs.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { LogRotation } from "../../store/config/log-settings.ts";
 import { RotatingFile } from "./rotating-file.ts";
 
-vi.mock("node:fs", async (original) => {
-  const fs = await original<typeof import("node:fs")>();
-  return { ...fs, openSync: vi.fn(fs.openSync), renameSync: vi.fn(fs.renameSync) };
+vi.mock("node:fs/promises", async (original) => {
+  const fs = await original<typeof import("node:fs/promises")>();
+  return { ...fs, rename: vi.fn(fs.rename) };
 });
 
 let folder: string;
@@ -30,18 +31,27 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
-function open(rotation: Partial<LogRotation> = {}): RotatingFile {
+async function open(rotation: Partial<LogRotation> = {}) {
   const now = () => new Date(nowMs);
-  return new RotatingFile(join(folder, "log", "etcd.log"), { ...plain, ...rotation }, now);
+  const sink = new RotatingFile(join(folder, "log", "etcd.log"), { ...plain, ...rotation }, now);
+  await sink.start();
+  const errors: string[] = [];
+  const outputs = new LogOutputs(new ManualClock(), { write: (text) => errors.push(text) });
+  const output = outputs.add("etcd.log", sink);
+  const write = (...lines: string[]) => {
+    for (const line of lines) output.write(line);
+    return output.whenIdle();
+  };
+  return { sink, errors, write, waitForCleanup: () => sink.waitForCleanup() };
 }
 
 const line = (mark: string) => `${mark.repeat(59)}\n`;
 const names = async () => (await readdir(join(folder, "log"))).sort();
 
 test("rotates a full file to a timestamped name without losing lines", async () => {
-  const file = open();
+  const file = await open();
   for (const mark of ["a", "b", "c"]) {
-    file.write(line(mark));
+    await file.write(line(mark));
     nowMs += 1000;
   }
   await file.waitForCleanup();
@@ -58,30 +68,30 @@ test("rotates a full file to a timestamped name without losing lines", async () 
 });
 
 test("keeps writing while another program prevents the rename", async () => {
-  const file = open();
-  file.write(line("a"));
-  vi.mocked(renameSync).mockImplementationOnce(() => {
+  const file = await open();
+  await file.write(line("a"));
+  vi.mocked(rename).mockImplementationOnce(() => {
     throw Object.assign(new Error("busy"), { code: "EBUSY" });
   });
-  for (const mark of ["b", "c"]) file.write(line(mark));
+  for (const mark of ["b", "c"]) await file.write(line(mark));
   await file.waitForCleanup();
   const [backup = ""] = await names();
   expect(await readFile(join(folder, "log", backup), "utf8")).toBe(line("a") + line("b"));
 });
 
 test("does not overwrite a backup when it rotates several times in one millisecond", async () => {
-  const file = open();
-  for (const mark of ["a", "b", "c", "d"]) file.write(line(mark));
+  const file = await open();
+  await file.write(...["a", "b", "c", "d"].map(line));
   await file.waitForCleanup();
   expect((await names()).length).toBe(4);
 });
 
 test("deletes excess and expired backups, compresses the rest and leaves other files alone", async () => {
-  const file = open({ maxBackups: 2, maxAgeDays: 1, isCompressed: true });
+  const file = await open({ maxBackups: 2, maxAgeDays: 1, isCompressed: true });
   await writeFile(join(folder, "log", "etcd-2025-12-31T00-00-00.000.log"), "old");
   await writeFile(join(folder, "log", "etcd-other.log"), "not ours");
   for (const mark of ["a", "b", "c", "d"]) {
-    file.write(line(mark));
+    await file.write(line(mark));
     nowMs += 1000;
   }
   await file.waitForCleanup();
@@ -96,24 +106,22 @@ test("deletes excess and expired backups, compresses the rest and leaves other f
 });
 
 test("appends to an existing file until it reaches the size limit", async () => {
-  open().write(line("a"));
-  const again = open();
-  again.write("short\n");
-  again.write(line("b"));
+  await (await open()).write(line("a"));
+  const again = await open();
+  await again.write("short\n");
+  await again.write(line("b"));
   await again.waitForCleanup();
   expect(await readFile(join(folder, "log", "etcd.log"), "utf8")).toBe(line("b"));
   expect((await names()).length).toBe(2);
 });
 
-test("loses only one line and retries when the new file cannot be opened", async () => {
-  const file = open();
-  file.write(line("a"));
-  vi.mocked(openSync).mockImplementationOnce(() => {
-    throw new Error("EMFILE");
-  });
-  expect(() => file.write(line("b"))).toThrow("EMFILE");
-  file.write(line("c"));
+test("keeps its lines and retries when the new file cannot be opened", async () => {
+  const file = await open();
+  await file.write(line("a"));
+  vi.spyOn(file.sink, "open").mockRejectedValueOnce(new Error("EMFILE"));
+  await file.write(line("b"), line("c"));
   await file.waitForCleanup();
   const texts = (await names()).map((name) => readFile(join(folder, "log", name), "utf8"));
-  expect(await Promise.all(texts)).toEqual([line("a"), line("c")]);
+  expect(await Promise.all(texts)).toEqual([line("a") + line("b"), line("c")]);
+  expect(file.errors).toEqual([expect.stringContaining("EMFILE")]);
 });

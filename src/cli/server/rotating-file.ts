@@ -2,55 +2,50 @@
 // etcd uses.
 //
 // The active file keeps its name. A backup gets a timestamp in its name, is optionally compressed,
-// and is deleted when it is too old or there are too many. Writes are synchronous, so that no line
-// is lost when the process exits. A failed write must never stop the member, so the caller catches
-// errors from `write`.
+// and is deleted when it is too old or there are too many. The `LogOutput` in front of this sink
+// makes one call at a time, and decides from `roomBytes` when to rotate.
 
-import {
-  closeSync,
-  createReadStream,
-  createWriteStream,
-  fstatSync,
-  mkdirSync,
-  openSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeSync,
-} from "node:fs";
-import { readdir, rm } from "node:fs/promises";
+import { createReadStream, createWriteStream } from "node:fs";
+import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { FileSink } from "../../io/log/file-sink.ts";
 import type { LogRotation } from "../../store/config/log-settings.ts";
 
 const dayMs = 24 * 3_600_000;
 const stampPattern = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/;
 
-export class RotatingFile {
+export class RotatingFile extends FileSink {
   readonly #path: string;
   readonly #rotation: LogRotation;
   readonly #now: () => Date;
-  #file: number;
-  #bytes: number;
+  #bytes = 0;
+  #mode = 0o600;
   /** Chain of background tasks that compress and delete backups, one at a time. */
   #cleanup: Promise<void> = Promise.resolve();
 
-  /** Opens the file for appending. Throws if it cannot be opened. */
   constructor(path: string, rotation: LogRotation, now: () => Date = () => new Date()) {
+    super();
     this.#path = path;
     this.#rotation = rotation;
     this.#now = now;
-    mkdirSync(dirname(path), { recursive: true });
-    this.#file = openSync(path, "a", 0o600);
-    this.#bytes = fstatSync(this.#file).size;
+  }
+
+  get roomBytes(): number {
+    return Math.max(0, this.#rotation.maxBytes - this.#bytes);
+  }
+
+  /** Opens the active file for appending, and creates its directory if necessary. */
+  async start(): Promise<void> {
+    await mkdir(dirname(this.#path), { recursive: true });
+    this.#bytes = (await this.open(this.#path, this.#mode)).size;
     this.#scheduleCleanup();
   }
 
-  write(line: string): void {
-    const bytes = Buffer.from(line);
-    if (this.#bytes > 0 && this.#bytes + bytes.length > this.#rotation.maxBytes) this.#rotate();
-    writeSync(this.#file, bytes);
+  override async write(bytes: Buffer): Promise<void> {
+    await super.write(bytes);
     this.#bytes += bytes.length;
   }
 
@@ -59,32 +54,30 @@ export class RotatingFile {
     return this.#cleanup;
   }
 
-  #rotate(): void {
+  async rotate(): Promise<void> {
+    // A line that exceeds the limit gets a file to itself.
+    if (this.#bytes === 0) return;
     const path = this.#path;
-    const { mode } = fstatSync(this.#file);
+    // If another program has removed the file, there is nothing to back up.
+    if (!(await systemDisk.exists(path))) return this.start();
+    this.#mode = (await stat(path)).mode & 0o777;
     let backup = this.#backupPath(this.#now());
-    for (let later = 1; exists(backup) || exists(`${backup}.gz`); later++) {
+    for (let later = 1; await isTaken(backup); later++) {
       backup = this.#backupPath(new Date(this.#now().getTime() + later));
     }
     try {
-      renameSync(path, backup);
+      await rename(path, backup);
     } catch (error) {
       // On Windows, a log viewer can hold the file. It then grows until a later line finds it free.
       if ((error as NodeJS.ErrnoException).code === "EBUSY") return;
       throw error;
     }
-    // Close the old descriptor only after the new file is open. Otherwise a failed open would leave
-    // a stale descriptor number, and later lines would go to whichever file reuses it.
-    const full = this.#file;
     try {
-      this.#file = openSync(path, "a", mode & 0o777);
+      await this.start();
     } catch (error) {
-      renameSync(backup, path);
+      await rename(backup, path);
       throw error;
     }
-    this.#bytes = 0;
-    closeSync(full);
-    this.#scheduleCleanup();
   }
 
   /**
@@ -128,15 +121,15 @@ export class RotatingFile {
 }
 
 async function compress(path: string): Promise<void> {
-  const { mode } = statSync(path);
+  const { mode } = await stat(path);
   const target = createWriteStream(`${path}.gz`, { mode: mode & 0o777 });
   try {
     await pipeline(createReadStream(path), createGzip(), target);
   } catch (error) {
-    rmSync(`${path}.gz`, { force: true });
+    await rm(`${path}.gz`, { force: true });
     throw error;
   }
-  rmSync(path, { force: true });
+  await rm(path, { force: true });
 }
 
 /** Formats a date as "2026-01-02T03-04-05.678". */
@@ -145,6 +138,6 @@ function stampOf(date: Date, isLocalTime: boolean): string {
   return shifted.toISOString().slice(0, -1).replaceAll(":", "-");
 }
 
-function exists(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false }) !== undefined;
+async function isTaken(backup: string): Promise<boolean> {
+  return (await systemDisk.exists(backup)) || systemDisk.exists(`${backup}.gz`);
 }

@@ -3,6 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
+import { LogOutputs } from "../../io/log/log-outputs.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import type { Program } from "../../store/config/server-config.ts";
 import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
@@ -18,6 +20,7 @@ class FakeIo implements ServerIo {
   readonly listeners = new Map<string, () => void>();
   readonly stdout = { write: (text: string) => (this.out += text) };
   readonly stderr = { write: (text: string) => (this.err += text) };
+  readonly logOutputs = new LogOutputs(systemClock, this.stderr);
   onSignal(signal: string, listener: () => void): void {
     this.listeners.set(signal, listener);
   }
@@ -158,6 +161,7 @@ test("writes the log to the files in --log-outputs", async () => {
     await until(() => io.listeners.has("SIGTERM"));
     io.listeners.get("SIGTERM")?.();
     expect(await end).toEqual({ exitCode: 0 });
+    await io.logOutputs.flush();
     expect(await readFile(file, "utf8")).toContain("ready to serve client requests");
     expect(io.err).toBe("");
     const bad = await run("portal", [`--log-outputs=${folder}`], start);

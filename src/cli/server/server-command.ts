@@ -19,7 +19,7 @@ import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
 import { serveHealthSocket } from "./health-socket.ts";
-import { openServerLog } from "./server-log.ts";
+import { type LogStreams, openServerLog } from "./server-log.ts";
 
 export type StartServer = (
   config: ServerConfig,
@@ -37,7 +37,7 @@ type Signal = "SIGINT" | "SIGTERM" | "SIGHUP";
 type AnySignal = Signal | "SIGUSR2";
 
 /** The parts of the process that the server command uses. Tests replace them. */
-export interface ServerIo {
+export interface ServerIo extends LogStreams {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly stdout: { write(text: string): unknown; readonly isTTY?: boolean };
   readonly stderr: { write(text: string): unknown; readonly isTTY?: boolean };
@@ -74,7 +74,7 @@ export async function runServer(
   try {
     parsed = await parseServerConfig(program, argv, io.environment);
     if (typeof parsed === "string") return await printHelpOrVersion(parsed, program, io);
-    log = openServerLog(parsed.config.log, io);
+    log = await openServerLog(parsed.config.log, io);
   } catch (error) {
     return reportConfigError(error, program, io);
   }
@@ -195,7 +195,8 @@ async function reportConfigError(
     const outputs = ["default"];
     const settings = { level: "info", format: "json", outputs, isStructured: true } as const;
     const fields = hint === "" ? { error: message } : { error: message, hint };
-    openServerLog(settings, io).named("cli/server").error("failed to verify flags", fields);
+    const log = await openServerLog(settings, io);
+    log.named("cli/server").error("failed to verify flags", fields);
     return { exitCode };
   }
   const name = program === "portal" ? "portal server: " : "";

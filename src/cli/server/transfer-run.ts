@@ -48,7 +48,6 @@ export async function runTransfer(
   if (words.length > 0) throw badArguments(`transfer takes no arguments: ${words.join(" ")}`);
   const { host, port } = parseListen(flags.listen);
   const tls = await loadTls(flags);
-  run.cli.io.treatOutputAsLog?.();
   const log = createLogger(
     {
       level: run.globals.debug ? "debug" : flags.quiet ? "warn" : "info",
@@ -58,6 +57,7 @@ export async function runTransfer(
     },
     "scheduler/transfer",
   );
+  await run.cli.io.treatOutputAsLog?.(log);
   using interruption = onInterrupt();
   const notices = new SystemdNotifier(run.cli.io.env, log);
   const clock = suspendAwareClock();

@@ -36,6 +36,8 @@ export interface Platform {
   readonly hasSignals: boolean;
   /** Whether `os.setPriority` affects only the calling thread. */
   readonly hasThreadPriority: boolean;
+  /** Whether Node writes to a standard stream synchronously if that is a pipe. */
+  readonly hasBlockingPipes: boolean;
   /** The descriptors that nohup redirects away from the terminal. */
   readonly nohupDescriptors: readonly number[];
   /** Delivers a signal to this process. The process ends if it has no listener for the signal. */

@@ -10,6 +10,7 @@ export const unix = {
   pipePrefix: undefined,
   hostsPath: () => "/etc/hosts",
   hasSignals: true,
+  hasBlockingPipes: false,
   raise: (signal) => void process.kill(process.pid, signal),
   shellCommand: (line) => ["/bin/sh", "-c", line],
   interactiveShell: ({ SHELL }) => SHELL ?? "/bin/sh",

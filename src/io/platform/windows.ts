@@ -26,6 +26,7 @@ export const windows: Platform = {
   hasSignals: false,
   hasThreadPriority: false,
   nohupDescriptors: [1, 2],
+  hasBlockingPipes: true,
   raise(signal) {
     // `process.kill` would terminate the process without running its listeners. A process that has
     // none has nothing left to do, and Windows has no exit status that names a signal.

@@ -1,10 +1,12 @@
 // Registers the metrics that a member serves on /metrics. The peer network's metrics are added
 // separately.
 
+import type { Logger } from "../../base/log/logger.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { type CallTimes, registerClientMetrics } from "../api/metrics/call-times.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
+import { registerLogMetrics } from "../api/metrics/log-metrics.ts";
 import { registerMemberMetrics } from "../api/metrics/member-metrics.ts";
 import { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import { registerPlaceholderMetrics } from "../api/metrics/placeholder-metrics.ts";
@@ -18,6 +20,7 @@ export function memberRegistry(
   grpc: GrpcServer,
   watch: WatchService,
   times: CallTimes,
+  log: Logger,
 ): MetricRegistry {
   const registry = new MetricRegistry();
   registerMemberMetrics(registry, {
@@ -34,6 +37,7 @@ export function memberRegistry(
   registerClientMetrics(registry, grpc);
   times.register(registry, grpc);
   registerPlaceholderMetrics(registry);
+  registerLogMetrics(registry, log);
   registerRuntimeMetrics(registry);
   registerProcessMetrics(registry, Date.now() / 1000 - process.uptime(), readProcessStats);
   return registry;

@@ -121,7 +121,7 @@ export function memberServices(
   grpc.addService(ElectionDefinition, new ElectionService(grpc, callers));
   const health = new HealthService();
   health.register(grpc);
-  const registry = memberRegistry(replica, grpc, watch, times);
+  const registry = memberRegistry(replica, grpc, watch, times, log);
   const history = new MetricsHistory({ registry, clock });
   const versions = () => versionsOf(replica);
   const maxPayloadBytes = maxMessageBytes(config);

@@ -71,6 +71,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: Round trips between members of {{ $name }} take more than 150 ms.
+        - alert: PortalLogOutputStalled
+          expr: portal_log_output_stalled_seconds{{ $members }} > 30 or increase(portal_log_dropped_lines_total{{ $members }}[10m]) > 0
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: A member of {{ $name }} cannot write its log. Check the disk or the reader of that output.
         - alert: PortalQuotaNearlyFull
           expr: etcd_mvcc_db_total_size_in_use_in_bytes{{ $members }} / etcd_server_quota_backend_bytes{{ $members }} > 0.8
           for: 10m

@@ -102,7 +102,6 @@ function options(): Option[] {
 
 async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Promise<void> {
   if (args.length > 0) throw badArguments(`agent takes no arguments: ${args.join(" ")}`);
-  run.cli.io.treatOutputAsLog?.();
   const log = createLogger(
     {
       level: run.globals.debug ? "debug" : "info",
@@ -112,6 +111,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
     },
     "scheduler/agent",
   );
+  await run.cli.io.treatOutputAsLog?.(log);
   const { nameSchema } = await import("../../../scheduler/model/names.ts");
   const name = flags.name ?? hostname();
   if (!nameSchema.safeParse(name).success) {
