@@ -92,6 +92,11 @@ export class LogOutput {
     return new Promise((resolve) => (this.isBusy ? this.#idleListeners.push(resolve) : resolve()));
   }
 
+  /** Leaves all further lines in the queue, for a process that is exiting. */
+  hold(): void {
+    this.#busySinceMs ??= this.#dependencies.clock.now();
+  }
+
   /** Removes queued lines, at least one, and returns them. */
   take(maxBytes = Number.POSITIVE_INFINITY): Buffer[] {
     let [count, bytes] = [0, 0];

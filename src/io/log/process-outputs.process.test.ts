@@ -67,7 +67,10 @@ describe.skipIf(process.platform === "win32")("with a log file that hangs", () =
     const { signal, text } = await runScript(`
       const sink = new FileSink();
       await sink.open(${JSON.stringify(fullFifo().path)});
-      outputs.add("hung", sink).write("a line");
+      const hung = outputs.add("hung", sink);
+      const write = (text) => [hung, process.stderr].forEach((one) => one.write(text));
+      outputs.log = { fatal: (_, { error }) => write(error) };
+      write("a line");
       setImmediate(() => { throw new Error("a bug"); });`);
     expect([signal, text]).toEqual(["SIGKILL", expect.stringContaining("Error: a bug")]);
   });
@@ -77,7 +80,7 @@ describe.skipIf(process.platform === "win32")("with a log file that hangs", () =
     ["with", ["--enable-log-rotation"]],
   ])("a member %s rotation serves, names the file and catches up", async (_, flags) => {
     const { path, drain } = fullFifo();
-    const server = await startPortal({ args: [`--log-outputs=${path}`, ...flags] });
+    const server = await startPortal({ args: [`--log-outputs=${path}`, "--log-level=info", ...flags] });
     onTestFinished(() => server.stop());
     await expect.poll(() => server.output).toContain(`the log output ${path} is stalled`);
     expect((await fetch(`http://${server.endpoint}/readyz`)).status).toBe(200);
@@ -90,7 +93,8 @@ describe.skipIf(process.platform === "win32")("with a log file that hangs", () =
   });
 
   test("SIGTERM stops a member", async () => {
-    const server = await startPortal({ args: [`--log-outputs=${fullFifo().path},stderr`] });
+    const args = [`--log-outputs=${fullFifo().path},stderr`, "--log-level=info"];
+    const server = await startPortal({ args });
     onTestFinished(() => server.stop());
     expect(await server.terminate()).toEqual({ status: null, signal: "SIGTERM" });
     expect(server.output).toContain("closed the member");

@@ -25,18 +25,18 @@ export function captureProcessOutputs(): LogOutputs {
   // Two queues for one destination would reorder its lines.
   capture(stdout, isSameFile(1, 2) ? errors : outputs.add("stdout", sinkOf(stdout)));
   capture(stderr, errors);
-  let crash = "";
+  let crash: string | undefined;
   process.on("uncaughtExceptionMonitor", (error) => {
-    crash = `${inspect(error)}\n`;
+    crash = inspect(error);
   });
   process.on("exit", (exitCode) => {
-    if (writeLastLines(outputs.all)) return;
-    // Node would print an uncaught exception only after this listener.
-    if (crash !== "") {
-      errors.write(crash);
-      writeLastLines([errors]);
-    }
-    exitAbruptly(exitCode);
+    const onPool = outputs.all.filter(({ sink }) => sink.usesThreadPool);
+    const busy = onPool.filter((output) => crash !== undefined || output.isBusy);
+    for (const output of busy) output.hold();
+    // Node prints the exception only on standard error, and not at all after an abrupt exit.
+    if (crash) outputs.log.fatal("exiting after an uncaught exception", { error: crash });
+    const responsive = busy.filter((output) => output.state.stalledMs === 0);
+    if (responsive.filter(writeRest).length < busy.length) exitAbruptly(exitCode);
   });
   return outputs;
 }
@@ -82,15 +82,6 @@ function isSameFile(...descriptors: [number, number]): boolean {
   }
 }
 
-/**
- * Writes the queued lines without the event loop, as after an uncaught exception. Returns false if
- * an output hangs.
- */
-function writeLastLines(outputs: readonly LogOutput[]): boolean {
-  const busy = outputs.filter((output) => output.isBusy && output.sink.usesThreadPool);
-  return busy.map((output) => output.state.stalledMs === 0 && writeRest(output)).every(Boolean);
-}
-
 const maxThreadStartMs = 1000;
 const maxLastWriteMs = 2000;
 /** The delay lets the write that is in flight on the thread pool finish first. */
@@ -104,7 +95,10 @@ const lastWriteCode = `
     Atomics.notify(step, 0);
   }`;
 
-/** Writes on another thread, because a synchronous write cannot time out. */
+/**
+ * Writes the queued lines without the event loop, and returns false if the output hangs. It uses
+ * another thread, because a synchronous write cannot time out.
+ */
 function writeRest(output: LogOutput): boolean {
   const { descriptor } = output.sink;
   if (descriptor === undefined) return true;
