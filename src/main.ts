@@ -107,10 +107,14 @@ function tool(): string {
 }
 
 async function runUntilExit(run: (io: ServerIo) => Promise<ServerExit>): Promise<void> {
-  const { captureProcessOutputs } = await import("./io/log/process-outputs.ts");
+  const [{ captureProcessOutputs }, { exitAbruptly }] = await Promise.all([
+    import("./io/log/process-outputs.ts"),
+    import("./io/runtime/exit-abruptly.ts"),
+  ]);
   const logOutputs = captureProcessOutputs();
   const end = await run({ ...processIo(), logOutputs });
   await logOutputs.flush();
+  if ("isDiskStalled" in end) exitAbruptly(end.exitCode);
   finish(end);
 }
 

@@ -71,6 +71,17 @@ export class ChunkLoader {
     }
   }
 
+  /** A chunk stays listed until it is written, so that an exit in between still saves it. */
+  async #saveInBackground(): Promise<void> {
+    for (let next = this.#uncached[0]; next; next = this.#uncached[0]) {
+      const { name, source, script } = next;
+      await this.#dependencies.cache?.writeInBackground(name, source, () =>
+        script.createCachedData(),
+      );
+      this.#uncached.shift();
+    }
+  }
+
   readonly #require = (name: string): unknown =>
     name.startsWith("./") ? this.load(name.slice(2)) : this.#dependencies.require(name);
 
@@ -81,7 +92,8 @@ export class ChunkLoader {
     const code = `(function (exports, require, module, __filename, __dirname) {${source}\n})`;
     const script = new Script(code, { filename, cachedData });
     if (cache !== undefined && (cachedData === undefined || script.cachedDataRejected)) {
-      if (this.#uncached.length === 0) setTimeout(() => this.saveCache(), saveDelayMs).unref();
+      if (this.#uncached.length === 0)
+        setTimeout(() => void this.#saveInBackground(), saveDelayMs).unref();
       this.#uncached.push({ name, source, script });
     }
     return script;

@@ -12,6 +12,7 @@ import zlib from "node:zlib";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 const checksumBytes = 4;
+const newFile = { flag: "wx", mode: 0o600 } as const;
 const maxFileBytes = 32 * 1024 * 1024;
 
 export class CodeCache {
@@ -58,16 +59,32 @@ export class CodeCache {
     const path = join(this.#folder, name);
     try {
       fs.mkdirSync(this.#folder, { recursive: true });
-      const code = compiled();
-      const checksum = Buffer.alloc(checksumBytes);
-      checksum.writeUInt32LE(checksumOf(source, code));
       // Always create a new file, so that the write cannot follow a symlink planted at this path.
       fs.rmSync(path, { force: true });
-      fs.writeFileSync(path, Buffer.concat([checksum, code]), { flag: "wx", mode: 0o600 });
+      fs.writeFileSync(path, fileOf(source, compiled()), newFile);
     } catch {
       this.#isWritable = false;
     }
   }
+
+  /** Like `write`, for a process that keeps running and must not block on a hung disk. */
+  async writeInBackground(name: string, source: Buffer, compiled: () => Buffer): Promise<void> {
+    if (!this.#isWritable) return;
+    const path = join(this.#folder, name);
+    try {
+      await fs.promises.mkdir(this.#folder, { recursive: true });
+      await fs.promises.rm(path, { force: true });
+      await fs.promises.writeFile(path, fileOf(source, compiled()), newFile);
+    } catch {
+      this.#isWritable = false;
+    }
+  }
+}
+
+function fileOf(source: Buffer, code: Buffer): Buffer {
+  const checksum = Buffer.alloc(checksumBytes);
+  checksum.writeUInt32LE(checksumOf(source, code));
+  return Buffer.concat([checksum, code]);
 }
 
 function chooseDirectory(environment: Environment, programFolder?: string): string | undefined {

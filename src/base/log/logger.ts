@@ -49,8 +49,16 @@ export interface LogOutputState {
 }
 
 /** @internal */
+export interface BlockingCalls {
+  /** Runs a synchronous file operation. `name` is a noun phrase, such as "a read". */
+  run<Result>(name: string, path: string, call: () => Result): Result;
+}
+
+/** @internal */
 export interface LogOutputStatus {
   states(): LogOutputState[];
+  /** Logs an operation of the main thread while it hangs. */
+  readonly watchdog: BlockingCalls | undefined;
 }
 
 export interface Logger {

@@ -4,6 +4,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
+import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { releaseMemoryWhenIdle, thisProcess } from "../../io/runtime/idle-memory.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -19,12 +20,13 @@ import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
 import { serveHealthSocket } from "./health-socket.ts";
+import { giveUpOnHungDisk } from "./hung-stop.ts";
 import { type LogStreams, openServerLog } from "./server-log.ts";
 
 export type StartServer = (
   config: ServerConfig,
   log: Logger,
-  options: { readonly signal: AbortSignal } & Pick<StartOptions, "openRegistry">,
+  options: { readonly signal: AbortSignal } & Pick<StartOptions, "openRegistry" | "onDiskMonitor">,
 ) => Promise<RunningServer>;
 
 /**
@@ -50,7 +52,10 @@ export interface ServerIo extends LogStreams {
   notifyReady?(status: { readonly clientUrls: readonly string[]; readonly dataDir: string }): void;
 }
 
-export type ServerExit = { readonly exitCode: number } | { readonly signal: Signal };
+/** With `isDiskStalled`, a thread may be stuck in a system call, so a normal exit could hang. */
+export type ServerExit =
+  | { readonly exitCode: number; readonly isDiskStalled?: true }
+  | { readonly signal: Signal };
 
 /** Imports the client lazily, because only members that use discovery need it. */
 const openRegistryLazily: NonNullable<StartOptions["openRegistry"]> = async (settings) => {
@@ -86,6 +91,30 @@ export async function runServer(
   }
   switchLevelOnSignal(log, io);
   for (const warning of warnings) log.named("config").warn(warning);
+  let monitor: DiskMonitor | undefined;
+  const onDiskMonitor = (one: DiskMonitor) => {
+    monitor = one;
+  };
+  const watchedStart: StartServer = (config, log, options) =>
+    start(config, log, { ...options, onDiskMonitor });
+  const givenUp = stopped.then(() =>
+    giveUpOnHungDisk(() => monitor, { clock: systemClock, log: log.named("cli/server") }),
+  );
+  const end = await Promise.race([
+    serve(config, log, watchedStart, stopped, io),
+    givenUp.then(() => ({ exitCode: 1 })),
+  ]);
+  const isStalled = monitor !== undefined && monitor.stallMs >= monitor.slowMs;
+  return isStalled && "exitCode" in end ? { ...end, isDiskStalled: true } : end;
+}
+
+async function serve(
+  config: ServerConfig,
+  log: Logger,
+  start: StartServer,
+  stopped: Promise<Signal>,
+  io: ServerIo,
+): Promise<ServerExit> {
   let server: RunningServer;
   const starting = new AbortController();
   let signalDuringStart: Signal | undefined;

@@ -6,6 +6,7 @@ import { createLogger, type Logger } from "../../base/log/logger.ts";
 import { FileSink } from "../../io/log/file-sink.ts";
 import { stallMs } from "../../io/log/log-output.ts";
 import { LogOutputs } from "../../io/log/log-outputs.ts";
+import { Watchdog } from "../../io/log/watchdog.ts";
 import { preciseWallClock, systemClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { LogSettings } from "../../store/config/log-settings.ts";
@@ -47,11 +48,27 @@ export async function openServerLog(settings: LogSettings, streams: LogStreams):
   // A stalled file cannot report itself, so standard error does that if it is the only output.
   const hasStream = settings.outputs.some((output) => streamOf(output, streams));
   outputs.log = loggerFor(hasStream ? writers : [...writers, streams.stderr]).named("io/log");
+  const targets = settings.outputs.map((one) => streamOf(one, { stdout: 1, stderr: 2 }) ?? one);
+  if (!hasStream) targets.push(2);
+  const watch = (template: string) => {
+    outputs.watchdog = new Watchdog({ template, targets }, { clock: systemClock });
+  };
+  // The watchdog's thread has no logger, so its line is formatted in advance.
+  createLogger({ level, format, write: watch, now: () => 0 }, "node/disk").error(
+    "the disk is hung: {name} has been blocking the member for {seconds}s",
+    { path: "{path}", hint: blockedHint },
+  );
   return loggerFor(writers);
 }
 
+const blockedHint =
+  "check the device or volume; the member answers nothing until the disk responds, and only SIGKILL stops it";
+
 /** "systemd/journal" uses standard error, which systemd forwards to the journal. */
-function streamOf(output: string, { stdout, stderr }: LogStreams): Writer | undefined {
+function streamOf<Stream>(
+  output: string,
+  { stdout, stderr }: Record<"stdout" | "stderr", Stream>,
+): Stream | undefined {
   if (output === "stdout") return stdout;
   return ["stderr", "default", "systemd/journal"].includes(output) ? stderr : undefined;
 }

@@ -21,7 +21,11 @@ import { ClientListeners } from "../../store/server/client-listeners.ts";
 import { GatedServices } from "../../store/server/gated-services.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import { type PeerExtension, PeerNetwork } from "../../store/server/peer-network.ts";
-import { type RunningServer, startServer } from "../../store/server/start-server.ts";
+import {
+  type RunningServer,
+  type StartOptions,
+  startServer,
+} from "../../store/server/start-server.ts";
 import type { ControlPlane } from "./kubernetes-api.ts";
 import { nextStart, type Start } from "./next-start.ts";
 import { maxPods, ordinalsOf } from "./pod-names.ts";
@@ -50,7 +54,7 @@ export interface PodOptions extends ReconcilerOptions {
   readonly claimTemplate: string;
 }
 
-export interface PodDependencies {
+export interface PodDependencies extends Pick<StartOptions, "onDiskMonitor"> {
   readonly controlPlane: ControlPlane;
   readonly disk: Disk;
   readonly clock: Clock;
@@ -252,6 +256,7 @@ class PodStart {
     const settings = { ...config.member, maxLearners: maxPods, ...member };
     const server = await startServer({ ...config, member: settings }, log, {
       signal,
+      onDiskMonitor: this.#dependencies.onDiskMonitor,
       peerExtension,
     });
     try {

@@ -92,14 +92,21 @@ function podStarter(
       hint: "Outside Kubernetes, use `portal server`.",
     });
   }
-  return async (config, log, { signal }) => {
+  return async (config, log, { signal, onDiskMonitor }) => {
     refuseBootstrapSettings(config);
     const names = podNamesOf(config.member.name, config.member.peerUrls);
     const { statefulSet } = names;
     const api = { ...flags, host, port: Number(port || 443), statefulSet, timeoutMs: apiTimeoutMs };
     return startPod(
       { ...flags, config, names, intervalMs },
-      { controlPlane: new KubernetesApi(api), disk: systemDisk, clock: systemClock, log, signal },
+      {
+        controlPlane: new KubernetesApi(api),
+        disk: systemDisk,
+        clock: systemClock,
+        log,
+        signal,
+        onDiskMonitor,
+      },
     );
   };
 }

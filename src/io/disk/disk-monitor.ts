@@ -8,7 +8,7 @@
 // Only the time in which this process runs counts. An operation that completed while the process
 // was paused, or while its event loop was blocked, would otherwise look stalled.
 
-import type { Logger } from "../../base/log/logger.ts";
+import type { BlockingCalls, Logger } from "../../base/log/logger.ts";
 import { formatDuration } from "../../base/text/durations.ts";
 import type { Clock } from "../time/clock.ts";
 
@@ -51,9 +51,11 @@ export class DiskMonitor {
   syncedMs = Number.NEGATIVE_INFINITY;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #watchdog: BlockingCalls | undefined;
   readonly #inFlight = new Set<Operation>();
   /** The stalls of the last `memoryMs` that no later one has exceeded, longest first. */
   #past: PastStall[] = [];
+  #responsive: Promise<void> | undefined;
   #isScheduled = false;
   #loggedState: DiskState = "well";
   #loggedMs = 0;
@@ -62,6 +64,7 @@ export class DiskMonitor {
     this.slowMs = Math.max(minSlowMs, options.slowMs);
     this.#clock = clock;
     this.#logger = logger.named("node/disk");
+    this.#watchdog = logger.outputs?.watchdog;
   }
 
   /** The longest stall among the operations in flight, or 0. */
@@ -109,6 +112,23 @@ export class DiskMonitor {
     return result;
   }
 
+  /**
+   * Returns a promise while an operation is stalled, which resolves when none is. Background work
+   * awaits it before a synchronous read, which could block the event loop too.
+   */
+  whenResponsive(): Promise<void> | undefined {
+    if (this.#past.length === 0 || this.stallMs < this.slowMs) return undefined;
+    this.#responsive ??= new Promise((resolve) => {
+      const check = (): void => {
+        if (this.stallMs >= this.slowMs) return void this.#clock.setTimer(checkMs, check);
+        this.#responsive = undefined;
+        resolve();
+      };
+      this.#clock.setTimer(checkMs, check);
+    });
+    return this.#responsive;
+  }
+
   /** Records that a write has become durable. */
   readonly onSynced = (): void => {
     this.syncedMs = this.#clock.now();
@@ -118,7 +138,7 @@ export class DiskMonitor {
   trackBlockingRead(path: string, read: () => number): number {
     const startedMs = this.#clock.now();
     try {
-      return read();
+      return this.#watchdog ? this.#watchdog.run("a read", path, read) : read();
     } finally {
       const stallMs = this.#clock.now() - startedMs;
       if (stallMs >= this.slowMs) this.#onBlocked(path, stallMs);

@@ -149,17 +149,20 @@ const plainDisk: Disk = {
     );
   },
   async syncFolder(folder) {
-    // Only the sync waits for the disk, so open and close are synchronous. Each thread pool round
-    // trip would cost a busy member one event loop iteration.
     const { flags, unsupported } = platform.directorySync;
     let descriptor: number | undefined;
     try {
-      descriptor = fs.openSync(folder, flags);
+      descriptor = await settle<number>((done) => fs.open(folder, flags, done));
       await settleVoid((done) => fs.fsync(descriptor as number, done));
     } catch (error) {
       if (!unsupported.includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
     } finally {
-      if (descriptor !== undefined) fs.closeSync(descriptor);
+      // Each thread pool round trip costs a busy member one turn of the event loop, so the caller
+      // waits for the close only where an open directory cannot be renamed.
+      const closing = new Promise((done) =>
+        descriptor === undefined ? done(0) : fs.close(descriptor, done),
+      );
+      if (platform.hasSharingRules) await closing;
     }
   },
 };

@@ -1,7 +1,8 @@
 // Detects a full disk (ENOSPC) or an exhausted user quota (EDQUOT). Unlike the errors of a failed
 // disk, both go away when space is freed.
 
-import { statfsSync } from "node:fs";
+import type { StatsFs } from "node:fs";
+import { statfs } from "node:fs/promises";
 import { constants } from "node:os";
 
 export function isNoSpace(error: unknown): boolean {
@@ -14,9 +15,12 @@ export function isNoSpace(error: unknown): boolean {
  * Returns the bytes available to a non-root user on the directory's file system, or Infinity if
  * that is unknown.
  */
-export function freeBytesIn(folder: string): number {
+export async function freeBytesIn(
+  folder: string,
+  read: (folder: string) => StatsFs | Promise<StatsFs> = statfs,
+): Promise<number> {
   try {
-    const { blocks, bavail, bsize } = statfsSync(folder);
+    const { blocks, bavail, bsize } = await read(folder);
     return blocks > 0 ? bavail * bsize : Number.POSITIVE_INFINITY;
   } catch {
     return Number.POSITIVE_INFINITY;

@@ -1,7 +1,12 @@
 // The log outputs of one process. This class reports an output that stalls, fails or recovers, and
 // waits for the last lines before the process exits.
 
-import { type Logger, type LogOutputState, silentLogger } from "../../base/log/logger.ts";
+import {
+  type BlockingCalls,
+  type Logger,
+  type LogOutputState,
+  silentLogger,
+} from "../../base/log/logger.ts";
 import type { Clock } from "../time/clock.ts";
 import { LogOutput, type LogSink, stallMs } from "./log-output.ts";
 
@@ -12,6 +17,7 @@ const flushPollMs = 100;
 export class LogOutputs {
   /** Receives the reports about outputs. */
   log: Logger = silentLogger;
+  watchdog: BlockingCalls | undefined;
   readonly all: LogOutput[] = [];
   readonly #clock: Clock;
   readonly #stderr: { write(text: string): unknown };

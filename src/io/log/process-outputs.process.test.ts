@@ -80,7 +80,9 @@ describe.skipIf(process.platform === "win32")("with a log file that hangs", () =
     ["with", ["--enable-log-rotation"]],
   ])("a member %s rotation serves, names the file and catches up", async (_, flags) => {
     const { path, drain } = fullFifo();
-    const server = await startPortal({ args: [`--log-outputs=${path}`, "--log-level=info", ...flags] });
+    const server = await startPortal({
+      args: [`--log-outputs=${path}`, "--log-level=info", ...flags],
+    });
     onTestFinished(() => server.stop());
     await expect.poll(() => server.output).toContain(`the log output ${path} is stalled`);
     expect((await fetch(`http://${server.endpoint}/readyz`)).status).toBe(200);

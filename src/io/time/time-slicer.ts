@@ -36,8 +36,14 @@ export class TimeSlicer {
     this.#endMs = clock.now() + minSliceMs;
   }
 
-  async run<Result>(steps: Steps<Result>): Promise<Result> {
+  /** If `mustWait` returns a promise, the next step waits for it. */
+  async run<Result>(
+    steps: Steps<Result>,
+    mustWait?: () => Promise<unknown> | undefined,
+  ): Promise<Result> {
     for (;;) {
+      const waiting = mustWait?.();
+      if (waiting) await waiting;
       const step = steps.next();
       if (step.done) return step.value;
       await this.rest();

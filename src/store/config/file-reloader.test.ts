@@ -18,7 +18,9 @@ afterEach(() => rmSync(folder, { recursive: true }));
 
 function start(file: string) {
   const timers: (() => void)[] = [];
+  const time = { nowMs: 0 };
   const clock = {
+    now: () => time.nowMs,
     setTimer(_: number, callback: () => void) {
       timers.push(callback);
       return { cancel: () => undefined };
@@ -37,14 +39,18 @@ function start(file: string) {
   const loaded = load();
   const apply = (one: { fingerprint: string }): void => void applied.push(one.fingerprint);
   const watch = new FileReloader(loaded, load, apply, clock, log);
-  return { watch, loads, applied, tick: () => timers.at(-1)?.() };
+  const tick = async () => {
+    timers.pop()?.();
+    await expect.poll(() => timers.length).toBe(1);
+  };
+  return { watch, loads, applied, tick, time };
 }
 
-test("reloads changed files once, and keeps the old ones with one warning if loading fails", () => {
+test("reloads changed files once, and keeps the old ones with one warning if loading fails", async () => {
   const file = join(folder, "cert.pem");
   writeFileSync(file, "1");
   const { watch, loads, applied, tick } = start(file);
-  tick();
+  await tick();
   expect(loads).toHaveLength(1);
   writeFileSync(file, "22");
   for (let i = 0; i < 3; i++) watch.check();
@@ -52,8 +58,8 @@ test("reloads changed files once, and keeps the old ones with one warning if loa
   expect(applied).toEqual([]);
   expect(lines.filter((line) => line.includes("kept the old certificates"))).toHaveLength(1);
   writeFileSync(file, "333");
-  tick();
-  tick();
+  await tick();
+  await tick();
   expect(loads).toHaveLength(3);
   expect(applied).toEqual([fingerprintOf([file])]);
   watch.close();
@@ -80,4 +86,17 @@ test("detects a replaced file or a retargeted symlink even if size and time are 
   rmSync(file);
   expect(fingerprintOf([file])).toBe("ENOENT");
   watch.close();
+});
+
+test("makes no blocking check while the periodic one is overdue", async () => {
+  const file = join(folder, "cert.pem");
+  writeFileSync(file, "1");
+  const { watch, loads, tick, time } = start(file);
+  writeFileSync(file, "22");
+  const polled = tick();
+  time.nowMs += 1000;
+  watch.check();
+  expect(loads).toHaveLength(1);
+  await polled;
+  expect(loads).toHaveLength(2);
 });

@@ -1,12 +1,17 @@
 // Reloads files, such as TLS certificates and the limits file, when they change. The files are
 // checked every second. Listeners also check before each TLS handshake, as etcd does. If the new
 // files are unusable, the old contents stay in effect and one warning is logged.
+//
+// The periodic check does not block, because the files may be on a disk that hangs. The check before
+// a handshake has to block, so it is skipped while a periodic check is overdue.
 
-import { statSync } from "node:fs";
+import { type BigIntStats, statSync } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 
 const checkIntervalMs = 1000;
+const overdueMs = 250;
 
 /** A value that was loaded from a set of files. */
 export interface LoadedFiles {
@@ -28,11 +33,18 @@ export function fingerprintOf(files: readonly string[]): string {
 
 function stateOf(file: string): string {
   try {
-    const stats = statSync(file, { bigint: true });
-    return `${stats.ino}/${stats.size}/${stats.mtimeNs}/${stats.ctimeNs}`;
+    return describeStats(statSync(file, { bigint: true }));
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code ?? "unknown";
+    return describeError(error);
   }
+}
+
+function describeStats(stats: BigIntStats): string {
+  return `${stats.ino}/${stats.size}/${stats.mtimeNs}/${stats.ctimeNs}`;
+}
+
+function describeError(error: unknown): string {
+  return (error as NodeJS.ErrnoException).code ?? "unknown";
 }
 
 export class FileReloader<Loaded extends LoadedFiles> {
@@ -44,6 +56,7 @@ export class FileReloader<Loaded extends LoadedFiles> {
   readonly #description: string;
   #fingerprint: string;
   #timer: Timer | undefined = undefined;
+  #pollingSinceMs = Number.POSITIVE_INFINITY;
   #closed = false;
 
   /**
@@ -70,7 +83,15 @@ export class FileReloader<Loaded extends LoadedFiles> {
 
   /** Reloads the files if they have changed. It takes only microseconds if they have not. */
   check(): void {
-    if (this.#closed) return;
+    if (this.#closed || this.#files.length === 0) return;
+    if (this.#clock.now() - this.#pollingSinceMs >= overdueMs) return;
+    const watchdog = this.#log.outputs?.watchdog;
+    const name = `a check of the ${this.#description}`;
+    if (watchdog) watchdog.run(name, this.#files.join(", "), () => this.#reloadIfChanged());
+    else this.#reloadIfChanged();
+  }
+
+  #reloadIfChanged(): void {
     const fingerprint = fingerprintOf(this.#files);
     if (fingerprint === this.#fingerprint) return;
     this.#fingerprint = fingerprint;
@@ -91,10 +112,20 @@ export class FileReloader<Loaded extends LoadedFiles> {
   }
 
   #schedule(): void {
-    const check = (): void => {
-      this.check();
-      if (!this.#closed) this.#schedule();
-    };
-    this.#timer = this.#clock.setTimer(checkIntervalMs, check, { unref: true });
+    this.#timer = this.#clock.setTimer(checkIntervalMs, () => void this.#poll(), { unref: true });
+  }
+
+  async #poll(): Promise<void> {
+    this.#pollingSinceMs = this.#clock.now();
+    // One call at a time, so that a hung disk holds only one thread of the pool.
+    const states: string[] = [];
+    for (const file of this.#files)
+      states.push(await stat(file, { bigint: true }).then(describeStats, describeError));
+    const hasChanged = states.join(" ") !== this.#fingerprint;
+    // This brings the files into the page cache for `load`, which also reports any error.
+    if (hasChanged) for (const file of this.#files) await readFile(file).catch(() => {});
+    this.#pollingSinceMs = Number.POSITIVE_INFINITY;
+    if (hasChanged) this.check();
+    if (!this.#closed) this.#schedule();
   }
 }

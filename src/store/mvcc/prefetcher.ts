@@ -42,6 +42,11 @@ export class Prefetcher {
     return this.#source.backend.isCold === true;
   }
 
+  /** See `Backend.whenResponsive`. */
+  whenResponsive(): PendingLoad {
+    return this.#source.backend.whenResponsive?.();
+  }
+
   /** Loads what `read` needs. See `Backend.prefetch` for the rules that `read` must follow. */
   load(read: () => void, isUrgent = false): PendingLoad {
     return this.#source.backend.prefetch?.(read, isUrgent);

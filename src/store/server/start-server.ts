@@ -70,6 +70,8 @@ export interface StartOptions {
   /** Additional gRPC interceptors, which run before the member's own guards. */
   readonly interceptors?: readonly ServerInterceptor[];
   readonly peerExtension?: PeerExtension;
+  /** Receives the monitor of the member's disk, before the first operation on that disk. */
+  readonly onDiskMonitor?: ((monitor: DiskMonitor) => void) | undefined;
   readonly clock?: Clock;
 }
 
@@ -109,6 +111,7 @@ export async function startServer(
   const clock = options.clock ?? suspendAwareClock({ ...systemClock, wallNow: realDateNow });
   const slowMs = config.member.electionTimeoutMs;
   const diskMonitor = new DiskMonitor({ slowMs }, { clock, logger: log });
+  options.onDiskMonitor?.(diskMonitor);
   const plainDisk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   const disk = monitoredDisk(plainDisk, diskMonitor);
   const gated = new GatedServices();

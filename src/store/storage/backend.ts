@@ -91,6 +91,12 @@ export interface Backend {
   readonly isCold?: boolean;
 
   /**
+   * Returns a promise while the disk is stalled, which resolves when it responds again. Background
+   * work that cannot prefetch awaits it before each step.
+   */
+  whenResponsive?(): Promise<void> | undefined;
+
+  /**
    * Loads what `read` reads from this backend without blocking the event loop. Returns undefined if
    * there is nothing to wait for, and otherwise a promise that never rejects.
    *

@@ -3,6 +3,7 @@ import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock, settle } from "../../../io/testing/manual-clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { stallBackend } from "../../storage/testing/stall-backend.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import { CompactionPacer } from "./compaction-pacer.ts";
 
@@ -60,4 +61,15 @@ test("retries a failing disk with backoff until it recovers", async () => {
   commit.mockRestore();
   await clock.pass(2000);
   expect([pacer.isRunning, store.compactedVersions]).toEqual([false, 9]);
+});
+
+test("takes no step while the disk is stalled", async () => {
+  const { store, clock, pacer } = await compacting(3000);
+  const step = vi.spyOn(store, "compactionStep");
+  const resume = stallBackend(store.backend);
+  await clock.pass(100);
+  expect(step).not.toHaveBeenCalled();
+  resume();
+  await clock.pass(1000);
+  expect(pacer.isRunning).toBe(false);
 });

@@ -53,6 +53,8 @@ export class CompactionPacer {
 
   #work(reporter: CompactionReporter, pausedMs: number): void {
     const { store, clock, logger } = this.#dependencies;
+    const stall = this.#isStopped ? undefined : store.prefetcher.whenResponsive();
+    if (stall) return void stall.then(() => unlessDamaged(() => this.#work(reporter, 0)));
     const error = store.takeCompactionFailure();
     if (this.#isStopped || (error === undefined && !this.#slice(reporter, pausedMs))) {
       this.isRunning = false;

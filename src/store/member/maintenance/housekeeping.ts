@@ -79,7 +79,8 @@ export class Housekeeping {
     this.#metrics = dependencies.metrics;
     this.#stateMachine = dependencies.stateMachine;
     this.#compaction = new CompactionPacer(options, dependencies);
-    this.#store.runSteps = (steps) => new TimeSlicer(dependencies.clock).run(steps);
+    this.#store.runSteps = (steps) =>
+      new TimeSlicer(dependencies.clock).run(steps, () => this.#store.prefetcher.whenResponsive());
   }
 
   start(): void {

@@ -2,9 +2,11 @@
 // between the steps.
 
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { settle } from "../../../io/testing/manual-clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { stallBackend } from "../../storage/testing/stall-backend.ts";
 import { hashKvIncrementally } from "./incremental-hash.ts";
 
 async function filled(keys: number): Promise<{ store: Store; index: { at: number } }> {
@@ -79,4 +81,17 @@ test("finishes in steps while compactions keep arriving", async () => {
   }
   expect(hashes).toContainEqual(await walking);
   expect(hashes.length).toBeGreaterThan(8);
+});
+
+test("reads nothing while the disk is stalled", async () => {
+  const { store } = await filled(4000);
+  const expected = store.hashKv(0);
+  const hashing = hashKvIncrementally(store, 0);
+  const scan = vi.spyOn(store.backend, "scan");
+  const resume = stallBackend(store.backend);
+  await settle();
+  expect(scan).not.toHaveBeenCalled();
+  resume();
+  expect(await hashing).toEqual(expected);
+  expect(scan).toHaveBeenCalled();
 });

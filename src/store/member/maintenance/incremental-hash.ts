@@ -9,16 +9,19 @@ import type { Store } from "../../mvcc/store.ts";
  * with the signal's reason if it is aborted.
  */
 export async function hashKvIncrementally(
-  store: Pick<Store, "hashWalk" | "hold">,
+  store: Pick<Store, "hashWalk" | "hold" | "prefetcher">,
   revision: number,
   signal?: AbortSignal,
 ): Promise<KeyValueHash | HashFailure> {
+  const stall = store.prefetcher.whenResponsive();
+  if (stall) await stall;
   const walk = store.hashWalk(revision);
   if (!(walk instanceof HashWalk)) return walk;
   while (walk.step()) {
     const { revisionToHold } = walk;
     const release = revisionToHold === undefined ? undefined : store.hold(revisionToHold);
     await new Promise<void>((resolve) => setImmediate(resolve));
+    await store.prefetcher.whenResponsive();
     release?.();
     signal?.throwIfAborted();
   }

@@ -109,6 +109,10 @@ export class LsmBackend implements Backend {
     return this.#dependencies.coldReads.isCold;
   }
 
+  whenResponsive(): Promise<void> | undefined {
+    return this.#dependencies.diskMonitor?.whenResponsive();
+  }
+
   prefetch(read: () => void, isUrgent: boolean): Promise<void> | undefined {
     return this.#dependencies.coldReads.prefetch(read, isUrgent);
   }

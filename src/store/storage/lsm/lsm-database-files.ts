@@ -41,6 +41,7 @@ export interface LsmDatabaseFilesDependencies {
 export class LsmDatabaseFiles implements DatabaseFiles {
   readonly #tuning: Tuning;
   readonly #disk: Disk;
+  readonly #diskMonitor: DiskMonitor | undefined;
   readonly #isSystemDisk: boolean;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -53,6 +54,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
     this.#tuning = { ...defaultTuning, ...tuning };
     const { disk = systemDisk, diskMonitor } = dependencies;
     this.#disk = diskMonitor ? monitoredDisk(disk, diskMonitor) : disk;
+    this.#diskMonitor = diskMonitor;
     this.#isSystemDisk = disk === systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
     this.#logger = (dependencies.logger ?? silentLogger).named("storage/sorted");
@@ -70,6 +72,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
     const disk = isDurable ? this.#disk : diskWithoutSync(this.#disk);
     const coldReads = new ColdReads(this.#tuning, {
       clock: this.#clock,
+      diskMonitor: this.#diskMonitor,
       counters: this.#isSystemDisk ? systemDiskReadCounters : undefined,
     });
     const versions = new VersionSet({ ...manifest, path, tuning: this.#tuning }, disk, coldReads);
@@ -79,7 +82,8 @@ export class LsmDatabaseFiles implements DatabaseFiles {
       disk,
       clock: this.#clock,
       logger: this.#logger,
-      worker: this.#isSystemDisk ? new CompactionWorker() : undefined,
+      diskMonitor: this.#diskMonitor,
+      worker: this.#isSystemDisk ? new CompactionWorker(this.#diskMonitor) : undefined,
       freeBytes: (folder) => this.freeBytes(folder),
       onClosed: async () => {
         if (this.#open.get(versions.path) === backend) this.#open.delete(versions.path);
@@ -148,7 +152,9 @@ export class LsmDatabaseFiles implements DatabaseFiles {
   }
 
   async freeBytes(folder: string): Promise<number> {
-    return this.#isSystemDisk ? freeBytesIn(folder) : Number.POSITIVE_INFINITY;
+    if (!this.#isSystemDisk) return Number.POSITIVE_INFINITY;
+    const result = freeBytesIn(folder);
+    return this.#diskMonitor?.track("a check of free space", folder, result) ?? result;
   }
 
   /**

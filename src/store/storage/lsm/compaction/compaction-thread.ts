@@ -1,8 +1,10 @@
-// The entry point of the LSM compaction thread. It uses blocking I/O, which leaves the four threads
-// of libuv's pool to the WAL.
+// The entry point of the LSM compaction thread. It uses blocking I/O, which leaves the threads
+// of libuv's pool to the WAL. It publishes each call, so that the main thread notices one that hangs.
 
+import { statfsSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
-import { parentPort } from "node:worker_threads";
+import { parentPort, workerData } from "node:worker_threads";
+import { BlockingCall } from "../../../../io/disk/blocking-call.ts";
 import { blockingDisk } from "../../../../io/disk/blocking-disk.ts";
 import { freeBytesIn } from "../../../../io/disk/no-space.ts";
 import { platform } from "../../../../io/platform/platform.ts";
@@ -12,6 +14,10 @@ import { Throttle } from "./compaction-budget.ts";
 import type { JobResult, WorkerRequest } from "./compaction-worker.ts";
 import { type MergeJob, mergeRuns } from "./merge-runs.ts";
 
+const calls = new BlockingCall(workerData);
+const disk = blockingDisk(calls);
+const statfs = (folder: string) =>
+  calls.run("a check of free space", folder, () => statfsSync(folder));
 const throttle = new Throttle(systemClock);
 const neverNotified = new Int32Array(new SharedArrayBuffer(4));
 const running = new Map<number, AbortController>();
@@ -41,9 +47,9 @@ async function run(job: MergeJob): Promise<JobResult> {
     };
     return {
       outputs: await mergeRuns(job, {
-        disk: blockingDisk,
+        disk,
         throttle: pause,
-        freeBytes: freeBytesIn,
+        freeBytes: (folder) => freeBytesIn(folder, statfs),
       }),
     };
   } catch (error) {

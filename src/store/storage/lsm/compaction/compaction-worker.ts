@@ -3,6 +3,8 @@
 // of a large compaction is released.
 
 import { Worker } from "node:worker_threads";
+import { BlockingCall } from "../../../../io/disk/blocking-call.ts";
+import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import { installation } from "../../../../io/installation.ts";
 import { readEnvironment } from "../../../../io/runtime/environment.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
@@ -22,12 +24,21 @@ export type JobResult =
  */
 const idleMs = 15_000;
 const retryAfterMs = 60_000;
+const checkMs = 250;
+/** The thread has a low priority and syncs megabytes at a time, so its calls may take longer. */
+const allowanceMs = 1000;
 
 export class CompactionWorker {
   readonly #waiting = new Map<number, (outcome: JobResult) => void>();
   #thread: Worker | undefined;
   #idleTimer: NodeJS.Timeout | undefined;
   #failedMs = Number.NEGATIVE_INFINITY;
+  readonly #diskMonitor: Pick<DiskMonitor, "track"> | undefined;
+
+  /** `diskMonitor` learns of the thread's file operations that do not return promptly. */
+  constructor(diskMonitor?: Pick<DiskMonitor, "track">) {
+    this.#diskMonitor = diskMonitor;
+  }
 
   /**
    * False for a minute after the thread failed, for example because file descriptors ran out or an
@@ -84,7 +95,9 @@ export class CompactionWorker {
       const options = { execArgv: [], env: { ...readEnvironment(), NODE_OPTIONS: "" } };
       const resourceLimits = { maxYoungGenerationSizeMb: 4 };
       const entry = installation.threadEntry("store/storage/lsm/compaction/compaction-thread");
-      const thread = new Worker(entry, { ...options, resourceLimits });
+      const call = new BlockingCall();
+      const thread = new Worker(entry, { ...options, resourceLimits, workerData: call.memory });
+      thread.on("exit", this.#watch(call));
       let reason = "it exited";
       thread.on("message", ({ number, outcome }) => this.#waiting.get(number)?.(outcome));
       thread.on("error", (error) => {
@@ -95,6 +108,28 @@ export class CompactionWorker {
     } catch (error) {
       this.#fail((error as Error).message);
     }
+  }
+
+  /** Tracks a call from the second check that finds it. Returns a function that stops the checks. */
+  #watch(call: BlockingCall): () => void {
+    let seen = 0;
+    let end: (() => void) | undefined;
+    const timer = setInterval(() => {
+      if (call.sequence !== seen) {
+        seen = call.sequence;
+        end?.();
+        end = undefined;
+      } else if (seen & 1 && end === undefined) {
+        const ended = new Promise<void>((resolve) => {
+          end = resolve;
+        });
+        void this.#diskMonitor?.track(...call.describe(), ended, allowanceMs);
+      }
+    }, checkMs).unref();
+    return () => {
+      clearInterval(timer);
+      end?.();
+    };
   }
 
   #fail(reason: string): void {

@@ -10,6 +10,7 @@
 
 import type { Logger } from "../../../../base/log/logger.ts";
 import type { Disk } from "../../../../io/disk/disk.ts";
+import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import type { Clock, Timer } from "../../../../io/time/clock.ts";
 import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
@@ -34,6 +35,7 @@ import { bytesToCopy, type MergeDependencies, type MergeJob, mergeRuns } from ".
 export interface LsmCompactorDependencies extends Pick<MergeDependencies, "freeBytes"> {
   readonly versions: VersionSet;
   readonly disk: Disk;
+  readonly diskMonitor?: DiskMonitor | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The compaction thread. Without it, compactions run on the calling thread in time slices. */
@@ -273,14 +275,18 @@ export class LsmCompactor {
     await versions.removeUnused();
   }
 
-  #merge(job: MergeJob, signal: AbortSignal): Promise<SSTable[][]> {
-    const { worker, disk, freeBytes } = this.#dependencies;
+  async #merge(job: MergeJob, signal: AbortSignal): Promise<SSTable[][]> {
+    const { worker, disk, diskMonitor, freeBytes } = this.#dependencies;
     const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
+    await diskMonitor?.whenResponsive();
     return mergeRuns(job, {
       disk,
       freeBytes,
-      throttle: (bytes) => this.#throttle.wait(bytes, signal),
+      throttle: async (bytes) => {
+        await this.#throttle.wait(bytes, signal);
+        await diskMonitor?.whenResponsive();
+      },
     });
   }
 

@@ -2,6 +2,8 @@
 // cache and a manual clock.
 
 import { expect, onTestFinished, test } from "vitest";
+import { silentLogger } from "../../../../base/log/logger.ts";
+import { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import { ManualClock } from "../../../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../../../io/testing/memory-disk.ts";
 import { WriteBatch } from "../../backend.ts";
@@ -158,4 +160,25 @@ test("an error in a dry run is left for the real read", async () => {
   };
   await expect(cold.prefetch(failing, false)).resolves.toBeUndefined();
   expect(failing).toThrow("damaged");
+});
+
+test("a database is cold, and background work waits, while its disk is stalled", async () => {
+  const [clock, disk] = [new ManualClock(), new MemoryDisk(1)];
+  await disk.makeFolder("/d");
+  const diskMonitor = new DiskMonitor({ slowMs: 1000 }, { clock, logger: silentLogger });
+  const backend = await new LsmDatabaseFiles({}, { disk, clock, diskMonitor }).open("/d/db");
+  onTestFinished(() => backend.close());
+  expect([backend.isCold, backend.whenResponsive()]).toEqual([false, undefined]);
+  let respond = (): void => {};
+  void diskMonitor.track("a write", "/d/wal", new Promise<void>((resolve) => (respond = resolve)));
+  await clock.pass(1500);
+  let hasResumed = false;
+  void backend.whenResponsive()?.then(() => (hasResumed = true));
+  await clock.pass(5000);
+  expect([backend.isCold, hasResumed]).toEqual([true, false]);
+  respond();
+  await clock.pass(500);
+  expect(hasResumed).toBe(true);
+  await clock.pass(11_000);
+  expect(backend.isCold).toBe(false);
 });

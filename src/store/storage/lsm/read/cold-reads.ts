@@ -12,10 +12,14 @@
 // aborted, `PageLoader` loads the block, and the dry run is repeated. The real read then finds
 // everything cached. A loaded page counts as cached until a read of such a page waits for the disk.
 //
+// The database also counts as cold while the disk is slow or hung, because one miss could then
+// block for any length of time.
+//
 // Invariant: prefetching affects only timing. Its bytes are discarded and its errors are ignored,
 // so every result and every error still comes from a synchronous, verified read. A caller that does
 // not prefetch, or does not wait, merely blocks.
 
+import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import type { DiskReadCounters } from "../../../../io/disk/disk-read-counters.ts";
 import type { Clock } from "../../../../io/time/clock.ts";
 import type { Tuning } from "../tuning.ts";
@@ -25,6 +29,7 @@ export type ColdReadsOptions = Pick<Tuning, "isAlwaysCold">;
 
 export interface ColdReadsDependencies {
   readonly clock: Pick<Clock, "now">;
+  readonly diskMonitor?: Pick<DiskMonitor, "state"> | undefined;
   readonly counters?: DiskReadCounters | undefined;
 }
 
@@ -59,6 +64,7 @@ export class ColdReads {
   readonly #isAlwaysCold: boolean;
   readonly #clock: Pick<Clock, "now">;
   readonly #counters: DiskReadCounters | undefined;
+  readonly #diskMonitor: ColdReadsDependencies["diskMonitor"];
   #threadReads = 0;
   #isLastMissCounted = false;
   /** The process's counter, and the number of finished loads at which it was read. */
@@ -79,12 +85,14 @@ export class ColdReads {
     this.#isAlwaysCold = isAlwaysCold;
     this.#clock = dependencies.clock;
     this.#counters = dependencies.counters;
+    this.#diskMonitor = dependencies.diskMonitor;
   }
 
   get isCold(): boolean {
     if (this.#coldUntilMs !== undefined && this.#clock.now() >= this.#coldUntilMs)
       this.#coldUntilMs = undefined;
-    return this.#coldUntilMs !== undefined || this.#isAlwaysCold;
+    const isDiskWell = (this.#diskMonitor?.state ?? "well") === "well";
+    return this.#coldUntilMs !== undefined || this.#isAlwaysCold || !isDiskWell;
   }
 
   /** Implements `Backend.prefetch`. */
