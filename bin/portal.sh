@@ -51,6 +51,8 @@ choose_heap_flags() {
 case $1 in
   server | statefulset | etcd | grpc-proxy)
     choose_heap_flags
+    # src/main.ts sets this too, but a module that NODE_OPTIONS imports would start the pool first.
+    [ "$1" = grpc-proxy ] || export UV_THREADPOOL_SIZE="${UV_THREADPOOL_SIZE:-32}"
     set -- node $heap_flags "${0%.sh}" "$@" ;;
   # Other commands get no V8 options, because any option makes Node recompile its built-in modules.
   # That would take a fifth of a client command's run time.

@@ -2,7 +2,7 @@
 // files.
 
 import { errorText } from "../../base/error-text.ts";
-import { createLogger, type Logger } from "../../base/log/logger.ts";
+import { createLogger, type Logger, type LogOptions } from "../../base/log/logger.ts";
 import { FileSink } from "../../io/log/file-sink.ts";
 import { stallMs } from "../../io/log/log-output.ts";
 import { LogOutputs } from "../../io/log/log-outputs.ts";
@@ -50,19 +50,27 @@ export async function openServerLog(settings: LogSettings, streams: LogStreams):
   outputs.log = loggerFor(hasStream ? writers : [...writers, streams.stderr]).named("io/log");
   const targets = settings.outputs.map((one) => streamOf(one, { stdout: 1, stderr: 2 }) ?? one);
   if (!hasStream) targets.push(2);
-  const watch = (template: string) => {
-    outputs.watchdog = new Watchdog({ template, targets }, { clock: systemClock });
-  };
-  // The watchdog's thread has no logger, so its line is formatted in advance.
-  createLogger({ level, format, write: watch, now: () => 0 }, "node/disk").error(
-    "the disk is hung: {name} has been blocking the member for {seconds}s",
-    { path: "{path}", hint: blockedHint },
+  outputs.watchdog = new Watchdog(
+    { templates: watchdogLines(level, format), targets },
+    { clock: systemClock },
   );
   return loggerFor(writers);
 }
 
-const blockedHint =
-  "check the device or volume; the member answers nothing until the disk responds, and only SIGKILL stops it";
+/** The watchdog's thread has no logger, so its lines are formatted in advance. */
+function watchdogLines(level: LogOptions["level"], format: LogOptions["format"]) {
+  let line = "";
+  const write = (text: string) => {
+    line = text;
+  };
+  const log = createLogger({ level, format, write, now: () => 0 }, "node/disk");
+  const error = "the disk is hung: {name} has been blocking the member for {seconds}s";
+  const hint = "check the device or volume; the member answers nothing until the disk responds";
+  log.error(error, { path: "{path}", hint });
+  const blocked = line;
+  log.fatal("exiting without a clean shutdown", { error, path: "{path}" });
+  return { blocked, exiting: line };
+}
 
 /** "systemd/journal" uses standard error, which systemd forwards to the journal. */
 function streamOf<Stream>(

@@ -44,6 +44,8 @@ async function runScript(code: string) {
   const folder = pathToFileURL(join(import.meta.dirname, "../../../dist/src/io/log"));
   const script = `import { captureProcessOutputs } from "${folder}/process-outputs.js";
     import { FileSink } from "${folder}/file-sink.js";
+    import { Watchdog } from "${folder}/watchdog.js";
+    import { systemClock } from "${folder}/../time/clock.js";
     const outputs = captureProcessOutputs(); ${code}`;
   const child = spawn(process.execPath, ["--input-type=module", "-e", script], {
     stdio: ["ignore", file, file],
@@ -60,6 +62,17 @@ test("writes queued lines in order before an uncaught exception", async () => {
     setImmediate(() => { console.log("a"); console.log("b"); throw new Error("a bug"); });`);
   expect(text).toMatch(/^line 0\nline 1\nline 2\nline 3\nline 4\na\nb\n.*Error: a bug/s);
   expect(status).toBe(1);
+});
+
+test("the watchdog ends a blocked process that has a pending SIGTERM", async () => {
+  const statusPath = temporaryPath();
+  fs.writeFileSync(statusPath, "SigPnd:\t0000000000000000\nShdPnd:\t0000000000004000\n");
+  const templates = { blocked: "{name} {path} {seconds}\n", exiting: "exiting {seconds}\n" };
+  const options = JSON.stringify({ templates, targets: [2], statusPath });
+  const { signal, text } = await runScript(`
+    const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    new Watchdog(${options}, { clock: systemClock }).run("a read", "/d/1", block);`);
+  expect([signal, text]).toEqual(["SIGKILL", "a read /d/1 1\nexiting 5\n"]);
 });
 
 describe.skipIf(process.platform === "win32")("with a log file that hangs", () => {

@@ -30,7 +30,7 @@ const windowBytes = windowPages * pageBytes;
 const maxWindows = 65_536;
 const maxQueuedLoads = 16_384;
 /**
- * The WAL shares the pool's four threads and its queue. Two loads never make it wait, and more are
+ * The WAL shares the pool's queue and its threads, of which an embedded member has four. Two loads never make it wait, and more are
  * started only if they should finish within `maxPoolDelayMs` and `maxRunningBytes`. Starting more
  * matters on a busy member, which sees finished loads only once per turn of the event loop.
  */
