@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { PassThrough } from "node:stream";
 import { Registry } from "prom-client";
+import { createLogger } from "../../dist/src/base/log/logger.js";
 import { runGrpcProxy } from "../../dist/src/cli/server/grpc-proxy-command.js";
 import { addMetrics } from "../../dist/src/groupcache/metrics.js";
 import { metrics } from "../../dist/src/micro/middleware/metrics.js";
@@ -18,7 +19,16 @@ const processFamily = /^(process|os)_/;
 /** Returns the families of a member and of a gRPC proxy. */
 export async function serverFamilies() {
   const flags = { "listen-peer-urls": "http://127.0.0.1:0" };
-  const [portal, ofMember] = await recordFamilies(() => Portal.start({ memory: true, flags }));
+  const outputs = { states: () => [{ name: "stderr", stalledMs: 0, droppedLines: 0 }] };
+  const log = createLogger({
+    level: "fatal",
+    format: "json",
+    write() {},
+    now: () => 0,
+    outputs,
+  });
+  const options = { memory: true, flags, log };
+  const [portal, ofMember] = await recordFamilies(() => Portal.start(options));
   const silentPeer = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
   try {
     await once(silentPeer, "listening");
