@@ -147,7 +147,9 @@ async function lockStopped(
   if (await isUsedByEtcd(source, lastSegment)) throw running();
   try {
     await refuseOlderMember(dataDir);
-    return await lockMemberFolders(dataDir, logFolder && walDir, { disk, clock });
+    // The source is only read, and its disk may no longer accept a sync.
+    const dependencies = { disk: diskWithoutSync(disk), clock };
+    return await lockMemberFolders(dataDir, logFolder && walDir, dependencies);
   } catch (error) {
     const isHeld = error instanceof StatusError && error.code === Status.FAILED_PRECONDITION;
     throw isHeld ? running(error) : error;
