@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
-import type { Lessor } from "../../lease/lessor.ts";
+import { type Lessor, RenewResult } from "../../lease/lessor.ts";
 import { LeaderTracker, type LeaderTrackerDependencies } from "../leadership/leader-tracker.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import { Membership } from "../membership/membership.ts";
@@ -69,5 +69,27 @@ test("retries a renewal on the new leader when the old one hangs", async () => {
   leadership.onSoftState({ leader: 3n, role: "follower" });
   await new Promise((resolve) => setImmediate(resolve));
   clock.advance(50);
+  expect(await renewing).toBe(10);
+});
+
+test("a leader with a slow disk waits longer for a renewal to be logged", async () => {
+  const clock = new ManualClock();
+  const logged = new Promise<Uint8Array>((resolve) =>
+    clock.setTimer(3000, () => resolve(new Uint8Array())),
+  );
+  const calls = open(clock, {
+    diskMonitor: { recentStallMs: 1500 },
+    lessor: {
+      isPrimary: true,
+      renew: () => RenewResult.needsCheckpoint,
+      stamp: (request: Uint8Array) => request,
+      renewalApplied: () => {},
+      timeToLive: () => ({ grantedTtl: 10 }),
+    } as unknown as Lessor,
+    replica: { raftTerm: 1, canReadNow: () => false, proposeAsync: () => logged } as never,
+  });
+  const renewing = calls.renew(1n);
+  await new Promise((resolve) => setImmediate(resolve));
+  clock.advance(3000);
   expect(await renewing).toBe(10);
 });
