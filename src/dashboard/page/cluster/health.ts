@@ -25,12 +25,19 @@ export function clusterHealth({ members, alarms }: ClusterView): Health {
   for (const { name, id, problem } of unreachable) {
     problems.push(`${name || id} is unreachable${problem ? `: ${problem}` : ""}.`);
   }
+  // The Status RPC carries errors only as strings.
+  const disks = members.flatMap(({ name, status }) =>
+    (status?.errors ?? [])
+      .filter((error) => /^the disk is (slow|hung):/.test(error))
+      .map((error) => `On ${name}, ${error}. Check that device or volume.`),
+  );
+  problems.push(...disks);
   if (!members.some(({ isLeader }) => isLeader)) {
     problems.unshift("The cluster has no leader and cannot accept writes until one is elected.");
     return { tone: "bad", label: "No leader", problems };
   }
   if (alarms.length > 0) return { tone: "bad", label: "Alarm", problems };
-  if (unreachable.length === 0) return { tone: "good", label: "Healthy", problems };
+  if (problems.length === 0) return { tone: "good", label: "Healthy", problems };
   if (reachableVoters <= quorum && reachableVoters < voters.length) {
     problems.push(
       "If one more member fails, the cluster will lose quorum and stop accepting writes.",

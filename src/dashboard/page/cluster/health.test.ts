@@ -1,0 +1,16 @@
+import { expect, test } from "vitest";
+import type { ClusterView } from "../../api.ts";
+import { clusterHealth } from "./health.ts";
+
+function healthWith(...errors: string[]) {
+  const members = [{ name: "m1", isLeader: true, status: { errors } }];
+  return clusterHealth({ members, alarms: [] } as unknown as ClusterView);
+}
+
+test("a member with a hung disk makes the cluster degraded", () => {
+  expect(healthWith()).toMatchObject({ label: "Healthy", problems: [] });
+  expect(healthWith("the disk is hung: a write has been waiting for 3s")).toMatchObject({
+    label: "Degraded",
+    problems: [expect.stringMatching(/^On m1, the disk is hung: a write/)],
+  });
+});
