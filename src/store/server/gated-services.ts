@@ -5,6 +5,7 @@
 import { setMaxListeners } from "node:events";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Status } from "../../base/status.ts";
+import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { plainRejection } from "../../io/net/http-header-limits.ts";
 import type { HttpHandler, HttpReply } from "../../rpc/http2/http-handler.ts";
 import { ignoringReceiver } from "../../rpc/http2/stream.ts";
@@ -29,8 +30,15 @@ export class GatedServices {
   readonly gate = new MemberGate();
   /** Set this before the gate leaves the state `opening`. */
   services: MemberServices | undefined;
-  readonly clientHttp = this.#gatedHttp("client");
-  readonly metricsHttp = this.#gatedHttp("metrics");
+  readonly clientHttp: HttpHandler;
+  readonly metricsHttp: HttpHandler;
+
+  constructor(diskMonitor?: DiskMonitor) {
+    const health = new HealthEndpoints(openingHealth(diskMonitor), silentLogger);
+    const whileOpening = handlerOf(health.endpoints());
+    this.clientHttp = this.#gatedHttp("client", whileOpening);
+    this.metricsHttp = this.#gatedHttp("metrics", whileOpening);
+  }
 
   /**
    * A refusal is REFUSED_STREAM instead of a status, because only that tells a client that the call
@@ -48,8 +56,7 @@ export class GatedServices {
     return this.gate.serves("other") ? open() : new EarlySession(this.gate, open);
   };
 
-  #gatedHttp(port: "client" | "metrics"): HttpHandler {
-    const whileOpening = handlerOf(new HealthEndpoints(openingHealth, silentLogger).endpoints());
+  #gatedHttp(port: "client" | "metrics", whileOpening: HttpHandler): HttpHandler {
     const current = () => this.services?.http[port] ?? whileOpening;
     const handle: HttpHandler = (request, reply) => {
       if (this.gate.serves("other")) return current()(request, reply);

@@ -114,7 +114,7 @@ export async function startServer(
   options.onDiskMonitor?.(diskMonitor);
   const plainDisk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   const disk = monitoredDisk(plainDisk, diskMonitor);
-  const gated = new GatedServices();
+  const gated = new GatedServices(diskMonitor);
   const { gate } = gated;
   const listeners = new ClientListeners(config, gated, tls, log);
   const components: Components = {

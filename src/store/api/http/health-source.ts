@@ -11,13 +11,16 @@ const alarmNames = new Map<number, string>([
 ]);
 
 /** The health of a member whose replica is not open yet. */
-export const openingHealth: HealthSource = {
-  isStarting: () => true,
-  alarms: () => [],
-  hasLeader: () => false,
-  isLearner: () => false,
-  read: async () => {},
-};
+export function openingHealth(diskMonitor?: Replica["diskMonitor"]): HealthSource {
+  return {
+    isStarting: () => true,
+    alarms: () => [],
+    hungDisk: async () => (diskMonitor?.state === "hung" ? diskMonitor.problem : undefined),
+    hasLeader: () => false,
+    isLearner: () => false,
+    read: async () => {},
+  };
+}
 
 /** `timeoutMs` is the time limit for a linearizable read. */
 export function healthSourceOf(
