@@ -48,7 +48,12 @@ export function findStrayVariable(
   // Kubernetes sets PORTAL_PORT for a service named portal. The other words are usually names.
   const unrelated = /_(PORT|NODE|MEMBER|CLUSTER|TARGET)$/i;
   const candidates = Object.entries(environment).filter(
-    ([name]) => prefix.test(name) && !unrelated.test(name) && isAddressName(name),
+    ([name, value = ""]) =>
+      prefix.test(name) &&
+      !unrelated.test(name) &&
+      isAddressName(name) &&
+      // An application may have its own PORTAL_URL or PORTAL_HOST, which is not meant for Portal.
+      (/^ETCDCTL_|ENDPOINT/i.test(name) || /:2379\b/.test(value)),
   );
   return findStrayAddress(Object.fromEntries(candidates), "endpoints", fallback);
 }
@@ -81,5 +86,5 @@ function normalize(text: string): string {
   return text
     .trim()
     .replace(/^http:\/\/|\/$/g, "")
-    .replace(/^localhost\b/, "127.0.0.1");
+    .replace(/^(localhost\b|0\.0\.0\.0\b|::$)/, "127.0.0.1");
 }

@@ -40,6 +40,7 @@ test("variables that name no endpoint, such as Kubernetes' service links, are ig
     PORTAL_PORT_2379_TCP_ADDR: "10.0.0.1",
     PORTAL_SERVICE_HOST: "10.0.0.1",
     PORTAL_DASHBOARD_URL: "http://dashboard",
+    PORTAL_URL: "https://customers.example",
     PORTAL_ENDPOINT: "",
     ETCDCTL_ENDPOINT: "http://localhost:2379",
     HOST: "shop",
