@@ -81,6 +81,7 @@ class FakeMember {
     const leadership = {
       role: "leader",
       leader: 22n,
+      onChange: () => () => {},
       changed: async (ms: number) => {
         clock.stall(ms);
       },
@@ -93,6 +94,7 @@ class FakeMember {
       leadership: leadership as unknown as LeaderTracker,
       metrics: new MemberMetrics(),
       calls: noPeerCalls,
+      diskMonitor: { recentStallMs: 0 },
       replica: { ...this.replica, fullDisk },
       requestTimeoutMs: 1000,
       confirmMs: 500,
