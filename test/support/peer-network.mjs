@@ -1,7 +1,7 @@
 // Injects network faults between the members of a test cluster. A TCP proxy sits in front of each
 // member's peer port, and each direction between two members has a rule. The dialing member is
-// identified by the X-Server-From header of a connection's first request. A connection without that
-// header, such as a probe or a version request, counts as coming from "?".
+// identified by the X-Server-From header. Until a connection has carried that header, which probes
+// and version requests lack, it counts as coming from "?".
 //
 // A rule has one of these modes:
 //
@@ -122,11 +122,20 @@ class ProxiedConnection {
     const head = Buffer.concat(this.#head);
     const isTls = head[0] === 0x16;
     if (!isTls && head.indexOf("\r\n\r\n") < 0 && this.#headBytes < maxHeadBytes) return;
-    const from = /^x-server-from: *([0-9a-f]+)/im.exec(head.toString("latin1"));
-    if (from) this.#dialerId = from[1].toLowerCase();
     this.#client.removeAllListeners("data");
     this.#client.removeAllListeners("end");
+    this.#identify(head);
+    // A member reuses the connection of an anonymous request for Raft messages.
+    this.#client.on("data", (later) => this.#identify(later));
     this.#connect(head);
+  }
+
+  #identify(bytes) {
+    if (this.#dialerId !== "") return;
+    const from = /^x-server-from: *([0-9a-f]+)/im.exec(bytes.toString("latin1"));
+    if (!from) return;
+    this.#dialerId = from[1].toLowerCase();
+    this.onRulesChanged();
   }
 
   #connect(head) {

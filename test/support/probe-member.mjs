@@ -31,7 +31,7 @@ const adminPaths = [
   "/config/local/log",
   "/metrics/history",
   "/added/later",
-  ...profileEndpoints({}).keys(),
+  ...[...profileEndpoints({}).keys()].map((path) => `${path}?seconds=1`),
 ];
 
 /**
@@ -44,8 +44,9 @@ export async function probeMember(member, tokens, silenceMs) {
   const session = connectHttp2(`http://${member.endpoint}`).on("error", () => {});
   const stop = new AbortController();
   const http = (url, init) =>
-    fetch(url, { ...init, signal: stop.signal }).then(({ status }) =>
-      status === 503 ? withheld : `HTTP ${status}`,
+    fetch(url, { ...init, signal: stop.signal }).then(
+      ({ status }) => (status === 503 ? withheld : `HTTP ${status}`),
+      (error) => `no reply: ${error.cause?.code}`,
     );
   for (const token of tokens) {
     const add = (name, outcome) => probes.push([`${name}${token ? " as root" : ""}`, outcome]);
