@@ -20,7 +20,6 @@ const probeMs = 1000;
  * certificate this way, without a TLS alert.
  */
 const closedImmediately = /closed before the server's SETTINGS|ECONNRESET|EPIPE/;
-const refusedStream = /REFUSED_STREAM/;
 
 /**
  * Returns the error to show to the user. Anything other than a PortalError is returned unchanged.
@@ -104,8 +103,6 @@ function describe(
 }
 
 function hintFor(error: PortalError, flags: FlagNames): string | undefined {
-  if (error.notExecuted && refusedStream.test(error.message))
-    return "the member is probably starting, and serves clients once it has a quorum and has caught up; see its log";
   switch (error.reason) {
     case "compacted":
       if (error.name === "RolledBackError") return undefined;

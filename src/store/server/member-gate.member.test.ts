@@ -17,7 +17,7 @@ import { buildServerConfig } from "../config/server-config.ts";
 import { MemberGate } from "./member-gate.ts";
 import { plainGet, plainSet, RawPeer } from "./native/testing/raw-peer.ts";
 import { type StartOptions, startServer } from "./start-server.ts";
-import type { Flags } from "./testing/auth-fixture.ts";
+import { Caller, type Flags } from "./testing/auth-fixture.ts";
 
 /** Starts a member that stays in its start until `hold` releases it, and waits until it is alive. */
 async function startHeld(flags: Flags, hold: StartOptions) {
@@ -111,6 +111,13 @@ test("a client writes to its next endpoint while the first one is starting", asy
   await using client = new Client({ endpoints: [url, ...other.endpoints], timeoutMs: 60_000 });
   await client.put("key", "1");
   expect((await other.client.get("key"))?.version).toBe(1);
+});
+
+test("a client that knows only a starting member names the cause", async () => {
+  const { url } = await startHeld({}, holdOpened());
+  const caller = new Caller(url, {}, { connectTimeoutMs: 200 });
+  onTestFinished(() => caller.channel.close());
+  await expect.poll(() => caller.get("key")).toContain("may still be starting");
 });
 
 test("limits the waiting requests, and refuses them when their client leaves or the start fails", () => {

@@ -70,7 +70,13 @@ export function createConnector(
       { host, network: networkFor(endpoint) },
     );
     session.context = endpoint;
-    const abort = () => session.destroy(signal.reason instanceof Error ? signal.reason : undefined);
+    const abort = () => {
+      const state = "the server accepts connections but does not answer, and may still be starting";
+      const { reason } = signal;
+      session.destroy(
+        reason instanceof Error ? new Error(`${reason.message}: ${state}`) : undefined,
+      );
+    };
     if (signal.aborted) abort();
     signal.addEventListener("abort", abort, { once: true });
     try {
