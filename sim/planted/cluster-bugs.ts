@@ -194,7 +194,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "watches skip the events in a snapshot",
     maxSeeds: 50,
-    likelySeed: 16,
+    likelySeed: 26,
     plant: () => replaceMethod(WatchHub, "adopt", () => () => {}),
   },
   {
