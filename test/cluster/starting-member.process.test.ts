@@ -46,7 +46,7 @@ test("a snapshot that changes the rules ends the watches that it forbids", async
   await retry(() => client.call("userAdd", login));
   await client.call("userGrantRole", { user: "root", role: "root" });
   await client.call("authEnable");
-  const { token } = await client.call("authenticate", login);
+  const { token } = await client.call<{ token: string }>("authenticate", login);
   for (let i = 0; i < 30; i++) await client.call("put", { key, value: key }, { token });
   cluster.network.heal();
   await expect(watch.next()).rejects.toThrow("UNAVAILABLE: etcdserver: user name is empty");

@@ -25,6 +25,7 @@ function fakeReplica(overrides: Partial<Record<keyof Replica, unknown>> = {}) {
   const replica = {
     memberId: 2n,
     store: {
+      prefetcher: { whenResponsive: () => undefined },
       hashWalk: (revision: number) =>
         revision > 7
           ? { error: "future" }

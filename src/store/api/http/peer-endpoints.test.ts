@@ -49,6 +49,7 @@ const replica = {
   readIndexAsync: async () => {},
   store: {
     currentRevision: 20,
+    prefetcher: { whenResponsive: () => undefined },
     hashWalk: (revision: number) => {
       if (revision === 1) return { error: "compacted" };
       if (revision > 20) return { error: "future" };
