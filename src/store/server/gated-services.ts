@@ -9,7 +9,7 @@ import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { plainRejection } from "../../io/net/http-header-limits.ts";
 import type { HttpHandler, HttpReply } from "../../rpc/http2/http-handler.ts";
 import { ignoringReceiver } from "../../rpc/http2/stream.ts";
-import { ErrorCode, type ServerHandler } from "../../rpc/http2/types.ts";
+import type { ServerHandler } from "../../rpc/http2/types.ts";
 import type { NativeCall } from "../../rpc/native/native-call.ts";
 import type { NativeSession, OpenSession } from "../../rpc/native/native-session.ts";
 import { failWith } from "../api/failed-calls.ts";
@@ -25,6 +25,10 @@ import type { MemberServices } from "./member-services.ts";
 
 const startingText =
   "portal: the member is starting and has not caught up with its cluster; try again later, or use another member";
+const startingStatus = [
+  ...[":status", "200", "content-type", "application/grpc"],
+  ...["grpc-status", String(Status.UNAVAILABLE), "grpc-message", startingText],
+];
 
 export class GatedServices {
   readonly gate = new MemberGate();
@@ -41,14 +45,14 @@ export class GatedServices {
   }
 
   /**
-   * A refusal is REFUSED_STREAM instead of a status, because only that tells a client that the call
-   * was not executed. It can then repeat even a write on another member.
+   * Only clients that do not wait for SETTINGS are refused here (see held-connections.ts). They get
+   * a status instead of REFUSED_STREAM, because a reset cannot name the cause.
    */
   readonly onGrpcStream: ServerHandler["onStream"] = (stream, headers, endStream) => {
     if (this.services && this.gate.serves("call"))
       return this.services.grpc.onStream(stream, headers, endStream);
-    stream.reset(ErrorCode.REFUSED_STREAM);
-    return ignoringReceiver;
+    stream.sendHeaders(startingStatus, true);
+    return { ...ignoringReceiver, onData: (_source, start, end) => stream.consume(end - start) };
   };
 
   readonly openNative: OpenSession = (peer) => {
