@@ -4,6 +4,7 @@
 import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { Status } from "../../dist/src/base/status.js";
 import { profileEndpoints } from "../../dist/src/store/api/http/profile-endpoints.js";
 import { rpcMethods } from "../../dist/src/store/api/rpc-methods.js";
@@ -77,6 +78,8 @@ export async function probeMember(member, tokens, silenceMs) {
   } finally {
     clearTimeout(timer);
     stop.abort();
+    // The last outcome can arrive inside a callback of the session, where Node 20 must not destroy it.
+    await nextTurn();
     session.destroy();
   }
 }
@@ -95,10 +98,11 @@ function callGrpc(session, path, metadata) {
   const stream = session.request({ ...headers, te: "trailers", ...metadata });
   stream.end(Buffer.concat([Buffer.from([0, 0, 0, 0, message.length]), message]));
   return new Promise((resolve) => {
-    const onStatus = ({ "grpc-status": status }) => status && resolve(`status ${status}`);
+    const onStatus = ({ "grpc-status": status }) =>
+      status && resolve(Number(status) === Status.UNAVAILABLE ? withheld : `status ${status}`);
     stream.on("response", onStatus).on("trailers", onStatus);
     stream.on("data", () => resolve("message"));
-    stream.on("error", () => resolve(stream.rstCode === 7 ? withheld : `reset ${stream.rstCode}`));
+    stream.on("error", () => resolve(`reset ${stream.rstCode}`));
   });
 }
 
