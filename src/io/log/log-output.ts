@@ -52,6 +52,8 @@ export class LogOutput {
   #droppedLines = 0;
   #unreportedLines = 0;
   #reportedAtMs = Number.NEGATIVE_INFINITY;
+  /** Set only by a timer, because a write that ends while the event loop is blocked looks old too. */
+  #isStalled = false;
   #isStallReported = false;
   #hasFailed = false;
 
@@ -72,7 +74,7 @@ export class LogOutput {
 
   get state(): LogOutputState {
     const busyMs = this.#dependencies.clock.now() - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
-    const stalledMs = busyMs >= stallMs ? busyMs : 0;
+    const stalledMs = this.#isStalled ? busyMs : 0;
     return { name: this.name, stalledMs, droppedLines: this.#droppedLines };
   }
 
@@ -132,6 +134,7 @@ export class LogOutput {
       // The output is still busy here, so that a report is queued behind the earlier lines.
       noteOutcome();
       this.#busySinceMs = undefined;
+      this.#isStalled = false;
       // If a rotation fails, the line goes to the full file, and the next line tries again.
       this.#writeQueued(lines > 0);
     };
@@ -172,15 +175,17 @@ export class LogOutput {
 
   #check(isRecheck: boolean): void {
     this.#timer = undefined;
-    if (this.#busySinceMs === undefined || this.#isStallReported) return;
+    if (this.#busySinceMs === undefined) return;
     const nowMs = this.#dependencies.clock.now();
-    const dueMs = Math.max(this.#busySinceMs + stallMs, this.#reportedAtMs + minReportIntervalMs);
-    if (nowMs < dueMs) this.#checkLater(dueMs - nowMs);
-    else if (!isRecheck) this.#checkLater(recheckMs, true);
-    else {
-      this.#isStallReported = true;
-      this.#reportedAtMs = nowMs;
-      this.#dependencies.onStall(this);
-    }
+    const dueMs = this.#busySinceMs + stallMs;
+    if (nowMs < dueMs) return this.#checkLater(dueMs - nowMs);
+    if (!isRecheck && !this.#isStalled) return this.#checkLater(recheckMs, true);
+    this.#isStalled = true;
+    if (this.#isStallReported) return;
+    const quietMs = this.#reportedAtMs + minReportIntervalMs - nowMs;
+    if (quietMs > 0) return this.#checkLater(Math.min(quietMs, stallMs));
+    this.#isStallReported = true;
+    this.#reportedAtMs = nowMs;
+    this.#dependencies.onStall(this);
   }
 }

@@ -64,6 +64,14 @@ test("writes queued lines in order before an uncaught exception", async () => {
   expect(status).toBe(1);
 });
 
+test("reports a crash that follows a long block of the event loop", async () => {
+  const { status, text } = await runScript(`
+    console.log("a");
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+    throw new Error("a bug");`);
+  expect([status, text]).toEqual([1, expect.stringMatching(/^a\n.*Error: a bug/s)]);
+});
+
 test("the watchdog ends a blocked process that has a pending SIGTERM", async () => {
   const statusPath = temporaryPath();
   fs.writeFileSync(statusPath, "SigPnd:\t0000000000000000\nShdPnd:\t0000000000004000\n");

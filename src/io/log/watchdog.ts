@@ -7,6 +7,7 @@
 //
 // The main thread cannot handle SIGTERM either. A signal for a thread that waits for a disk stays
 // pending, and Linux shows that in /proc. The watchdog then logs a last line and kills the process.
+// PID 1 of a container cannot kill itself, and is left to the container runtime.
 
 import type { Worker } from "node:worker_threads";
 import type { BlockingCalls } from "../../base/log/logger.ts";
@@ -63,7 +64,7 @@ const threadCode = `
     const seconds = checks / ${checksPerSecond};
     if (seconds % ${reminderSeconds} === 1) log(templates.blocked, seconds);
     isSignalled = checks > 0 && (isSignalled || hasPendingSignal());
-    if (!isSignalled || seconds < ${signalGraceSeconds}) return;
+    if (!isSignalled || process.pid === 1 || seconds < ${signalGraceSeconds}) return;
     checks = -Infinity;
     log(templates.exiting, seconds);
     setTimeout(() => process.kill(process.pid, "SIGKILL"), 250);
