@@ -40,3 +40,11 @@ test("skips an ancestor that it may not read, but reports a failing disk", async
   code = "EIO";
   await expect(makeDurableFolder(disk, "a/b")).rejects.toMatchObject({ code });
 });
+
+test("writes a durable file on a file system that cannot sync directories", async () => {
+  const disk = new MemoryDisk(1);
+  await disk.makeFolder("/a");
+  disk.fault = (_, path) => (path === "/a" ? systemError("EINVAL", path) : undefined);
+  await writeTextFile(disk, "/a/file", "text", { durable: true });
+  expect(await disk.list("/a")).toEqual(["file"]);
+});

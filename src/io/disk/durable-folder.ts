@@ -34,9 +34,14 @@ export async function makeDurableFolder(
   await disk.makeFolder(folder);
   const last = durableAncestor && normalize(durableAncestor);
   for (let path = normalize(folder); ; path = dirname(path)) {
-    await disk.syncFolder(path).catch((error: NodeJS.ErrnoException) => {
-      if (!cannotSync.has(error.code)) throw error;
-    });
+    await syncFolderIfPossible(disk, path);
     if (path === last || path === dirname(path)) return;
   }
+}
+
+/** Syncs a directory, unless this process may not read it or its file system cannot sync it. */
+export async function syncFolderIfPossible(disk: Disk, folder: string): Promise<void> {
+  await disk.syncFolder(folder).catch((error: NodeJS.ErrnoException) => {
+    if (!cannotSync.has(error.code)) throw error;
+  });
 }

@@ -2,6 +2,7 @@
 
 import { dirname } from "node:path";
 import type { Disk } from "./disk.ts";
+import { syncFolderIfPossible } from "./durable-folder.ts";
 import { readAt, withFile } from "./with-file.ts";
 
 const maxTextBytes = 1024 * 1024;
@@ -46,5 +47,5 @@ export async function writeTextFile(
     if (options.durable) await file.datasync();
   });
   await disk.rename(part, path);
-  if (options.durable) await disk.syncFolder(dirname(path));
+  if (options.durable) await syncFolderIfPossible(disk, dirname(path));
 }

@@ -13,7 +13,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
-import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
+import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
 import { writeTextFile } from "../../io/disk/text-file.ts";
 import { withFile } from "../../io/disk/with-file.ts";
@@ -167,7 +167,7 @@ export class Releases {
       if (!(await disk.exists(boundary))) await writeBoundary(boundary);
       await makeDurableFolder(disk, dirname(path), dirname(this.#root));
       await disk.rename(unpacked, path);
-      await disk.syncFolder(dirname(path));
+      await syncFolderIfPossible(disk, dirname(path));
     });
     this.#dependencies.log.info(`installed release ${releaseId(artifact)} of ${worker}`);
   }
@@ -206,7 +206,7 @@ export class Releases {
         if (this.#uses.has(path) || this.#isClosed) return;
         await disk.rename(path, join(staged, "release"));
         // Otherwise a power failure could bring the release back with some of its files removed.
-        await disk.syncFolder(dirname(path));
+        await syncFolderIfPossible(disk, dirname(path));
         this.#recent.delete(path);
         if ((await disk.list(dirname(path))).length === 0) await disk.remove(dirname(path));
       }),
