@@ -25,7 +25,11 @@ afterEach(() => {
 });
 
 /** Starts a cluster and returns its leader, followed by the other machines. */
-async function start(size: number, seed: number): Promise<[Machine, Machine, ...Machine[]]> {
+async function start(
+  size: number,
+  seed: number,
+  more = {},
+): Promise<[Machine, Machine, ...Machine[]]> {
   const random = new Random(seed);
   queue = new EventQueue();
   const peers = new PeerNetwork(queue, random.fork());
@@ -35,7 +39,7 @@ async function start(size: number, seed: number): Promise<[Machine, Machine, ...
   }));
   const world = { queue, peers, eventLog: new EventLog(false, () => queue.nowMs), isCold: false };
   const onBug = (_: Machine, error: Error) => expect.unreachable(error.stack);
-  const options = { ...testOptions, flushDelayMs: 1000, snapshotCount: 10_000 };
+  const options = { ...testOptions, flushDelayMs: 1000, snapshotCount: 10_000, ...more };
   machines = named.map(
     ({ name }) => new Machine(name, options, { ...world, onBug, random: random.fork() }, named),
   );
@@ -123,7 +127,27 @@ describe.each(seeds)("seed %i", (seed) => {
     sick.speed.hungPath = "/tables";
     void put(sick);
     expect(await pass(3000, () => replicaOf(sick).diskMonitor.stallMs > 0)).toBe(true);
-    expect(await pass(2000, isReplaced(sick))).toBe(true);
+    expect(await pass(2500, isReplaced(sick))).toBe(true);
+  });
+
+  it("a leader whose flush is merely slow stays", async () => {
+    const [first] = await start(3, seed);
+    first.speed.hungPath = "/tables";
+    void put(first);
+    expect(await pass(3000, () => replicaOf(first).diskMonitor.stallMs > 0)).toBe(true);
+    await pass(1400);
+    first.speed.hungPath = undefined;
+    expect(await pass(2000, isReplaced(first))).toBe(false);
+  });
+
+  it("a leader whose flushes hang asks again when its stall has outgrown the others'", async () => {
+    const [sick, ...others] = await start(3, seed);
+    for (const { speed } of machines) speed.hungPath = "/tables";
+    void put(sick);
+    expect(await pass(3000, () => replicaOf(sick).diskMonitor.stallMs > 0)).toBe(true);
+    await pass(1700);
+    for (const { speed } of others) speed.hungPath = undefined;
+    expect(await pass(5000, isReplaced(sick))).toBe(true);
   });
 
   it("a leader with the only slow disk hands over once", async () => {
@@ -262,6 +286,33 @@ it("a hung follower refuses requests at once, and queues a bounded number of wri
   const writer = repeatCall(200, () => put(sick));
   await pass(1000);
   expect([writer.errors, writer.longestGapMs() < 500]).toEqual([[], true]);
+});
+
+it("a follower refuses reads at once when a hung flush has stopped it from applying", async () => {
+  const [first, sick] = await start(3, 1, { heapBytes: 1024 * 1024 });
+  sick.speed.hungPath = "/tables";
+  for (let round = 0; round < 100 && !replicaOf(sick).store.isBacklogged; round++) {
+    void replicaOf(first).proposeAsync(...putCommand(`key${round}`, "x".repeat(100_000)));
+    await pass(100);
+  }
+  await pass(4000);
+  const reader = repeatCall(1000, () => replicaOf(sick).readIndexAsync());
+  await pass(100);
+  expect(reader.errors).toEqual([hungDiskError.message]);
+});
+
+it("a probe of a slow disk does not hold up a health check for long", async () => {
+  const [only] = await start(1, 1);
+  await pass(5000);
+  slowDown(1700, 1700);
+  let isProbed = false;
+  void replicaOf(only)
+    .diskProbe.run()
+    .then(() => {
+      isProbed = true;
+    });
+  expect(await pass(2600, () => isProbed)).toBe(true);
+  expect(replicaOf(only).diskMonitor.state).toBe("slow");
 });
 
 it("a probe finds the hung disk of an idle single member, and leaves no file behind", async () => {

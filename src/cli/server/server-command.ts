@@ -104,8 +104,7 @@ export async function runServer(
     serve(config, log, watchedStart, stopped, io),
     givenUp.then(() => ({ exitCode: 1 })),
   ]);
-  const isStalled = monitor !== undefined && monitor.stallMs >= monitor.slowMs;
-  return isStalled && "exitCode" in end ? { ...end, isDiskStalled: true } : end;
+  return monitor?.hasStuckThread && "exitCode" in end ? { ...end, isDiskStalled: true } : end;
 }
 
 async function serve(

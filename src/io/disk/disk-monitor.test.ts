@@ -59,7 +59,7 @@ test("notices every kind of operation that hangs", async () => {
     if (name in disk) void world.disk[name as "rename"]("/d/a", "read");
     else void world.file[name as keyof DiskFile & "write"](bytes, 0, 1, 0);
     clock.advance(7500);
-    expect([name, monitor.state]).toEqual([name, "hung"]);
+    expect([name, monitor.state, monitor.hasStuckThread]).toEqual([name, "hung", true]);
   }
 });
 
@@ -117,7 +117,7 @@ test("reports a synchronous read that blocked the event loop", async () => {
   file.readNow(bytes, 1500, 0);
   expect(lines).toEqual(["warn | the disk is slow: a blocking read waited for 1.5s | /d/f"]);
   clock.advance(500);
-  expect(monitor.stallMs).toBe(1500);
+  expect([monitor.stallMs, monitor.hasStuckThread]).toEqual([1500, false]);
   clock.advance(500);
   expect([monitor.stallMs, monitor.state]).toEqual([0, "slow"]);
 });

@@ -31,6 +31,8 @@ interface Operation {
   stallMs: number;
   /** The time up to which `stallMs` has been counted. */
   countedMs: number;
+  /** Marks a blocking read that is only kept in flight so that the member can react. */
+  readonly hasReturned?: true;
 }
 
 interface PastStall {
@@ -75,6 +77,11 @@ export class DiskMonitor {
   /** The longest stall of the last ten seconds, or 0. Very short stalls are not recorded. */
   get recentStallMs(): number {
     return this.#past[0]?.operation.stallMs ?? 0;
+  }
+
+  /** True if a thread may be stuck in a system call, so that a normal exit would wait for it. */
+  get hasStuckThread(): boolean {
+    return [...this.#inFlight].some((one) => one.stallMs >= this.slowMs && !one.hasReturned);
   }
 
   get state(): DiskState {
@@ -148,7 +155,13 @@ export class DiskMonitor {
   /** No code ran during the read, so it stays in flight for a while to let the member react. */
   #onBlocked(path: string, stallMs: number): void {
     const countedMs = this.#clock.now() + this.slowMs;
-    const operation = { name: "a blocking read", path, stallMs, countedMs };
+    const operation = {
+      name: "a blocking read",
+      path,
+      stallMs,
+      countedMs,
+      hasReturned: true as const,
+    };
     this.#inFlight.add(operation);
     this.#clock.setTimer(this.slowMs, () => this.#inFlight.delete(operation), { unref: true });
     this.#check();

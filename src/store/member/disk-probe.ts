@@ -20,6 +20,8 @@ export interface DiskProbeDependencies {
 /** A durable write or a probe makes another probe unnecessary for this long. */
 const freshMs = 1000;
 const pollMs = 100;
+/** The monitor needs up to this much longer than its threshold to notice a hung disk. */
+const marginMs = 400;
 const content = new Uint8Array(1);
 
 export class DiskProbe {
@@ -61,7 +63,10 @@ export class DiskProbe {
 
   async #untilDoneOrHung(writing: Promise<unknown>): Promise<void> {
     const { clock, diskMonitor } = this.#dependencies;
-    while (diskMonitor.state !== "hung" && !(await settlesWithin(clock, pollMs, writing)));
+    const endMs = clock.now() + 2 * diskMonitor.slowMs + marginMs;
+    while (diskMonitor.state !== "hung" && clock.now() < endMs) {
+      if (await settlesWithin(clock, pollMs, writing)) return;
+    }
   }
 
   /** A disk that fails the probe has responded. The code that needs the disk reports such errors. */

@@ -398,7 +398,8 @@ export class MemberReplica implements Replica {
   /** Fails a request at once if it could only time out, so that its client tries another member. */
   #outage(): EtcdError | undefined {
     if (this.isStopped) return EtcdErrors.stopped;
-    return this.diskMonitor.state === "hung" && this.#loop.isLogBehind ? hungDiskError : undefined;
+    if (this.diskMonitor.state !== "hung") return undefined;
+    return this.#loop.isLogBehind || this.store.isBacklogged ? hungDiskError : undefined;
   }
 
   #refusal(): EtcdError | undefined {

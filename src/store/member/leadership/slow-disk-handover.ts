@@ -8,7 +8,8 @@
 //    entry, the trial. A follower acknowledges it only after its own disk has made it durable.
 // 2. From `slowMs` on, the leader transfers leadership to a voter that has acknowledged the trial.
 //    The trial must be younger than half of the stall, or it is replaced by a new one. The voters
-//    that have passed it must form a quorum, because an election needs their disks.
+//    that have passed it must form a quorum, because an election needs their disks. If the
+//    leader's own WAL has passed it too, clients are still served, and the leader waits twice as long.
 // 3. The transfer names the leader's stall. The target declines unless its own longest recent
 //    stall is less than half of that. The leader then tries another voter.
 //
@@ -43,6 +44,12 @@ export interface SlowDiskHandoverDependencies {
   readonly logger: Logger;
 }
 
+interface Request {
+  readonly atMs: number;
+  readonly stallMs: number;
+}
+
+const neverAsked: Request = { atMs: Number.MIN_SAFE_INTEGER, stallMs: 0 };
 /** A successor's disk must be this many times as fast. */
 const advantage = 2;
 /** A campaign is delayed by this multiple of the recent stall, up to `maxDelayElections`. */
@@ -50,7 +57,7 @@ const delayPerStall = 4;
 const maxDelayElections = 20;
 /**
  * A transfer holds up writes. While the leader's WAL still works, a voter that has declined is
- * therefore not asked again for this long.
+ * therefore not asked again for this long, unless the stall has doubled.
  */
 const declinedMs = 30_000;
 
@@ -60,8 +67,8 @@ export class SlowDiskHandover {
   #trial: { readonly index: number; readonly startedMs: number } | undefined;
   /** The voter that was asked last, while its answer is open. */
   #target: bigint | undefined;
-  /** When each voter was last asked during this leadership. */
-  readonly #askedMs = new Map<bigint, number>();
+  /** The last request to each voter during this leadership. */
+  readonly #asked = new Map<bigint, Request>();
 
   constructor(options: SlowDiskHandoverOptions, dependencies: SlowDiskHandoverDependencies) {
     this.#options = options;
@@ -80,7 +87,7 @@ export class SlowDiskHandover {
       minLeaderStallMs: advantage * recentStallMs,
       declinesPlainTransfers: stallMs >= slowMs,
     });
-    if (raw.role !== "leader") this.#askedMs.clear();
+    if (raw.role !== "leader") this.#asked.clear();
     this.#cancelIfDeclined();
     if (raw.role !== "leader" || !isStalled) this.#trial = undefined;
     else if (raw.leadTransferee === 0n && raw.confState.voters.length > 1) this.#handOver(stallMs);
@@ -91,7 +98,7 @@ export class SlowDiskHandover {
     const { raw, clock } = this.#dependencies;
     if (this.#target !== raw.leadTransferee) this.#target = undefined;
     if (this.#target === undefined) return;
-    const waitedMs = clock.now() - (this.#askedMs.get(this.#target) as number);
+    const waitedMs = clock.now() - this.#lastRequest(this.#target).atMs;
     if (waitedMs >= this.#options.electionTimeoutMs / 2) raw.transferLeader(raw.id);
   }
 
@@ -104,28 +111,34 @@ export class SlowDiskHandover {
       this.#trial = isDropped ? undefined : { index: raw.lastIndex, startedMs: nowMs };
       return;
     }
-    if (stallMs < diskMonitor.slowMs) return;
-    const target = this.#successor(this.#trial.index, nowMs);
+    const target = this.#successor(this.#trial.index, stallMs, nowMs);
     if (target === undefined) return;
-    if (!this.#askedMs.has(target)) {
+    if (!this.#asked.has(target)) {
       const fields = { to: target.toString(16), reason: diskMonitor.problem };
       logger.named("node/disk").warn("handing over leadership because of the disk", fields);
     }
     this.#target = target;
-    this.#askedMs.set(target, nowMs);
+    this.#asked.set(target, { atMs: nowMs, stallMs });
     raw.transferLeader(target, Math.floor(stallMs));
   }
 
   /** Returns the voter to ask next among those that have passed the trial, if they are a quorum. */
-  #successor(trialIndex: number, nowMs: number): bigint | undefined {
-    const { id, progress, confState } = this.#dependencies.raw.status();
+  #successor(trialIndex: number, stallMs: number, nowMs: number): bigint | undefined {
+    const { raw, diskMonitor } = this.#dependencies;
+    const { id, progress, confState } = raw.status();
     const passed = progress.filter((one) => !one.isLearner && one.match >= trialIndex);
     if (passed.length <= confState.voters.length / 2) return undefined;
     const isLogWorking = passed.some((one) => one.id === id);
+    if (stallMs < (isLogWorking ? 2 : 1) * diskMonitor.slowMs) return undefined;
     const pauseMs = isLogWorking ? declinedMs : 2 * this.#options.electionTimeoutMs;
-    const askedMs = (voter: bigint) => this.#askedMs.get(voter) ?? Number.MIN_SAFE_INTEGER;
     return passed
-      .filter((one) => one.id !== id && nowMs - askedMs(one.id) >= pauseMs)
-      .sort((a, b) => askedMs(a.id) - askedMs(b.id) || b.match - a.match)[0]?.id;
+      .filter((one) => one.id !== id)
+      .map((one) => ({ ...one, asked: this.#lastRequest(one.id) }))
+      .filter(({ asked }) => nowMs - asked.atMs >= pauseMs || stallMs >= 2 * asked.stallMs)
+      .sort((a, b) => a.asked.atMs - b.asked.atMs || b.match - a.match)[0]?.id;
+  }
+
+  #lastRequest(voter: bigint): Request {
+    return this.#asked.get(voter) ?? neverAsked;
   }
 }
