@@ -52,9 +52,11 @@ export function holdingNetwork(network: Network, gate: MemberGate): Network {
   return {
     connect: (options) => network.connect(options),
     listen: (options, accept) =>
-      network.listen(options, (connection) =>
-        gate.isStarting ? hold(connection, accept) : accept(connection),
-      ),
+      network.listen(options, (connection) => {
+        // HTTP/1.1 carries no gRPC, and its server takes over the socket instead of the handler.
+        if (gate.isStarting && connection.protocol !== "http/1.1") hold(connection, accept);
+        else accept(connection);
+      }),
   };
 }
 

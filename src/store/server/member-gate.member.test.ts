@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connect as connectTls } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { connect as connectGrpcJs } from "../../../test/support/etcd-client.mjs";
 import { freePorts } from "../../../test/support/free-ports.mjs";
@@ -20,14 +21,14 @@ import { type StartOptions, startServer } from "./start-server.ts";
 import { Caller, type Flags } from "./testing/auth-fixture.ts";
 
 /** Starts a member that stays in its start until `hold` releases it, and waits until it is alive. */
-async function startHeld(flags: Flags, hold: StartOptions) {
+async function startHeld(flags: Flags, hold: StartOptions, secondUrl?: string) {
   const [port, nativePort, peerPort] = await freePorts(3);
   const url = `http://127.0.0.1:${port}`;
   const nativeUrl = `tcp://127.0.0.1:${nativePort}`;
   const dataDir = mkdtempSync(join(tmpdir(), "portal-gate-"));
   const all: Flags = {
     "data-dir": dataDir,
-    "listen-client-urls": url,
+    "listen-client-urls": [url, secondUrl ?? []].flat().join(),
     "advertise-client-urls": url,
     "listen-native-urls": nativeUrl,
     "listen-peer-urls": `http://127.0.0.1:${peerPort}`,
@@ -104,6 +105,27 @@ test.each(["0", "1"])(
     for (const result of await Promise.all(requests)) expect(result).toBeTruthy();
   },
 );
+
+test.each([
+  [["http/1.1"], "0"],
+  [["http/1.1"], "1"],
+  [[], "0"],
+])("answers a probe over TLS with ALPN %j (%s I/O threads)", async (ALPNProtocols, threads) => {
+  const [port] = await freePorts(1);
+  const flags = { "auto-tls": "true", "io-threads": threads };
+  await startHeld(flags, holdOpened(), `https://127.0.0.1:${port}`);
+  const ask = async () => {
+    const socket = connectTls({
+      host: "127.0.0.1",
+      port,
+      ALPNProtocols,
+      rejectUnauthorized: false,
+    });
+    socket.write("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    return String(await once(socket, "data").finally(() => socket.destroy()));
+  };
+  await expect.poll(ask).toMatch(/^HTTP\/1.1 200/);
+});
 
 test("a client writes to its next endpoint while the first one is starting", async () => {
   const { url } = await startHeld({}, holdOpened());
