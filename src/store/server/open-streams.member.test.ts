@@ -119,6 +119,27 @@ describe.each(["simple", "jwt"])("with %s tokens", (tokenType) => {
     expect((await observed.next()).done).toBe(true);
     expect(await countQueue()).toBe(1);
   });
+
+  test("a waiter that may now only read does not get the lock", async () => {
+    const { waiting, resign } = await contend(alice);
+    const perm = { permType: Permission_Type.READ, key: bytes("a"), rangeEnd: bytes("b") };
+    await asRoot(({ auth, options }) => auth.roleGrantPermission({ name: "a", perm }, options));
+    await resign();
+    expect(await waiting).toMatch(refusal);
+    expect(await countQueue()).toBe(0);
+  });
+
+  test("a new password ends a keep-alive that was opened after an unrelated change", async () => {
+    const { ID } = await alice.lease.leaseGrant({ TTL: 600 }, alice.options);
+    await changeUnrelated();
+    const keepAlive = alice.lease.leaseKeepAlive(alice.options);
+    const renewals = keepAlive[Symbol.asyncIterator]();
+    await keepAlive.write({ ID });
+    expect((await renewals.next()).value.TTL).toBe(600);
+    await asRoot(loginLosses["a new password"]!);
+    await keepAlive.write({ ID });
+    await expect(renewals.next()).rejects.toThrow("invalid auth token");
+  });
 });
 
 test("RangeStream and Snapshot end only when their user loses access", async () => {

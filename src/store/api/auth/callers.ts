@@ -88,6 +88,15 @@ interface Credentials {
   holder: TokenHolder | undefined;
 }
 
+/** What a stream knew about its user when its token was accepted. */
+interface Login {
+  info: AuthInfo;
+  readonly passwordHash: string;
+  readonly holder: TokenHolder;
+  /** False for a JWT that was already outdated. It keeps its old revision, so it opens no key. */
+  readonly isCurrent: boolean;
+}
+
 export class Callers implements CallerSource {
   readonly #dependencies: CallersDependencies;
   readonly #auth: AuthStore;
@@ -130,13 +139,14 @@ export class Callers implements CallerSource {
 
   stream(call: Call): StreamCaller {
     const auth = this.#auth;
-    let login: { info: AuthInfo; passwordHash: string; holder: TokenHolder } | undefined;
+    let login: Login | undefined;
     const requireUser = (): AuthInfo | undefined => {
       if (!auth.enabled) return undefined;
       if (login && auth.user(login.info.user)?.passwordHash === login.passwordHash) {
         // This extends the lifetime of a simple token.
         login.holder.use(auth);
-        if (login.info.revision !== auth.revision) login.info = auth.infoOf(login.info.user);
+        if (login.isCurrent && login.info.revision !== auth.revision)
+          login.info = auth.infoOf(login.info.user);
         return login.info;
       }
       // A JWT can be newer than this member's state, and is then valid despite a changed password.
@@ -145,7 +155,7 @@ export class Callers implements CallerSource {
       if (login && !isCurrent) throw new CallerRefusedError(EtcdErrors.invalidAuthToken);
       const { holder } = this.#credentialsOf(call.headers);
       const passwordHash = auth.user(info.user)?.passwordHash;
-      if (holder && isCurrent && passwordHash !== undefined) login = { info, passwordHash, holder };
+      if (holder && passwordHash !== undefined) login = { info, passwordHash, holder, isCurrent };
       return info;
     };
     return { requireUser };
@@ -177,6 +187,16 @@ export class Callers implements CallerSource {
       return info instanceof CallerRefusedError ? undefined : info;
     };
     return tokenOf(call.headers) !== undefined && use() ? this.#delegateTo({ use }) : undefined;
+  }
+
+  /** Returns why the user of `call`, or of its delegation, may not write `key`. */
+  checkPut(call: Call, delegation: Delegation | undefined, key: Uint8Array): EtcdError | undefined {
+    if (!this.#auth.enabled) return undefined;
+    const headers = delegation ? ["token", delegation.token] : call.headers;
+    const info = userOrRefusal({
+      requireUser: () => this.requireUser({ peer: call.peer, headers }),
+    });
+    return info instanceof CallerRefusedError ? info : this.#auth.checkPut(info, key);
   }
 
   /** Returns a token with which the member acts on its own behalf, with the root role. */

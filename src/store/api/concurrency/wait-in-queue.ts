@@ -10,7 +10,7 @@ import {
 import type { CallContext } from "../../../rpc/grpc/types.ts";
 import type { ResponseHeader } from "../../../wire/generated/rpc.ts";
 import type { Callers } from "../auth/callers.ts";
-import { CallerClient, type LocalServer } from "./caller-client.ts";
+import { CallerClient, type LocalServer, unknownError } from "./caller-client.ts";
 
 /**
  * Returns the caller's queue entry and the header of the response that showed it to be first. The
@@ -39,12 +39,15 @@ export async function waitInQueue(
   );
   try {
     if (contender.isNew) client.throwIfCancelled();
-    return { contender, header: await new KeyQueue(name, client).untilFirst(contender) };
+    const header = await new KeyQueue(name, client).untilFirst(contender);
+    // Waiting only reads. A caller that may no longer write its key could not release it.
+    const refusal = !contender.isFirst && callers.checkPut(call, delegation, contender.key);
+    if (refusal) throw unknownError(refusal.message);
+    return { contender, header };
   } catch (error) {
-    // The caller may have lost the permission to delete the key that this call created, and that
-    // key would block the queue.
-    using root = contender.isNew ? callers.delegateRoot() : undefined;
-    const cleaner = root ? new CallerClient(server, call, { signal, token: root.token }) : detached;
+    // The caller may have lost the permission to delete its key, which would then block the queue.
+    using root = callers.delegateRoot();
+    const cleaner = new CallerClient(server, call, { signal, token: root.token });
     await leave(cleaner, contender).catch(() => undefined);
     throw error;
   }
