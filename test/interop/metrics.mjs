@@ -1,13 +1,13 @@
 // Compares Portal's /metrics with etcd's after the same workload on a three-member cluster of each.
-// Every metric family that Portal exports must exist in etcd with the same type, labels and
-// buckets.
+// Every metric family that Portal exports outside its own namespaces must exist in etcd with the
+// same type, labels and buckets.
 import { setTimeout as sleep } from "node:timers/promises";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 
-/** Node runtime metrics, which replace etcd's go_* families and are not compared. */
-const nodeRuntimeFamily = /^nodejs_/;
+/** Families without a counterpart: Node's replace go_*, and Portal's report what etcd does not. */
+const ownFamily = /^(nodejs|portal)_/;
 /** Families that cluster dashboards and alerts use. Portal must export all of them. */
 const expected = [
   "etcd_server_has_leader",
@@ -72,7 +72,7 @@ if (pages.etcd && pages.portal) {
     });
   }
   for (const [name, family] of pages.portal) {
-    if (!nodeRuntimeFamily.test(name))
+    if (!ownFamily.test(name))
       await checks.check(`${name} matches etcd's family`, () => compare(name, family));
   }
 }
