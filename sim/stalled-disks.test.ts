@@ -2,88 +2,50 @@
 // simulation checks safety under these faults. These tests check that the cluster keeps serving.
 
 import { afterEach, describe, expect, it } from "vitest";
-import { Random } from "../src/base/random.ts";
 import { hungDiskError } from "../src/store/member/disk-health.ts";
 import { LogWriter } from "../src/store/member/loop/log-writer.ts";
-import { grantCommand, putCommand, testOptions } from "../src/store/member/testing/member-world.ts";
+import { grantCommand, putCommand } from "../src/store/member/testing/member-world.ts";
 import { byLength } from "../test/support/length.ts";
-import { EventLog } from "./event-log.ts";
-import { Machine } from "./machine.ts";
+import type { Machine } from "./machine.ts";
 import { replaceMethod } from "./planted/patch.ts";
-import { EventQueue } from "./world/event-queue.ts";
-import { PeerNetwork } from "./world/peer-network.ts";
-import { Turns } from "./world/turns.ts";
+import { ScriptedCluster } from "./scripted-cluster.ts";
 
 const seeds = Array.from({ length: byLength({ short: 1, full: 4 }) }, (_, at) => at + 1);
-const turns = new Turns();
-let machines: Machine[] = [];
-let queue = new EventQueue();
+let cluster: ScriptedCluster;
 
-afterEach(() => {
-  for (const machine of machines) machine.life.end();
-  turns.restore();
-});
+afterEach(() => cluster.stop());
 
-/** Starts a cluster and returns its leader, followed by the other machines. */
-async function start(
-  size: number,
-  seed: number,
-  more = {},
-): Promise<[Machine, Machine, ...Machine[]]> {
-  const random = new Random(seed);
-  queue = new EventQueue();
-  const peers = new PeerNetwork(queue, random.fork());
-  const named = Array.from({ length: size }, (_, at) => ({
-    name: `m${at}`,
-    peerUrls: [`http://m${at}:2380`],
-  }));
-  const world = { queue, peers, eventLog: new EventLog(false, () => queue.nowMs), isCold: false };
-  const onBug = (_: Machine, error: Error) => expect.unreachable(error.stack);
-  const options = { ...testOptions, flushDelayMs: 1000, snapshotCount: 10_000, ...more };
-  machines = named.map(
-    ({ name }) => new Machine(name, options, { ...world, onBug, random: random.fork() }, named),
-  );
-  turns.install();
-  for (const machine of machines) peers.attach(machine);
-  for (const machine of machines) machine.start();
-  expect(await pass(10_000, () => machines.every(({ replica }) => replica?.isReady))).toBe(true);
-  const first = leader() as Machine;
-  return [first, ...machines.filter((one) => one !== first)] as [Machine, Machine];
+function start(size: number, seed: number, more = {}) {
+  cluster = new ScriptedCluster(size, seed, more);
+  return cluster.start();
 }
 
-/** Runs the simulation for `ms`, or until `isDone` holds. Resolves to whether it does. */
-async function pass(ms: number, isDone = () => false): Promise<boolean> {
-  const endMs = queue.nowMs + ms;
-  do await turns.settle();
-  while (!isDone() && queue.runNext(endMs));
-  return isDone();
-}
-
+const pass = (ms: number, isDone?: () => boolean) => cluster.pass(ms, isDone);
 const replicaOf = (machine: Machine) => machine.replica as NonNullable<Machine["replica"]>;
-const term = () => Math.max(...machines.map(({ replica }) => replica?.raftTerm ?? 0));
-const leader = () => machines.find(({ replica }) => replica?.isLeader);
+const term = () => Math.max(...cluster.machines.map(({ replica }) => replica?.raftTerm ?? 0));
+const leader = () => cluster.leader;
 const isReplaced = (old: Machine) => () => ![old, undefined].includes(leader());
 
 /** Repeats a call at a fixed rate, and collects the outcomes and the longest time without success. */
 function repeatCall(everyMs: number, call: () => Promise<unknown>) {
-  let successMs = queue.nowMs;
+  let successMs = cluster.queue.nowMs;
   let gapMs = 0;
   const errors: string[] = [];
-  const longestGapMs = () => Math.max(gapMs, queue.nowMs - successMs);
+  const longestGapMs = () => Math.max(gapMs, cluster.queue.nowMs - successMs);
   const onSuccess = () => {
     gapMs = longestGapMs();
-    successMs = queue.nowMs;
+    successMs = cluster.queue.nowMs;
   };
   const next = () => {
     call().then(onSuccess, (error: Error) => errors.push(error.message));
-    queue.schedule(everyMs, next);
+    cluster.queue.schedule(everyMs, next);
   };
   next();
   return { errors, longestGapMs };
 }
 
 const put = (machine: Machine) =>
-  replicaOf(machine).proposeAsync(...putCommand("key", `${queue.nowMs}`));
+  replicaOf(machine).proposeAsync(...putCommand("key", `${cluster.queue.nowMs}`));
 
 async function holdLease(machine: Machine, id: bigint, ttl: number) {
   void replicaOf(machine).proposeAsync(...grantCommand(id, ttl));
@@ -91,7 +53,7 @@ async function holdLease(machine: Machine, id: bigint, ttl: number) {
   return repeatCall((ttl * 1000) / 3, () => replicaOf(machine).leaseCalls.renew(id));
 }
 
-function slowDown(minMs: number, maxMs: number, slow = machines): void {
+function slowDown(minMs: number, maxMs: number, slow = cluster.machines): void {
   for (const { speed } of slow) Object.assign(speed, { minMs, maxMs });
 }
 
@@ -142,7 +104,7 @@ describe.each(seeds)("seed %i", (seed) => {
 
   it("a leader whose flushes hang asks again when its stall has outgrown the others'", async () => {
     const [sick, ...others] = await start(3, seed);
-    for (const { speed } of machines) speed.hungPath = "/tables";
+    for (const { speed } of cluster.machines) speed.hungPath = "/tables";
     void put(sick);
     expect(await pass(3000, () => replicaOf(sick).diskMonitor.stallMs > 0)).toBe(true);
     await pass(1700);
@@ -193,7 +155,7 @@ describe.each(seeds)("seed %i", (seed) => {
       const old = leader() as Machine;
       if (round % 2 === 0) old.crash(false);
       else old.life.pause();
-      const others = machines.filter((one) => one !== old);
+      const others = cluster.machines.filter((one) => one !== old);
       expect(await pass(5000, () => others.some(({ replica }) => replica?.isLeader))).toBe(true);
       expect(replicaOf(sick).isLeader).toBe(false);
       if (old.isPaused) old.life.resume();
@@ -226,9 +188,9 @@ describe.each(seeds)("seed %i", (seed) => {
     const before = term();
     repeatCall(500, () => put(via));
     for (const hungMs of [1500, 5000, 1500]) {
-      for (const { speed } of machines) speed.hungPath = "/";
+      for (const { speed } of cluster.machines) speed.hungPath = "/";
       await pass(hungMs);
-      for (const { speed } of machines.toSorted((one) => (one === first ? 1 : -1))) {
+      for (const { speed } of cluster.machines.toSorted((one) => (one === first ? 1 : -1))) {
         speed.hungPath = undefined;
         await pass(200);
       }

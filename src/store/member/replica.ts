@@ -210,6 +210,7 @@ export class MemberReplica implements Replica {
   async publish(attributes: MemberAttributes): Promise<void> {
     await publishAttributes(attributes, {
       replica: this,
+      timeouts: this.#options,
       stateMachine: this.#stateMachine,
       loop: this.#loop,
       leadership: this.#leadership,

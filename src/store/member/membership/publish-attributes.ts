@@ -1,20 +1,26 @@
 // Publishes a starting member's name and client URLs through the log. The member is ready for
 // clients once these commands are applied.
+//
+// Raft does not report a proposal that is lost on its way to the leader, or with the leader. Waiting
+// for the request timeout would keep the member closed for seven election timeouts by default. The
+// commands are idempotent, so they are repeated as soon as a loss is likely. The earlier attempts
+// stay in flight, because they may only be slow.
 
 import type { LoggedCommand, StateMachine } from "../apply/state-machine.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { RaftLoop } from "../loop/raft-loop.ts";
 import { etcdStorageVersion } from "../member-status.ts";
-import type { MemberAttributes } from "../replica-options.ts";
+import type { MemberAttributes, ReplicaOptions } from "../replica-options.ts";
 import type { Replica } from "../replica-types.ts";
 import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
 
 export interface PublishDependencies {
   readonly replica: Pick<Replica, "memberId" | "clusterVersion" | "isStopped" | "proposeAsync">;
+  readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs" | "requestTimeoutMs">;
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isSingleMember">;
-  readonly leadership: Pick<LeaderTracker, "changed">;
-  readonly snapshots: Pick<SnapshotExchange, "nextInstalled">;
+  readonly leadership: Pick<LeaderTracker, "leader" | "changed">;
+  readonly snapshots: Pick<SnapshotExchange, "onInstalled">;
 }
 
 const retryMs = 200;
@@ -27,27 +33,43 @@ export async function publishAttributes(
   attributes: MemberAttributes,
   dependencies: PublishDependencies,
 ): Promise<void> {
-  const { replica, stateMachine, loop, leadership } = dependencies;
+  const { replica, stateMachine, loop } = dependencies;
   const commands = stateMachine.publishCommands(replica.memberId, attributes);
   // A single member has no peer versions to wait for, so it sets the cluster version itself.
   if (loop.isSingleMember && replica.clusterVersion === "") {
     commands.push(stateMachine.versionCommand(etcdStorageVersion));
   }
-  for (const command of commands) {
-    while (!(await tryPropose(command, dependencies))) await leadership.changed(retryMs);
+  for (const command of commands) await proposeUntilApplied(command, dependencies);
+}
+
+async function proposeUntilApplied(
+  [field, message]: LoggedCommand,
+  dependencies: PublishDependencies,
+): Promise<void> {
+  const { replica, loop, leadership, snapshots } = dependencies;
+  let isApplied = false;
+  let endLatestAttempt: () => void;
+  const onApplied = () => {
+    isApplied = true;
+    endLatestAttempt();
+  };
+  while (!isApplied) {
+    await new Promise<void>((endAttempt, reject) => {
+      endLatestAttempt = endAttempt;
+      replica.proposeAsync(field, message).then(onApplied, (error: unknown) => {
+        if (replica.isStopped || loop.isSingleMember) reject(error);
+        else void leadership.changed(retryMs).then(endAttempt);
+      });
+      // An installed snapshot may include the entry, whose result is then never reported.
+      snapshots.onInstalled = endAttempt;
+      if (!loop.isSingleMember) void whenLossIsLikely(dependencies).then(endAttempt);
+    });
   }
 }
 
-/** Proposes a command and resolves to false if it should be proposed again. */
-function tryPropose(
-  [field, message]: LoggedCommand,
-  { replica, loop, snapshots }: PublishDependencies,
-): Promise<boolean> {
-  const onFailed = (error: unknown) => {
-    if (replica.isStopped || loop.isSingleMember) throw error;
-    return false;
-  };
-  const outcome = replica.proposeAsync(field, message).then(() => true, onFailed);
-  // An installed snapshot may include the entry, whose result is then never reported.
-  return Promise.race([outcome, snapshots.nextInstalled().then(() => false)]);
+/** Resolves when the leader that receives a new proposal is gone, or has had time to commit it. */
+async function whenLossIsLikely({ leadership, timeouts }: PublishDependencies): Promise<void> {
+  // Until there is a leader, the proposal waits in this member's queue.
+  if (leadership.leader === 0n) await leadership.changed(timeouts.requestTimeoutMs);
+  await leadership.changed(timeouts.electionTimeoutMs);
 }

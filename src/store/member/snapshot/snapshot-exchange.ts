@@ -81,6 +81,8 @@ interface BuiltFile extends SnapshotInfo {
 }
 
 export class SnapshotExchange {
+  /** Called after a snapshot has been installed. */
+  onInstalled: (() => void) | undefined;
   readonly #dependencies: SnapshotExchangeDependencies;
   #host: SnapshotExchangeHost | undefined;
   #building: Promise<BuiltFile> | undefined;
@@ -88,7 +90,6 @@ export class SnapshotExchange {
   #sequence = 0;
   /** Paths of the received files that have not been installed yet, by snapshot index. */
   readonly #received = new Map<number, string>();
-  readonly #installWaiters: (() => void)[] = [];
   #isClosed = false;
 
   constructor(dependencies: SnapshotExchangeDependencies) {
@@ -187,16 +188,9 @@ export class SnapshotExchange {
       if (older < index) this.#removeReceived(older);
     }
     this.#received.delete(index);
-    for (const resolve of this.#installWaiters.splice(0)) resolve();
+    this.onInstalled?.();
     await disk.remove(path).catch(() => {}); // If this fails, the next start removes it.
     await failpoints.raftAfterWALRelease?.reach();
-  }
-
-  /** Resolves the next time that a snapshot has been installed. */
-  nextInstalled(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#installWaiters.push(resolve);
-    });
   }
 
   /**
