@@ -10,7 +10,7 @@ const names = Object.keys(scenarios);
 const alwaysAnswered = ["client", "metrics"].flatMap((port) =>
   ["/livez", "/health?serializable=true", "/metrics"].flatMap((path) => [
     [`${port} ${path}`, "HTTP 200"],
-    [`${port} ${path} as root`, "HTTP 200"],
+    [`${port} ${path} with a token`, "HTTP 200"],
   ]),
 );
 

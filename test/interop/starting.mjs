@@ -19,6 +19,9 @@ const differences = [
   [/^native /, withheld],
 ];
 
+/** etcd's /readyz can panic before the member knows itself, which closes the connection. */
+const answerOf = (outcome) => (outcome === "no reply: UND_ERR_SOCKET" ? withheld : outcome);
+
 for (const name of Object.keys(scenarios)) {
   await checks.check(
     `answers as etcd does during ${name}`,
@@ -28,7 +31,7 @@ for (const name of Object.keys(scenarios)) {
       );
       const expected = Object.keys(portal.held).map((probe) => [
         probe,
-        differences.find(([pattern]) => pattern.test(probe))?.[1] ?? etcd.held[probe],
+        differences.find(([pattern]) => pattern.test(probe))?.[1] ?? answerOf(etcd.held[probe]),
       ]);
       assert.deepEqual(portal.held, Object.fromEntries(expected));
       assert.equal(portal.watched.cancelReason, etcd.watched.cancelReason);

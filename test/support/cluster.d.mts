@@ -24,6 +24,7 @@ export interface LinkRule {
   readonly delayMs?: number;
   readonly jitterMs?: number;
   readonly bytesPerSecond?: number;
+  readonly maxBytes?: number;
 }
 
 export interface PeerNetwork {

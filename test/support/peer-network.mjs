@@ -6,6 +6,7 @@
 // A rule has one of these modes:
 //
 // - open: bytes are forwarded. `delayMs`, `jitterMs` and `bytesPerSecond` slow the link down.
+//   A connection that has carried `maxBytes` behaves as in the mode `drop`.
 // - hold: bytes are buffered and delivered when the rule changes, as with TCP retransmission.
 // - drop: bytes are discarded, and the connection is closed when the rule changes.
 // - cut: existing and new connections are closed.
@@ -41,10 +42,7 @@ export class PeerNetwork {
     return this.#nameOfId.get(hexId) ?? unknownDialer;
   }
 
-  /**
-   * Sets the rule `{ mode, delayMs, jitterMs, bytesPerSecond }` for bytes sent from one member to
-   * another.
-   */
+  /** Sets the rule for bytes sent from one member to another. */
   setRule(from, to, rule) {
     this.#rules.set(`${from}>${to}`, { ...open, ...rule });
     for (const connection of [...this.#connections]) connection.onRulesChanged();
@@ -188,6 +186,7 @@ class Pipe {
   #close;
   #queue = [];
   #queuedBytes = 0;
+  #takenBytes = 0;
   #lastDueMs = 0;
   #timer;
   #hasLost = false;
@@ -207,8 +206,9 @@ class Pipe {
   }
 
   take(chunk) {
-    const { mode, delayMs = 0, jitterMs = 0, bytesPerSecond } = this.#rule();
-    if (mode === "drop") {
+    const { mode, delayMs = 0, jitterMs = 0, bytesPerSecond, maxBytes = Infinity } = this.#rule();
+    this.#takenBytes += chunk.length;
+    if (mode === "drop" || this.#takenBytes > maxBytes) {
       this.#hasLost = true;
       return;
     }

@@ -50,7 +50,7 @@ export async function probeMember(member, tokens, silenceMs) {
       (error) => `no reply: ${error.cause?.code}`,
     );
   for (const token of tokens) {
-    const add = (name, outcome) => probes.push([`${name}${token ? " as root" : ""}`, outcome]);
+    const add = (name, outcome) => probes.push([`${name}${token ? " with a token" : ""}`, outcome]);
     const headers = token ? { authorization: token } : {};
     const post = { method: "POST", headers, body: jsonRequest };
     for (const [path, { gateway }] of rpcMethods) {

@@ -47,9 +47,9 @@ export const scenarios = {
     const value = Buffer.alloc(50_000);
     for (let i = 0; i < 20; i++) await world.call("put", { key: Buffer.from(`key${i}`), value });
     await world.add();
-    // etcd's binary has no failpoints, so a slow link holds it in the transfer instead.
+    // etcd's binary has no failpoints, so the network delivers only the start of the snapshot.
     if (kind === "etcd")
-      cluster.network.setRule(first.name, world.member.name, { bytesPerSecond: 1000 });
+      cluster.network.setRule(first.name, world.member.name, { maxBytes: 200_000 });
     await world.start({ GOFAIL_FAILPOINTS: 'raftBeforeApplySnap=sleep("1000s")' });
     const gauge = kind === "etcd" ? "receive_inflights" : "apply_in_progress";
     await world.until("/metrics", new RegExp(`snapshot_${gauge}_total\\S* 1`));
@@ -106,12 +106,11 @@ export async function runScenario(name, { kind, etcdBinary, etcdutl, portalComma
     const world = new World(cluster, kind, etcdutl);
     await world.setUp();
     const release = await scenarios[name](world);
-    // Portal refuses every request explicitly, whereas etcd stays silent.
-    const held = await probeMember(
-      world.target,
-      [undefined, world.token],
-      kind === "etcd" ? 3000 : 100_000,
-    );
+    // Portal refuses every request explicitly. etcd stays silent, and runs the abandoned requests
+    // once it is ready. With root's token, one of them would disable authentication.
+    const held = await (kind === "etcd"
+      ? probeMember(world.target, [undefined, world.guestToken], 5000)
+      : probeMember(world.target, [undefined, world.token], 100_000));
     early = connect(world.member.endpoint);
     const watched = retry(() => {
       const watch = early.open("watch");
@@ -150,7 +149,10 @@ class World {
     await client.call("put", { key: secretKey, value: secretKey });
     await client.call("userAdd", { name: "root", password: "root" });
     await client.call("userGrantRole", { user: "root", role: "root" });
+    const guest = { name: "guest", password: "guest" };
+    await client.call("userAdd", guest);
     await client.call("authEnable");
+    ({ token: this.guestToken } = await client.call("authenticate", guest));
     await this.#logIn();
     this.member = await this.cluster.define(this.kind);
     const [metricsPort, nativePort] = await freePorts(2);
