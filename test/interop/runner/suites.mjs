@@ -28,9 +28,11 @@ const suiteSettings = {
   // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
   // first second, each within 200 ms.
   robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"] },
-  common: { cores: 0.5, parts: 2, holds: fixedPorts },
+  // etcd's tests count the start of a cluster against their deadlines, so these suites reserve more
+  // than their average. The test in `alone` also sleeps for half of its 14 seconds.
+  common: { cores: 0.6, parts: 2, holds: fixedPorts, alone: "^TestMemberRemove$" },
   // The two tests in `alone` allow etcdctl only 100 ms to start and join a queue.
-  e2e: { cores: 0.5, holds: fixedPorts, long: ["--all"], alone: "^TestCtlV3(Elect|Lock)$" },
+  e2e: { cores: 0.6, holds: fixedPorts, long: ["--all"], alone: "^TestCtlV3(Elect|Lock)$" },
   mixed: { cores: 0.3 },
   cli: { cores: 0.7 },
   soak: { cores: 0.7, long: ["--minutes=20"] },
@@ -80,20 +82,17 @@ export function jobsOf(suite, { isLong }) {
     cores,
     holds,
   };
-  if (alone !== undefined) {
-    return [
-      { ...job, args: [...job.args, `--skip=${alone}`] },
-      {
-        ...job,
-        name: `${suite}, alone`,
-        args: [`--run=${alone}`],
-        cores: Number.POSITIVE_INFINITY,
-      },
-    ];
-  }
+  if (alone === undefined) return partsOf(job, parts);
+  return [
+    ...partsOf({ ...job, args: [...job.args, `--skip=${alone}`] }, parts),
+    { ...job, name: `${suite}, alone`, args: [`--run=${alone}`], cores: Number.POSITIVE_INFINITY },
+  ];
+}
+
+function partsOf(job, parts) {
   if (parts === 1) return [job];
   return Array.from({ length: parts }, (_, index) => {
     const part = `${index + 1}/${parts}`;
-    return { ...job, name: `${suite} ${part}`, args: [...job.args, `--part=${part}`] };
+    return { ...job, name: `${job.name} ${part}`, args: [...job.args, `--part=${part}`] };
   });
 }

@@ -78,7 +78,7 @@ export async function runSuiteCommand(suite, { env = {}, limitMinutes, choose, m
 async function runEach(names, run) {
   const tests = [];
   for (let left = names; left.length > 0; ) {
-    const found = topLevel(await run(patternOf(left)));
+    const found = attributeLateFailures(topLevel(await run(patternOf(left))));
     tests.push(...found);
     // Print a failure immediately, so that it is visible even if the retry passes.
     for (const { verdict, name, lines } of found) {
@@ -96,4 +96,16 @@ async function runEach(names, run) {
     else if (again?.verdict === "PASS") tests[at] = { ...again, note: "on the second attempt" };
   }
   return tests;
+}
+
+/**
+ * A subtest that misses its deadline leaves a goroutine behind, whose next assertion makes the test
+ * program panic before it prints a verdict. Returns `tests` with such a panic as that test's failure.
+ */
+function attributeLateFailures(tests) {
+  return tests.map((test) => {
+    const name = /^panic: (?:Fail|Log) in goroutine after (\w+)/.exec(test.name)?.[1];
+    const lacksVerdict = name !== undefined && !tests.some((other) => other.name === name);
+    return lacksVerdict ? { ...test, name } : test;
+  });
 }
