@@ -22,7 +22,7 @@ const fixedPorts = hasNetworkNamespaces() ? undefined : "the ports of etcd's tes
  * - `holds`: a resource that the suite needs exclusively.
  * - `long`: the suite's arguments under --long.
  * - `hasPrograms`: whether the suite runs programs from ../programs.
- * - `alone`: a pattern for the tests that need an otherwise idle machine.
+ * - `alone`: a pattern for the tests that need the whole machine.
  */
 const suiteSettings = {
   // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
@@ -31,8 +31,14 @@ const suiteSettings = {
   // etcd's tests count the start of a cluster against their deadlines, so these suites reserve more
   // than their average. The test in `alone` also sleeps for half of its 14 seconds.
   common: { cores: 0.6, parts: 2, holds: fixedPorts, alone: "^TestMemberRemove$" },
-  // The two tests in `alone` allow etcdctl only 100 ms to start and join a queue.
-  e2e: { cores: 0.6, holds: fixedPorts, long: ["--all"], alone: "^TestCtlV3(Elect|Lock)$" },
+  // The first two tests in `alone` allow etcdctl only 100 ms to start and join a queue. The others
+  // start so many processes at once that the tests of `common` would miss their deadlines.
+  e2e: {
+    cores: 0.6,
+    holds: fixedPorts,
+    long: ["--all"],
+    alone: "^Test(CtlV3Elect|CtlV3Lock|TLSClusterOf5.*|CurlV3_MaxStreams.*(Large|_TLS_Medium))$",
+  },
   mixed: { cores: 0.3 },
   cli: { cores: 0.7 },
   soak: { cores: 0.7, long: ["--minutes=20"] },
