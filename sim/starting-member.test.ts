@@ -24,13 +24,14 @@ async function restartFollower({ lost }: { lost: number }) {
   return {
     cluster,
     leader,
+    follower,
     forwarded: () => forwarded,
     untilForwarded: async () => expect(await cluster.pass(5000, () => forwarded > 0)).toBe(true),
     isReady: () => follower.replica?.isReady === true,
   };
 }
 
-it("repeats a proposal that the network lost after one election timeout", async () => {
+it("waits only one election timeout before it repeats a lost proposal", async () => {
   const { cluster, untilForwarded, isReady } = await restartFollower({ lost: 1 });
   await untilForwarded();
   expect(await cluster.pass(1.5 * electionTimeoutMs, isReady)).toBe(true);
@@ -64,4 +65,12 @@ it("proposes only once if it merely waits for a leader", async () => {
   await cluster.pass(5000);
   expect(isReady()).toBe(true);
   expect(forwarded()).toBe(1);
+});
+
+it("stops repeating its proposal when it is shut down", async () => {
+  const { cluster, follower, forwarded } = await restartFollower({ lost: Infinity });
+  expect(await cluster.pass(5000, () => forwarded() === 2)).toBe(true);
+  void follower.close();
+  expect(await cluster.pass(3000, () => follower.state === "down")).toBe(true);
+  expect(forwarded()).toBe(2);
 });
