@@ -6,7 +6,7 @@ import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 
-/** Families without a counterpart: Node's replace go_*, and Portal's report what etcd does not. */
+/** Node's runtime metrics and Portal's own metrics have no counterpart in etcd. */
 const ownFamily = /^(nodejs|portal)_/;
 /** Families that cluster dashboards and alerts use. Portal must export all of them. */
 const expected = [

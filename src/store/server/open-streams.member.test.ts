@@ -35,7 +35,7 @@ async function start(tokenType: string, isOnDisk = false): Promise<void> {
   await addUser(anyone, "alice", "a", ["a", "b"]);
 }
 
-/** Logs in anew, because each change invalidates a JWT. */
+/** Logs in again, because each change invalidates a JWT. */
 const root = () => fixture.user("root", "r");
 const asRoot = async (change: (root: Caller) => Promise<unknown>) => change(await root());
 

@@ -28,8 +28,8 @@ const suiteSettings = {
   // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
   // first second, each within 200 ms.
   robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"] },
-  // etcd's tests count the start of a cluster against their deadlines, so these suites reserve more
-  // than their average. The test in `alone` also sleeps for half of its 14 seconds.
+  // etcd's tests count the start of a cluster against their deadlines. The test in `alone` also
+  // sleeps for half of its 14 seconds.
   common: { cores: 0.6, parts: 2, holds: fixedPorts, alone: "^TestMemberRemove$" },
   // The first two tests in `alone` allow etcdctl only 100 ms to start and join a queue. The others
   // start so many processes at once that the tests of `common` would miss their deadlines.

@@ -88,12 +88,12 @@ interface Credentials {
   holder: TokenHolder | undefined;
 }
 
-/** What a stream knew about its user when its token was accepted. */
+/** The state of a stream's user at the time when its token was accepted. */
 interface Login {
   info: AuthInfo;
   readonly passwordHash: string;
   readonly holder: TokenHolder;
-  /** False for a JWT that was already outdated. It keeps its old revision, so it opens no key. */
+  /** False for a JWT that was already outdated. It keeps its old revision, so every key is refused. */
   readonly isCurrent: boolean;
 }
 

@@ -2,7 +2,7 @@
 //
 // A leader writes its WAL asynchronously, so it keeps sending heartbeats while its disk hangs, and
 // no follower starts an election. It cannot apply entries, however, so it answers no write and no
-// lease renewal. It therefore hands over by itself:
+// lease renewal. It therefore transfers its leadership in these steps:
 //
 // 1. When an operation has stalled for half of the monitor's `slowMs`, the leader appends an empty
 //    entry, the trial. A follower acknowledges it only after its own disk has made it durable.

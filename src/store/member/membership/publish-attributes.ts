@@ -42,6 +42,7 @@ export async function publishAttributes(
   for (const command of commands) await proposeUntilApplied(command, dependencies);
 }
 
+/** Repeats a proposal until any attempt is applied. Only the latest attempt can cause a repeat. */
 async function proposeUntilApplied(
   [field, message]: LoggedCommand,
   dependencies: PublishDependencies,
