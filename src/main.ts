@@ -56,7 +56,7 @@ async function main(): Promise<void> {
   else if (proxies.includes(command ?? "")) await serveProxy(command, rest);
   else if (command === "server") await serve("portal", rest);
   else if (command === "statefulset") {
-    const { runStatefulSet } = await import("./cli/statefulset/statefulset-command.ts");
+    const { runStatefulSet } = await import("./cli/server/statefulset-command.ts");
     await runUntilExit((io) => runStatefulSet(rest, io));
   } else {
     const { runCli } = await import("./cli/cli.ts");

@@ -2,6 +2,7 @@
 // ...", followed by "Hint: ..." if there is a remedy.
 
 import { CommanderError } from "commander";
+import { ArgumentError, OperationError } from "../base/operation-error.ts";
 import type { LogOutputs } from "../io/log/log-outputs.ts";
 import { normalizeArguments } from "./arguments.ts";
 import type { CliIo } from "./cli-io.ts";
@@ -101,9 +102,10 @@ function report(cli: Cli, error: unknown): number {
     if (message !== "") cli.note(`${red("Error:")} ${spellQuotedCommands(message, cli.name)}`);
     if (hint) cli.note(`${dim("Hint:")} ${cli.spell(hint)}`);
   };
-  if (error instanceof CommandError) {
+  if (error instanceof OperationError) {
     printError(error.message, error.hint);
-    return error.exitCode;
+    if (error instanceof CommandError) return error.exitCode;
+    return error instanceof ArgumentError ? ExitCode.badArguments : ExitCode.error;
   }
   if (error instanceof CommanderError) {
     const isHelp = error.exitCode === 0 || error.code === "commander.help";

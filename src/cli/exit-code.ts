@@ -1,5 +1,7 @@
 // Exit codes and command errors. The codes match etcdctl's, because scripts depend on them.
 
+import { OperationError } from "../base/operation-error.ts";
+
 export const ExitCode = {
   success: 0,
   error: 1,
@@ -15,16 +17,14 @@ export const ExitCode = {
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /** A failure that ends the command, with a message, an optional hint and the exit code. */
-export class CommandError extends Error {
+export class CommandError extends OperationError {
   override readonly name = "CommandError";
   /** An `ExitCode`, or the exit code of a child process. */
   readonly exitCode: number;
-  readonly hint: string | undefined;
 
   constructor(exitCode: number, message: string, hint?: string) {
-    super(message);
+    super(message, hint);
     this.exitCode = exitCode;
-    this.hint = hint;
   }
 }
 

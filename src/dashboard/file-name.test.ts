@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { keyText } from "../operations/key-files/key-text.ts";
 import { fileNameOf } from "./file-name.ts";
-import { keyText } from "./key-text.ts";
 
 test.each([
   ["app/config.yaml", "config.yaml"],

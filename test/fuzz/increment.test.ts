@@ -4,17 +4,17 @@
 import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
 import type { Random } from "../../src/base/random.ts";
-import { type Chain, chainsOf, restorePoints } from "../../src/cli/backup/chain.ts";
+import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
+import { systemClock as clock } from "../../src/io/time/clock.ts";
+import { type Chain, chainsOf, restorePoints } from "../../src/operations/backup/chain.ts";
 import {
   BlockKind,
   encodeBlock,
   encodeRowKey,
   incrementMagic,
-} from "../../src/cli/backup/increment-format.ts";
-import { BackupError, readIncrement } from "../../src/cli/backup/increment-reader.ts";
-import { mergeBackups } from "../../src/cli/backup/merge-backups.ts";
-import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
-import { systemClock as clock } from "../../src/io/time/clock.ts";
+} from "../../src/operations/backup/increment-format.ts";
+import { BackupError, readIncrement } from "../../src/operations/backup/increment-reader.ts";
+import { mergeBackups } from "../../src/operations/backup/merge-backups.ts";
 import { confStateOf } from "../../src/store/member/membership/conf-state.ts";
 import { buildDatabase } from "../../src/store/member/snapshot/build-database.ts";
 import { appendHash } from "../../src/store/member/snapshot/file-hash.ts";

@@ -16,7 +16,7 @@ const counts = [];
 try {
   const endpoints = etcd.members.map(({ endpoint }) => endpoint).join(",");
   counts.push(
-    await runTests("etcd", ["src/dashboard", "test/dashboard"], {
+    await runTests("etcd", ["src/dashboard", "src/operations/key-files", "test/dashboard"], {
       PORTAL_TEST_ENDPOINTS: endpoints,
     }),
   );

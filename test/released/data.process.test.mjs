@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { MockS3 } from "../../src/cli/backup/s3/testing/mock-s3.ts";
+import { MockS3 } from "../../src/operations/backup/s3/testing/mock-s3.ts";
 import { waitFor } from "../support/scheduler.mjs";
 import { Client, Portal, prefix } from "./built-package.mjs";
 import { withAgent } from "./deployed-worker.mjs";

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { MockS3 } from "../../dist/src/cli/backup/s3/testing/mock-s3.js";
+import { MockS3 } from "../../dist/src/operations/backup/s3/testing/mock-s3.js";
 import { portalScript, startPortal } from "../support/servers.mjs";
 import { Client, prefix } from "./built-package.mjs";
 import { deployWorker } from "./deployed-worker.mjs";

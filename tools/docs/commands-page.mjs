@@ -3,7 +3,7 @@ import { Cli } from "../../dist/src/cli/commands/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { gatewayFlags } from "../../dist/src/cli/server/gateway-command.js";
 import { grpcProxyFlags } from "../../dist/src/cli/server/grpc-proxy-flags.js";
-import { statefulSetFlags } from "../../dist/src/cli/statefulset/statefulset-command.js";
+import { statefulSetFlags } from "../../dist/src/cli/server/statefulset-command.js";
 import { code, prose, sentence, table } from "./markdown.mjs";
 
 /** These commands parse their own command lines, so the tree has only placeholders for them. */

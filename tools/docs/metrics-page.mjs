@@ -1,5 +1,5 @@
 // Generates docs/reference/metrics.md from the metrics that the components register.
-import { backupMetrics } from "../../dist/src/cli/backup/backup-metrics.js";
+import { backupMetrics } from "../../dist/src/operations/backup/backup-metrics.js";
 import { code, sentence, table } from "./markdown.mjs";
 import { libraryFamilies, serverFamilies } from "./metric-families.mjs";
 

@@ -1,8 +1,9 @@
 // Converts the errors of the backup code into errors of the command line.
 
+import { OperationError } from "../../base/operation-error.ts";
 import { StatusError } from "../../base/status.ts";
+import { BackupError } from "../../operations/backup/increment-reader.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
-import { BackupError } from "./increment-reader.ts";
 
 /** Runs `act`, and converts a BackupError or a system error into a CommandError. */
 export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
@@ -12,7 +13,7 @@ export async function withBackupErrors<Result>(act: () => Promise<Result>): Prom
     if (error instanceof BackupError) {
       throw new CommandError(ExitCode.error, error.message, error.hint);
     }
-    const isExpected = error instanceof CommandError || error instanceof StatusError;
+    const isExpected = error instanceof OperationError || error instanceof StatusError;
     if (!isExpected && error instanceof Error && "code" in error) {
       throw new CommandError(ExitCode.error, `cannot write the backup: ${error.message}`);
     }

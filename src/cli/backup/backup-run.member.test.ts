@@ -2,13 +2,13 @@ import { mkdtemp, readdir, readFile, rm, utimes, writeFile } from "node:fs/promi
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
+import { readBackup } from "../../operations/backup/read-backups.ts";
+import { MockS3, refusal } from "../../operations/backup/s3/testing/mock-s3.ts";
+import { localStorage } from "../../operations/backup/storage.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
-import { fullName, incrementName } from "./backup-names.ts";
-import { readBackup } from "./read-backups.ts";
-import { MockS3, refusal } from "./s3/testing/mock-s3.ts";
-import { localStorage } from "./storage.ts";
 
 const prefix = "s3://bucket/prod";
 const hourMs = 3_600_000;

@@ -2,20 +2,24 @@
 // keeps taking them.
 
 import { orAborted } from "../../base/async/or-aborted.ts";
+import { OperationError } from "../../base/operation-error.ts";
 import { type HostPort, parseAddress } from "../../base/text/address.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { backupMetrics, serveMetrics } from "../../operations/backup/backup-metrics.ts";
+import { readBackup } from "../../operations/backup/read-backups.ts";
+import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
+import { localStorage } from "../../operations/backup/storage.ts";
+import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
+import type { IncrementBase } from "../../operations/backup/take-increment.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError } from "../exit-code.ts";
+import { badArguments } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import { withBackupErrors } from "./backup-errors.ts";
-import { backupMetrics, serveMetrics } from "./backup-metrics.ts";
 import { BackupSeries, type SeriesOptions } from "./backup-series.ts";
-import { readBackup } from "./read-backups.ts";
-import { isS3Url } from "./s3/s3-url.ts";
 import {
   baseOf,
   type Destination,
@@ -23,9 +27,7 @@ import {
   saveFull,
   saveIncrement,
 } from "./save-backup.ts";
-import { localStorage } from "./storage.ts";
-import { type StorageFlags, Storages, withStorages } from "./storages.ts";
-import type { IncrementBase } from "./take-increment.ts";
+import { withStorages } from "./with-storages.ts";
 
 export interface BackupFlags extends StorageFlags {
   readonly since?: string;
@@ -134,7 +136,7 @@ async function keepBackingUp(
         // A failure in the first round is probably a usage error, and a later one an outage. If
         // earlier backups exist and their age is monitored, exiting would only hide the metric.
         const isMonitored = server !== undefined && series.last !== undefined;
-        if ((rounds === 0 && !isMonitored) || !(error instanceof CommandError)) throw error;
+        if ((rounds === 0 && !isMonitored) || !(error instanceof OperationError)) throw error;
         failures += 1;
         run.cli.note(`${new Date().toISOString()} backup failed: ${error.message}; retrying`);
         if (error.hint !== undefined) run.cli.note(`Hint: ${run.cli.spell(error.hint)}`);

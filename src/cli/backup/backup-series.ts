@@ -4,11 +4,8 @@
 
 import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { goJson } from "../output/go-json.ts";
-import { withBackupErrors } from "./backup-errors.ts";
-import type { LastBackup } from "./backup-metrics.ts";
-import { Catalog } from "./catalog.ts";
+import type { LastBackup } from "../../operations/backup/backup-metrics.ts";
+import { Catalog } from "../../operations/backup/catalog.ts";
 import {
   type Chain,
   type ClusterIdentity,
@@ -19,9 +16,22 @@ import {
   isSameCluster,
   latestChain,
   startTime,
-} from "./chain.ts";
-import { BackupError, HistoryCompactedError } from "./increment-reader.ts";
-import { mayHaveExpired, planRetention, type RetentionRule } from "./retention.ts";
+} from "../../operations/backup/chain.ts";
+import { BackupError, HistoryCompactedError } from "../../operations/backup/increment-reader.ts";
+import {
+  mayHaveExpired,
+  planRetention,
+  type RetentionRule,
+} from "../../operations/backup/retention.ts";
+import type { Storage } from "../../operations/backup/storage.ts";
+import {
+  checkSameStore,
+  type IncrementBase,
+  OtherStoreError,
+} from "../../operations/backup/take-increment.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { goJson } from "../output/go-json.ts";
+import { withBackupErrors } from "./backup-errors.ts";
 import {
   baseOf,
   type Destination,
@@ -29,8 +39,6 @@ import {
   saveFull,
   saveIncrement,
 } from "./save-backup.ts";
-import type { Storage } from "./storage.ts";
-import { checkSameStore, type IncrementBase, OtherStoreError } from "./take-increment.ts";
 
 export interface SeriesOptions extends RetentionRule {
   readonly folder: string;

@@ -9,12 +9,12 @@ import { StatusError } from "../../base/status.ts";
 import { isDirectory } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
+import type { StoppedMember } from "../../operations/backup/stopped-member.ts";
 import { etcdDatabasePath, isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
 import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
-import type { StoppedMember } from "./stopped-member.ts";
 
 export type DirectoryFlags = Omit<StoppedMember, "dataDir">;
 
@@ -52,7 +52,7 @@ export async function snapshotDirectory(
   format: SnapshotFormat,
   scratchFolder: string,
 ): Promise<string> {
-  const { snapshotStoppedMember } = await import("./stopped-member.ts");
+  const { snapshotStoppedMember } = await import("../../operations/backup/stopped-member.ts");
   const { path, uncommittedEntries } = await snapshotStoppedMember(
     member,
     format,

@@ -5,6 +5,22 @@ import { utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
+import {
+  type MergedBackup,
+  type MergeRequest,
+  mergeBackups,
+  unknownLeaseTtlSeconds,
+} from "../../operations/backup/merge-backups.ts";
+import { readBackups } from "../../operations/backup/read-backups.ts";
+import {
+  chooseTarget,
+  type RestoreTarget,
+  type TargetFlags,
+  timeOfTarget,
+} from "../../operations/backup/restore-target.ts";
+import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
+import { diskWithCopies } from "../../operations/backup/storage.ts";
+import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import {
   type RestoreFlags,
@@ -15,23 +31,7 @@ import { badArguments } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
 import { withBackupErrors } from "./backup-errors.ts";
-import {
-  type MergedBackup,
-  type MergeRequest,
-  mergeBackups,
-  unknownLeaseTtlSeconds,
-} from "./merge-backups.ts";
-
-import { readBackups } from "./read-backups.ts";
-import {
-  chooseTarget,
-  type RestoreTarget,
-  type TargetFlags,
-  timeOfTarget,
-} from "./restore-target.ts";
-import { isS3Url } from "./s3/s3-url.ts";
-import { diskWithCopies } from "./storage.ts";
-import { type StorageFlags, type Storages, withStorages } from "./storages.ts";
+import { withStorages } from "./with-storages.ts";
 
 export interface ChainRestoreFlags extends RestoreFlags, TargetFlags, StorageFlags {
   readonly snapshot?: string;

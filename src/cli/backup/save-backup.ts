@@ -3,17 +3,25 @@
 import { basename } from "node:path";
 import type { Client } from "../../client/client.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
+import { fullName, incrementName, numberedName } from "../../operations/backup/backup-names.ts";
+import {
+  type FullBackup,
+  lastChanges,
+  readFullBackup,
+} from "../../operations/backup/full-backup.ts";
+import { lastIncrementChanges } from "../../operations/backup/increment-samples.ts";
+import { type Backup, readBackup } from "../../operations/backup/read-backups.ts";
+import type { Storage } from "../../operations/backup/storage.ts";
+import {
+  type IncrementBase,
+  type TakenIncrement,
+  takeIncrement,
+} from "../../operations/backup/take-increment.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { fetchSnapshot } from "../commands/snapshot/snapshot-save.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
 import { humanBytes } from "../text/human-bytes.ts";
-import { fullName, incrementName, numberedName } from "./backup-names.ts";
-import { type FullBackup, lastChanges, readFullBackup } from "./full-backup.ts";
-import { lastIncrementChanges } from "./increment-samples.ts";
-import { type Backup, readBackup } from "./read-backups.ts";
-import type { Storage } from "./storage.ts";
-import { type IncrementBase, type TakenIncrement, takeIncrement } from "./take-increment.ts";
 
 /** Where a backup goes. */
 export interface Destination {

@@ -3,19 +3,26 @@
 
 import { basename } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";
+import {
+  type Backups,
+  type Chain,
+  chainsOf,
+  endRevision,
+  orphansOf,
+} from "../../operations/backup/chain.ts";
+import { checkDatabase } from "../../operations/backup/check-database.ts";
+import { type FullBackup, readFullBackup } from "../../operations/backup/full-backup.ts";
+import { BackupError } from "../../operations/backup/increment-reader.ts";
+import { readBackups } from "../../operations/backup/read-backups.ts";
+import { diskWithCopies } from "../../operations/backup/storage.ts";
+import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
 import { humanBytes } from "../text/human-bytes.ts";
 import { withBackupErrors } from "./backup-errors.ts";
-import { type Backups, type Chain, chainsOf, endRevision, orphansOf } from "./chain.ts";
-import { checkDatabase } from "./check-database.ts";
-import { type FullBackup, readFullBackup } from "./full-backup.ts";
-import { BackupError } from "./increment-reader.ts";
-import { readBackups } from "./read-backups.ts";
-import { diskWithCopies } from "./storage.ts";
-import { type StorageFlags, type Storages, withStorages } from "./storages.ts";
+import { withStorages } from "./with-storages.ts";
 
 export async function verifyBackups(
   run: CommandRun,

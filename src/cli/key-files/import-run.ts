@@ -5,23 +5,27 @@ import { readFile, stat } from "node:fs/promises";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
-import { displayText, excerpt, utf8ByteString } from "../../dashboard/key-files/byte-string.ts";
-import { secretKeysInFile } from "../../dashboard/key-files/file-secrets.ts";
-import { describePlan, describeResult, keyCount } from "../../dashboard/key-files/import-report.ts";
+import { displayText, excerpt, utf8ByteString } from "../../operations/key-files/byte-string.ts";
+import { secretKeysInFile } from "../../operations/key-files/file-secrets.ts";
+import {
+  describePlan,
+  describeResult,
+  keyCount,
+} from "../../operations/key-files/import-report.ts";
 import {
   checkFileSize,
   ImportError,
   type KeyFile,
   parseKeyFile,
-} from "../../dashboard/key-files/key-file.ts";
+} from "../../operations/key-files/key-file.ts";
 import {
   applyImport,
   type ImportPlan,
   type PlannedWrite,
   planImport,
-} from "../../dashboard/key-files/key-import.ts";
-import { StoreTarget } from "../../dashboard/key-files/store-target.ts";
-import { SecretKeys } from "../../dashboard/server/secret-keys.ts";
+} from "../../operations/key-files/key-import.ts";
+import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
+import { StoreTarget } from "../../operations/key-files/store-target.ts";
 import type { Cli, CommandRun } from "../commands/command-run.ts";
 import { confirm } from "../confirm.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

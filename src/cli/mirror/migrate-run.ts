@@ -4,16 +4,16 @@ import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { differences, digestOf, pairsOf } from "../../operations/mirror/compare-stores.ts";
+import { Migration } from "../../operations/mirror/migration.ts";
+import { onSide, SideError } from "../../operations/mirror/retry-transient.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { globalFlagNames } from "../commands/global-options.ts";
 import { secondClusterRun } from "../commands/migration/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { differences, digestOf, pairsOf } from "./compare-stores.ts";
-import { Migration } from "./migration.ts";
 import { MigrationView } from "./migration-view.ts";
-import { onSide, SideError } from "./retry-transient.ts";
 
 export interface MigrateFlags {
   readonly from?: string;

@@ -1,11 +1,11 @@
 // Displays a migration's progress: a live status line on a terminal, plain lines otherwise, or one
 // JSON document per event with `-w json`.
 
+import type { StoreDigest } from "../../operations/mirror/compare-stores.ts";
+import type { Migration, MigrationEvents } from "../../operations/mirror/migration.ts";
+import type { Side } from "../../operations/mirror/retry-transient.ts";
 import type { Cli } from "../commands/command-run.ts";
 import { type GoJson, goJson } from "../output/go-json.ts";
-import type { StoreDigest } from "./compare-stores.ts";
-import type { Migration, MigrationEvents } from "./migration.ts";
-import type { Side } from "./retry-transient.ts";
 
 const redrawMs = 200;
 /** Interval between progress reports when there is no terminal. */

@@ -4,20 +4,25 @@
 import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import type { KeyRange } from "../../client/kv/key-range.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { secondClusterRun } from "../commands/migration/second-cluster.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
-import { onInterrupt } from "../interrupt.ts";
-import { type Change, ChangeBatch, changeOf, defaultLimits } from "./change-batch.ts";
-import { commitChanges } from "./commit-changes.ts";
-import { readInBatches } from "./read-in-batches.ts";
+import {
+  type Change,
+  ChangeBatch,
+  changeOf,
+  defaultLimits,
+} from "../../operations/mirror/change-batch.ts";
+import { commitChanges } from "../../operations/mirror/commit-changes.ts";
+import { readInBatches } from "../../operations/mirror/read-in-batches.ts";
 import {
   iterateOnSide,
   type RetryOptions,
   retryTransient,
   type Side,
   SideError,
-} from "./retry-transient.ts";
+} from "../../operations/mirror/retry-transient.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { secondClusterRun } from "../commands/migration/second-cluster.ts";
+import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { onInterrupt } from "../interrupt.ts";
 
 export interface MirrorFlags {
   readonly prefix: string;

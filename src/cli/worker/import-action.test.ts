@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
+import { parseCalendar } from "../../scheduler/import/systemd-unit.ts";
 import { nextRunAt } from "../../scheduler/view/next-run.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
-import { parseCalendar } from "./import/systemd-unit.ts";
 
 const root = mkdtempSync(join(tmpdir(), "portal-import-"));
 afterAll(() => rmSync(root, { recursive: true }));

@@ -4,18 +4,18 @@
 import { stringify } from "yaml";
 import { type Applied, applyWorkers, readSpecs } from "../../scheduler/control/apply-workers.ts";
 import { type Author, matchesSpec } from "../../scheduler/control/worker-changes.ts";
-import { withCount } from "../../scheduler/model/worker-spec.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
-import { spellQuotedCommands } from "../tool-name.ts";
-import { commandOf } from "./describe.ts";
-import type { Format } from "./import/formats.ts";
+import type { Format } from "../../scheduler/import/formats.ts";
 import {
   type ImportedWorker,
   type ImportSelection,
   type ValidatedWorkers,
   validateDrafts,
-} from "./import/validate-drafts.ts";
+} from "../../scheduler/import/validate-drafts.ts";
+import { withCount } from "../../scheduler/model/worker-spec.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { spellQuotedCommands } from "../tool-name.ts";
+import { commandOf } from "./describe.ts";
 import {
   appliedText,
   isJson,

@@ -8,10 +8,10 @@ import { errorText } from "../../base/error-text.ts";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import { type StoredArtifact, storeArtifact } from "../../scheduler/artifacts/stored-artifacts.ts";
 import { check } from "../../scheduler/control/check.ts";
+import { isFields } from "../../scheduler/import/draft.ts";
 import { artifactLimits, localArtifactSchema } from "../../scheduler/model/artifact.ts";
 import type { Store } from "../../scheduler/store/store.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
-import { isFields } from "./import/draft.ts";
 
 export interface LocalArtifact {
   readonly sha256: string;

@@ -3,9 +3,9 @@
 import type { WorkerToApply } from "../../scheduler/control/apply-workers.ts";
 import { appliedView, previewWorkers } from "../../scheduler/control/preview-workers.ts";
 import type { Author } from "../../scheduler/control/worker-changes.ts";
+import { validateDrafts } from "../../scheduler/import/validate-drafts.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
-import { validateDrafts } from "./import/validate-drafts.ts";
 import { isJson, printJson } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import type { ForeignFile } from "./spec-file.ts";

@@ -4,15 +4,20 @@
 import { resolve } from "node:path";
 import { type Document, isPair, parseAllDocuments, visit } from "yaml";
 import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
+import {
+  ImportError,
+  type Imported,
+  type Source,
+  type Variables,
+} from "../../scheduler/import/draft.ts";
+import { noteSkippedLines, parseEnvFile, plainDialect } from "../../scheduler/import/env-file.ts";
+import { maxFileBytes, readBytes } from "../../scheduler/import/files.ts";
+import { type Format, formatOf, importers } from "../../scheduler/import/formats.ts";
+import { parseData } from "../../scheduler/import/parse-data.ts";
+import { templateOf } from "../../scheduler/import/systemd-unit.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
-import { ImportError, type Imported, type Source, type Variables } from "./import/draft.ts";
-import { noteSkippedLines, parseEnvFile, plainDialect } from "./import/env-file.ts";
-import { maxFileBytes, readBytes } from "./import/files.ts";
-import { type Format, formatOf, importers } from "./import/formats.ts";
-import { parseData } from "./import/parse-data.ts";
-import { templateOf } from "./import/systemd-unit.ts";
 
 export interface ForeignFile extends Imported {
   readonly file: string;

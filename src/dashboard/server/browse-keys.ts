@@ -4,8 +4,8 @@
 
 import type { Client } from "../../client/index.ts";
 import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import type { LevelEntry, LevelView } from "../api.ts";
-import { keyText } from "../key-text.ts";
 import { leaseText } from "./values.ts";
 
 const slashByte = 0x2f;

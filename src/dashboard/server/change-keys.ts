@@ -9,8 +9,8 @@ import {
   op,
   type PortalError,
 } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import type { ChangeReply, PutKeyRequest, RestoreReply } from "../api.ts";
-import { keyText } from "../key-text.ts";
 import { maxUploadBytes } from "../limits.ts";
 import { RequestError } from "./request-error.ts";
 

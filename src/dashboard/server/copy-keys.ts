@@ -12,11 +12,11 @@
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { type Client, compare, hasReason, type KeyValue, op } from "../../client/index.ts";
 import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
+import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { CopyPreview, CopyReply, CopyRequest } from "../api.ts";
-import { keyText } from "../key-text.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
 import { type KeySpan, scanKeys } from "./scan-keys.ts";
-import type { Secrets } from "./secret-keys.ts";
 
 const maxKeys = 100_000;
 /** Maximum total size of the old and new names, which are all held in memory. */

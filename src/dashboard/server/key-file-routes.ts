@@ -3,12 +3,16 @@
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
 import { latin1Bytes } from "../../base/bytes.ts";
+import { exportKeys } from "../../operations/key-files/export-keys.ts";
+import {
+  type CompareReply,
+  maxBatchKeys,
+  type WriteReply,
+} from "../../operations/key-files/key-import.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
+import { StoreTarget } from "../../operations/key-files/store-target.ts";
 import type { ExportPreview, SecretsReply } from "../admin-api.ts";
 import type { ErrorReply } from "../api.ts";
-import { exportKeys } from "../key-files/export-keys.ts";
-import { type CompareReply, maxBatchKeys, type WriteReply } from "../key-files/key-import.ts";
-import { StoreTarget } from "../key-files/store-target.ts";
-import { keyText } from "../key-text.ts";
 import { parseInput } from "./parse-input.ts";
 import { toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";

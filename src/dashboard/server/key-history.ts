@@ -3,9 +3,9 @@
 // that starts at a past revision.
 
 import { type Client, CompactedError, isCompacted } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
+import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { HistoryEntry, HistoryView } from "../api.ts";
-import { keyText } from "../key-text.ts";
-import type { Secrets } from "./secret-keys.ts";
 import { keyVersion } from "./values.ts";
 
 const pageSize = 20;

@@ -4,6 +4,8 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { asBuffer } from "../../base/bytes.ts";
 import { type Client, hasReason } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
+import { noSecrets, type Secrets } from "../../operations/key-files/secret-keys.ts";
 import type {
   ChangeReply,
   DeleteKeyRequest,
@@ -15,7 +17,6 @@ import type {
   RestoreRequest,
 } from "../api.ts";
 import { fileNameOf } from "../file-name.ts";
-import { keyText } from "../key-text.ts";
 import { maxUploadBytes } from "../limits.ts";
 import { readLevel } from "./browse-keys.ts";
 import { deleteKey, deletePrefix, putKey, readExisting, restore } from "./change-keys.ts";
@@ -24,7 +25,6 @@ import { readEarlier, readVersions } from "./key-history.ts";
 import { parseInput } from "./parse-input.ts";
 import { RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
-import { noSecrets, type Secrets } from "./secret-keys.ts";
 import { keyOf, keyVersion } from "./values.ts";
 import { watchKeys } from "./watch-keys.ts";
 

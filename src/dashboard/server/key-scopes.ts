@@ -3,8 +3,8 @@
 
 import { equalBytes } from "../../base/bytes.ts";
 import { isOpenEnded, toWireRange, type WireRange } from "../../client/kv/key-range.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import type { KeyScope } from "../admin-api.ts";
-import { keyText } from "../key-text.ts";
 import { RequestError } from "./request-error.ts";
 import { keyOf } from "./values.ts";
 

@@ -5,8 +5,8 @@
 
 import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import { type Client, hasReason, type LeaseTimeToLive } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import type { Contender, LeasesView, LeaseView, LocksView, LockView } from "../api.ts";
-import { keyText } from "../key-text.ts";
 import { leaseText, valueView } from "./values.ts";
 
 const maxLeases = 2_000;

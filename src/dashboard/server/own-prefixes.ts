@@ -3,8 +3,8 @@
 
 import type { Permission } from "../../client/auth.ts";
 import type { Client } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import type { OwnPrefixesView } from "../api.ts";
-import { keyText } from "../key-text.ts";
 
 const maxRoles = 50;
 

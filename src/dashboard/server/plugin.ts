@@ -6,6 +6,7 @@
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/index.ts";
+import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
 import { HostGuard } from "../../scheduler/transfer/host-guard.ts";
 import { RequestTokens, rejectCrossSiteChange } from "../../scheduler/transfer/session.ts";
 import { accessRoutes } from "./access-routes.ts";
@@ -19,7 +20,6 @@ import { maintenanceRoutes } from "./maintenance-routes.ts";
 import { pageRoutes } from "./page-routes.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
-import { SecretKeys } from "./secret-keys.ts";
 import { sessionRoutes } from "./session-routes.ts";
 
 export interface DashboardOptions {

@@ -6,10 +6,10 @@
 import { asBuffer } from "../../base/bytes.ts";
 import type { Client, KeyValue } from "../../client/index.ts";
 import { prefixEnd } from "../../client/kv/key-range.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
+import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { Excerpt, SearchMatch, SearchScope, SearchView } from "../api.ts";
-import { keyText } from "../key-text.ts";
 import { scanKeys } from "./scan-keys.ts";
-import type { Secrets } from "./secret-keys.ts";
 import { shownValue } from "./values.ts";
 
 /** A request ends at the first of these limits, or when it has found enough matches. */

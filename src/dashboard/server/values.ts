@@ -2,12 +2,12 @@
 // text where possible and as base64 otherwise, up to a size limit.
 
 import type { KeyValue } from "../../client/index.ts";
+import { keyBytes } from "../../operations/key-files/key-text.ts";
+import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { KeyVersion, ShownValue, ValueView } from "../api.ts";
-import { keyBytes } from "../key-text.ts";
 import { maxShownValueBytes } from "../limits.ts";
 import { viewOfValue } from "../value-view.ts";
 import { RequestError } from "./request-error.ts";
-import type { Secrets } from "./secret-keys.ts";
 
 export function valueView(value: Uint8Array, maxBytes: number): ValueView {
   return viewOfValue(value, (bytes) => Buffer.from(bytes).toString("base64"), maxBytes);

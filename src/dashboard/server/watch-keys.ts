@@ -4,12 +4,12 @@
 import { setTimeout } from "node:timers/promises";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, isCompacted, type KeySelector, type WatchEvent } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
+import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { ChangesEvent, WatchedChange } from "../api.ts";
-import { keyText } from "../key-text.ts";
 import { isSchedulerKey } from "../scheduler-keys.ts";
 import type { EventStream } from "./event-stream.ts";
 import { toRequestError } from "./request-error.ts";
-import type { Secrets } from "./secret-keys.ts";
 import { shownValue } from "./values.ts";
 
 const maxPreviewBytes = 512;

@@ -2,9 +2,9 @@
 
 import { expect, test } from "vitest";
 import { recordingLogger } from "../../base/testing/recording-logger.ts";
-import { PodVolume } from "../../cli/statefulset/pod-volume.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
+import { PodVolume } from "../../operations/statefulset/pod-volume.ts";
 import { NoTransport } from "../member/no-peers.ts";
 import { openMember } from "../member/open-member.ts";
 import { MemberWorld, testOptions, turns } from "../member/testing/member-world.ts";

@@ -1,8 +1,8 @@
 // Defines `portal backup`, which takes full and incremental backups for point-in-time restores.
 
 import type { Command } from "commander";
+import type { StorageFlags } from "../../../operations/backup/storages.ts";
 import type { BackupFlags } from "../../backup/backup-run.ts";
-import type { StorageFlags } from "../../backup/storages.ts";
 import { type Cli, clientCommand } from "../command-run.ts";
 
 const tempDirFlag = [

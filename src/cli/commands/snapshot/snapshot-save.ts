@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { dirname } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
+import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { SnapshotPart } from "../../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
@@ -185,7 +186,7 @@ async function withDiskErrors<Result>(path: string, act: () => Promise<Result>):
   try {
     return await act();
   } catch (error) {
-    if (error instanceof CommandError) throw error;
+    if (error instanceof OperationError) throw error;
     const reason = errorText(error);
     throw new CommandError(ExitCode.interrupted, `cannot save to ${path}: ${reason}`);
   }

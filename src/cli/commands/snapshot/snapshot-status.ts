@@ -5,12 +5,12 @@ import { stat } from "node:fs/promises";
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
 import { StatusError } from "../../../base/status.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
+import { checkArchive } from "../../../operations/backup/check-archive.ts";
 import { endsWithHash, verifyFileHash } from "../../../store/member/snapshot/file-hash.ts";
 import { snapshotFormatOf } from "../../../store/member/snapshot/snapshot-format.ts";
 import { BboltFile, type Entries } from "../../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import { withBackupErrors } from "../../backup/backup-errors.ts";
-import { checkArchive } from "../../backup/check-archive.ts";
 import {
   type DirectoryFlags,
   stoppedMemberAt,

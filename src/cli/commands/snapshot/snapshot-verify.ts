@@ -2,21 +2,21 @@
 // the checks.
 
 import { systemDisk } from "../../../io/disk/disk.ts";
-import { isArchive } from "../../../store/storage/lsm/archive.ts";
-import { withBackupErrors } from "../../backup/backup-errors.ts";
-import { checkArchive } from "../../backup/check-archive.ts";
+import { checkArchive } from "../../../operations/backup/check-archive.ts";
 import {
   checkDatabase,
   type DatabaseReport,
   type SnapshotContents,
-} from "../../backup/check-database.ts";
+} from "../../../operations/backup/check-database.ts";
+import { readFullBackup } from "../../../operations/backup/full-backup.ts";
+import { isIncrement } from "../../../operations/backup/increment-reader.ts";
+import { isArchive } from "../../../store/storage/lsm/archive.ts";
+import { withBackupErrors } from "../../backup/backup-errors.ts";
 import {
   type DirectoryFlags,
   stoppedMemberAt,
   withDirectorySnapshot,
 } from "../../backup/directory-source.ts";
-import { readFullBackup } from "../../backup/full-backup.ts";
-import { isIncrement } from "../../backup/increment-reader.ts";
 import { badArguments } from "../../exit-code.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withSpinner } from "../../progress-bar.ts";

@@ -1,7 +1,7 @@
 // The dialog that previews and downloads an export.
 
+import { maxFileKeys } from "../../../operations/key-files/key-file.ts";
 import type { ExportPreview } from "../../admin-api.ts";
-import { maxFileKeys } from "../../key-files/key-file.ts";
 import { FormDialog } from "../components/form-dialog.tsx";
 import { Loading } from "../components/loading.tsx";
 import { FailureNotice, Notice } from "../components/notice.tsx";

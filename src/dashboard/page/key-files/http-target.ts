@@ -1,8 +1,8 @@
 // Sends the batches of an import to the dashboard's server.
 
+import type { ImportTarget, Pair, WriteReply } from "../../../operations/key-files/key-import.ts";
 import type { ImportPair } from "../../admin-api.ts";
 import type { ErrorReply } from "../../api.ts";
-import type { ImportTarget, Pair, WriteReply } from "../../key-files/key-import.ts";
 import { RequestFailure, request } from "../lib/request.ts";
 
 /** The failures after which the server is known not to have called the store. */

@@ -1,9 +1,13 @@
 // The dialog that imports a file. It shows a preview, then the progress, and then the result.
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import { displayText } from "../../key-files/byte-string.ts";
-import { describeResult } from "../../key-files/import-report.ts";
-import { applyImport, type ImportPlan, type ImportResult } from "../../key-files/key-import.ts";
+import { displayText } from "../../../operations/key-files/byte-string.ts";
+import { describeResult } from "../../../operations/key-files/import-report.ts";
+import {
+  applyImport,
+  type ImportPlan,
+  type ImportResult,
+} from "../../../operations/key-files/key-import.ts";
 import { Dialog } from "../components/dialog.tsx";
 import { Meter } from "../components/meter.tsx";
 import { FailureNotice, Notice } from "../components/notice.tsx";

@@ -1,8 +1,8 @@
 // The options of an import, and the list of the keys that it would change or create.
 
-import { displayText, excerpt } from "../../key-files/byte-string.ts";
-import { describePlan } from "../../key-files/import-report.ts";
-import type { KeyFile } from "../../key-files/key-file.ts";
+import { displayText, excerpt } from "../../../operations/key-files/byte-string.ts";
+import { describePlan } from "../../../operations/key-files/import-report.ts";
+import type { KeyFile } from "../../../operations/key-files/key-file.ts";
 import { Checkbox } from "../components/checkbox.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatCount } from "../lib/format.ts";

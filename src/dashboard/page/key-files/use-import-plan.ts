@@ -1,17 +1,21 @@
 // Reads a chosen file, and compares it with the store again whenever the options change.
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { SecretsReply } from "../../admin-api.ts";
-import { type ByteString, byteStringOf } from "../../key-files/byte-string.ts";
-import { secretKeysInFile } from "../../key-files/file-secrets.ts";
+import { type ByteString, byteStringOf } from "../../../operations/key-files/byte-string.ts";
+import { secretKeysInFile } from "../../../operations/key-files/file-secrets.ts";
 import {
   checkFileSize,
   ImportError,
   type KeyFile,
   parseKeyFile,
-} from "../../key-files/key-file.ts";
-import { type ImportPlan, type PlannedWrite, planImport } from "../../key-files/key-import.ts";
-import { keyBytes } from "../../key-text.ts";
+} from "../../../operations/key-files/key-file.ts";
+import {
+  type ImportPlan,
+  type PlannedWrite,
+  planImport,
+} from "../../../operations/key-files/key-import.ts";
+import { keyBytes } from "../../../operations/key-files/key-text.ts";
+import type { SecretsReply } from "../../admin-api.ts";
 import { RequestFailure, request } from "../lib/request.ts";
 import { httpTarget } from "./http-target.ts";
 

@@ -1,7 +1,7 @@
 // The part of the key browser's URL that selects what its list shows.
 
+import { keyBytes, keyText } from "../../../operations/key-files/key-text.ts";
 import type { SearchScope } from "../../api.ts";
-import { keyBytes, keyText } from "../../key-text.ts";
 import { linkTo, type Route } from "../lib/route.ts";
 import { visibleText } from "../lib/visible-text.ts";
 

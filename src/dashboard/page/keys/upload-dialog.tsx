@@ -2,8 +2,8 @@
 // one. It shows what would change, and warns about a file that is broken JSON or YAML.
 
 import { useMemo, useState } from "preact/hooks";
+import { keyText } from "../../../operations/key-files/key-text.ts";
 import type { KeyVersion } from "../../api.ts";
-import { keyText } from "../../key-text.ts";
 import { maxUploadBytes } from "../../limits.ts";
 import { viewOfValue } from "../../value-view.ts";
 import { Dialog } from "../components/dialog.tsx";

@@ -1,8 +1,8 @@
 // The signed-in user's permissions, which the page uses to hide actions that would be denied. The
 // store still enforces them, so every action is offered if the permissions cannot be loaded.
 
+import { keyBytes } from "../../../operations/key-files/key-text.ts";
 import type { OwnPrefixesView } from "../../api.ts";
-import { keyBytes } from "../../key-text.ts";
 import { session, withQuery } from "./request.ts";
 import { useStore } from "./store.ts";
 import { useResource } from "./use-resource.ts";

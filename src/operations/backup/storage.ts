@@ -3,12 +3,12 @@
 // URL, and a folder is a directory or an S3 prefix.
 
 import { basename, dirname, join } from "node:path";
+import { OperationError } from "../../base/operation-error.ts";
 import { StatusError } from "../../base/status.ts";
 import { isDirectory } from "../../io/disk/directory-access.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 import { type BackupName, hasBackupSuffix } from "./backup-names.ts";
 
 export interface StoredFile {
@@ -77,7 +77,7 @@ export const localStorage: Storage = {
     await makeDurableFolder(systemDisk, folder);
     return lockDirectory(folder).catch((error) => {
       if (!(error instanceof StatusError)) throw error;
-      throw new CommandError(ExitCode.error, `another backup to ${folder} is in progress`);
+      throw new OperationError(`another backup to ${folder} is in progress`);
     });
   },
   abortUploads: async () => {},

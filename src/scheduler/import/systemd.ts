@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { totalmem } from "node:os";
 import { basename, dirname, resolve } from "node:path";
-import { isProgram } from "../../../io/process/spawn-checks.ts";
+import { isProgram } from "../../io/process/spawn-checks.ts";
 import {
   agentLogNote,
   Draft,

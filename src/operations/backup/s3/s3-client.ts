@@ -9,10 +9,10 @@ import { join } from "node:path";
 import { S3Client } from "@aws-sdk/client-s3";
 import { externalDataInterceptor, getHomeDir, parseKnownFiles } from "@smithy/core/config";
 import { errorText } from "../../../base/error-text.ts";
+import { OperationError } from "../../../base/operation-error.ts";
 import { decodeTextFile, parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { readSmallFile } from "../../../io/disk/text-file.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
 import { ProxyAgent } from "./proxy-agent.ts";
 
 export interface S3Connection {
@@ -31,7 +31,7 @@ export interface S3ClientOptions {
 
 type Profile = Readonly<Record<string, string | undefined>>;
 
-/** Rejects with a CommandError if the configuration is invalid. It sends no request. */
+/** Rejects with an OperationError if the configuration is invalid. It sends no request. */
 export async function connectS3(options: S3ClientOptions): Promise<S3Connection> {
   const credentials = keysInEnvironment();
   const { profile, services } = await readProfile(credentials !== undefined);
@@ -165,6 +165,6 @@ async function readCaBundle(path: string | undefined): Promise<string | undefine
   throw invalid(`${path} ${text === undefined ? "cannot be read" : "has no certificate"}`, hint);
 }
 
-function invalid(cause: string, hint?: string): CommandError {
-  return new CommandError(ExitCode.error, `cannot use S3: ${cause}`, hint);
+function invalid(cause: string, hint?: string): OperationError {
+  return new OperationError(`cannot use S3: ${cause}`, hint);
 }

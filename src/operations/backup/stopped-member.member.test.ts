@@ -7,6 +7,8 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { runCommandLine } from "../../cli/cli.ts";
+import { testIo } from "../../cli/testing/test-io.ts";
 import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { encodeConfState } from "../../store/member/membership/conf-state.ts";
@@ -14,8 +16,6 @@ import { isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
 import { Wal } from "../../store/wal/wal.ts";
 import { ConfChangeKind, encodeConfChange } from "../../wire/conf-change.ts";
 import { memberJson } from "../../wire/member-json.ts";
-import { runCommandLine } from "../cli.ts";
-import { testIo } from "../testing/test-io.ts";
 
 const folder = await mkdtemp(join(tmpdir(), "portal-stopped-"));
 afterAll(() => rm(folder, { recursive: true }));

@@ -1,7 +1,7 @@
 // A program from another supervisor that is being converted to a worker. The draft tracks which
 // settings the importer has read, so that none is dropped silently.
 
-import type { WorkerSpecInput } from "../../../scheduler/model/worker-spec.ts";
+import type { WorkerSpecInput } from "../model/worker-spec.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 export type Variables = Readonly<Record<string, string>>;

@@ -3,7 +3,7 @@
 
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { parseDuration } from "../../../base/text/durations.ts";
+import { parseDuration } from "../../base/text/durations.ts";
 import {
   containerName,
   containerOf,

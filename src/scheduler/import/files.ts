@@ -2,7 +2,7 @@
 
 import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join, parse, sep } from "node:path";
-import { parseTextFile } from "../../../base/text/decode-text-file.ts";
+import { parseTextFile } from "../../base/text/decode-text-file.ts";
 import { ImportError } from "./draft.ts";
 
 export const maxFileBytes = 4 * 1024 * 1024;

@@ -5,9 +5,9 @@ import { lstat, mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
+import { OperationError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 
 const namePrefix = "portal-s3-scratch-";
 /** This subdirectory is created once the lock is held. Without it, the owner may still be starting. */
@@ -26,7 +26,7 @@ export class Scratch {
     this.#parent = parent;
   }
 
-  /** Resolves to an unused path. Rejects with a CommandError if no directory is writable. */
+  /** Resolves to an unused path. Rejects with an OperationError if no directory is writable. */
   async newPath(): Promise<string> {
     this.#opened ??= this.#open();
     return join((await this.#opened).folder, filesName, `backup-${++this.#files}`);
@@ -54,8 +54,7 @@ export class Scratch {
       }
     }
     this.#opened = undefined;
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       `cannot create a temporary directory: ${reasons.join("; ")}`,
       "pass --temp-dir with a writable directory that has room for a snapshot",
     );

@@ -4,11 +4,11 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { errorText } from "../../base/error-text.ts";
+import { OperationError } from "../../base/operation-error.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import { addressToBind } from "../../io/dns/host-names.ts";
 import { MetricRegistry, metricsContentType } from "../../store/api/metrics/metric-registry.ts";
 import { bindHost } from "../../store/config/bind-host.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 
 export interface LastBackup {
   /** The backups hold every write before this time, which is on this machine's clock. */
@@ -64,7 +64,7 @@ export async function serveMetrics(
     });
   } catch (error) {
     const message = `cannot serve metrics: ${errorText(error)}`;
-    throw new CommandError(ExitCode.error, message, "choose another address for --listen-metrics");
+    throw new OperationError(message, "choose another address for --listen-metrics");
   }
   const bound = server.address() as AddressInfo;
   return {

@@ -1,8 +1,8 @@
 // Classifies the failures of S3 requests, and words them for users. Servers quote access keys and
 // tokens in their errors, so every message is redacted.
 
+import { OperationError } from "../../../base/operation-error.ts";
 import { TunnelError } from "../../../io/net/http-tunnel.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
 
 /** The fields of the errors that the SDK and Node's sockets raise. */
 export interface SdkError extends Error {
@@ -13,14 +13,14 @@ export interface SdkError extends Error {
 }
 
 /** A request has failed for good. */
-export class S3Error extends CommandError {
+export class S3Error extends OperationError {
   /** S3's error code, such as "NoSuchKey". */
   readonly reason: string;
   readonly status: number | undefined;
 
   constructor(action: string, error: SdkError, server: string, secrets: readonly string[]) {
     const cause = describe(error, redact(error.message, secrets), server);
-    super(ExitCode.error, `cannot ${action}: ${cause}`, hintFor(error));
+    super(`cannot ${action}: ${cause}`, hintFor(error));
     this.reason = error.name;
     this.status = statusOf(error);
   }
@@ -57,14 +57,14 @@ export function regionIn(error: SdkError): string | undefined {
 }
 
 /** Explains why the SDK found no credentials. */
-export function credentialsError(error: SdkError): CommandError {
+export function credentialsError(error: SdkError): OperationError {
   const hint =
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN";
   // The SDK appends a failed credential_process's command line and output, which may hold secrets.
   const cause = error.message.replace(/Command failed.*/s, "the credential_process failed");
   // Tokens and keys are long runs of these characters, and ordinary words are not.
   const safe = redact(cause.replace(/(?<![\w/+=.-])(?!\/)[\w/+=.-]{40,}/g, "[redacted]"), []);
-  return new CommandError(ExitCode.error, `cannot get credentials for S3: ${safe}`, hint);
+  return new OperationError(`cannot get credentials for S3: ${safe}`, hint);
 }
 
 function statusOf(error: SdkError): number | undefined {

@@ -3,19 +3,14 @@
 
 import { systemDisk } from "../../io/disk/disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import { KubernetesApi } from "../../operations/statefulset/kubernetes-api.ts";
+import { podNamesOf } from "../../operations/statefulset/pod-names.ts";
+import { startPod } from "../../operations/statefulset/start-pod.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { duration, type SettingsOf, text } from "../../store/config/flags/flag.ts";
 import type { ServerConfig } from "../../store/config/server-config.ts";
-import { describeFlags, parseProxyFlags } from "../server/proxy-flags.ts";
-import {
-  runServer,
-  type ServerExit,
-  type ServerIo,
-  type StartServer,
-} from "../server/server-command.ts";
-import { KubernetesApi } from "./kubernetes-api.ts";
-import { podNamesOf } from "./pod-names.ts";
-import { startPod } from "./start-pod.ts";
+import { describeFlags, parseProxyFlags } from "./proxy-flags.ts";
+import { runServer, type ServerExit, type ServerIo, type StartServer } from "./server-command.ts";
 
 const intervalMs = 2000;
 const apiTimeoutMs = 5000;

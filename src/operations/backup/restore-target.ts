@@ -2,7 +2,7 @@
 // are missing, or if the backups of different clusters could be meant.
 
 import { basename } from "node:path";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { ArgumentError, OperationError } from "../../base/operation-error.ts";
 import {
   type Backups,
   type Chain,
@@ -30,7 +30,7 @@ export interface RestoreTarget {
   readonly time?: string;
 }
 
-/** Throws a CommandError if the flags select no backup, or an ambiguous one. */
+/** Throws an OperationError if the flags select no backup, or an ambiguous one. */
 export function chooseTarget(
   backups: Backups,
   { to, chain: name }: TargetFlags,
@@ -41,8 +41,7 @@ export function chooseTarget(
   );
   const latest = latestChain(chains);
   if (latest === undefined) {
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       "no full backup found",
       name === undefined
         ? "check the directory or S3 prefix, which must hold the full backup that starts a chain; for a stopped member's data directory, use `portal snapshot restore`"
@@ -64,7 +63,7 @@ export function chooseTarget(
   }
   const wanted = Date.parse(to);
   if (Number.isNaN(wanted)) {
-    throw badArguments(
+    throw new ArgumentError(
       `--to: "${to}" is neither a revision nor a time`,
       "write a time like 2026-11-21T10:30:00Z",
     );
@@ -85,8 +84,7 @@ export function timeOfTarget({ chain, revision, time }: RestoreTarget): string {
 function requireCompleteChain(backups: Backups, latest: Chain): void {
   const problems = orphansOf(backups).length + backups.damaged.length;
   if (problems === 0) return;
-  throw new CommandError(
-    ExitCode.error,
+  throw new OperationError(
     `${problems === 1 ? "a backup is" : `${problems} backups are`} damaged or missing a predecessor`,
     `run \`portal backup verify\` for details, or pass --to ${endRevision(latest)} to restore the intact backups`,
   );
@@ -106,8 +104,7 @@ function requireOneHistory(chains: readonly Chain[], chosen: Chain, untilMs: num
     return isLater && endRevision(chain) < endRevision(chosen);
   });
   if (rival === undefined) return;
-  throw new CommandError(
-    ExitCode.error,
+  throw new OperationError(
     `${chosen.full.path} and ${rival.full.path} start the backups of different clusters or histories`,
     `choose one, as in --chain ${basename(rival.full.path)}; \`portal backup verify\` shows their times`,
   );
@@ -125,8 +122,7 @@ function targetAt(chains: readonly Chain[], revision: number): RestoreTarget {
   const ranges = chains.map(
     (each) => `${Math.max(1, each.full.compactRevision)} to ${endRevision(each)}`,
   );
-  throw new CommandError(
-    ExitCode.error,
+  throw new OperationError(
     `no backup has revision ${revision}`,
     `the backups cover revisions ${ranges.join(", and ")}`,
   );
@@ -140,8 +136,7 @@ function targetAtTime(chains: readonly Chain[], timeMs: number): RestoreTarget {
   points.sort((a, b) => Date.parse(a.time) - Date.parse(b.time) || a.revision - b.revision);
   const point = points.findLast(({ time }) => Date.parse(time) <= timeMs);
   if (point === undefined) {
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       `the backups begin after ${new Date(timeMs).toISOString()}`,
       `the earliest backup was taken at ${points[0]?.time}`,
     );

@@ -2,7 +2,7 @@
 // the bytes, need a fraction of the memory of a million small arrays, and work in a browser, which
 // has no Buffer.
 
-import { keyText } from "../key-text.ts";
+import { keyText } from "./key-text.ts";
 
 /** A string with one character per byte. */
 export type ByteString = string;

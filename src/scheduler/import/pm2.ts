@@ -4,8 +4,8 @@
 import { existsSync, statSync } from "node:fs";
 import { availableParallelism, homedir } from "node:os";
 import { basename, delimiter, dirname, extname, join, parse, resolve } from "node:path";
-import { parseDuration } from "../../../base/text/durations.ts";
-import { isProgram } from "../../../io/process/spawn-checks.ts";
+import { parseDuration } from "../../base/text/durations.ts";
+import { isProgram } from "../../io/process/spawn-checks.ts";
 import {
   type AllVariables,
   agentLogNote,

@@ -16,9 +16,9 @@ import {
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { type BackoffRule, backoffDelayMs } from "../../../base/async/backoff.ts";
+import { OperationError } from "../../../base/operation-error.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
 import { connectS3, type S3Connection } from "./s3-client.ts";
 import { credentialsError, isTransient, regionIn, S3Error, type SdkError } from "./s3-failure.ts";
 
@@ -102,7 +102,7 @@ export class S3Bucket {
         if (!Number.isSafeInteger(sizeBytes)) {
           (response.Body as Readable).destroy();
           const message = `cannot read ${this.#url(key)}: the server does not report its size`;
-          throw new CommandError(ExitCode.error, message);
+          throw new OperationError(message);
         }
         // HTTP allows a server to ignore the range and send the whole object.
         const skip = ContentRange === undefined ? start : 0;
@@ -223,7 +223,7 @@ export class S3Bucket {
         return await send(client, { abortSignal: signal });
       } catch (caught) {
         signal.throwIfAborted();
-        if (caught instanceof CommandError) throw caught;
+        if (caught instanceof OperationError) throw caught;
         const error = caught as SdkError;
         const hasMoved = (regionIn(error) ?? region) !== region;
         if (hasMoved) this.#region = regionIn(error);
@@ -256,7 +256,7 @@ export class S3Bucket {
       return { ...connection, secrets };
     } catch (error) {
       this.#connection = undefined;
-      throw error instanceof CommandError ? error : credentialsError(error as SdkError);
+      throw error instanceof OperationError ? error : credentialsError(error as SdkError);
     }
   }
 
@@ -284,9 +284,8 @@ class PageTokens {
     return token;
   }
 
-  invalid(): CommandError {
-    return new CommandError(
-      ExitCode.error,
+  invalid(): OperationError {
+    return new OperationError(
       `cannot list ${this.#url}: the response is not a valid S3 listing`,
       "check that AWS_ENDPOINT_URL names the server's S3 API",
     );

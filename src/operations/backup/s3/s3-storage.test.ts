@@ -3,8 +3,8 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import type { OperationError } from "../../../base/operation-error.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
-import type { CommandError } from "../../exit-code.ts";
 import { readBackup } from "../read-backups.ts";
 import { Scratch } from "../scratch.ts";
 import { S3Storage, type S3StorageOptions } from "./s3-storage.ts";
@@ -35,7 +35,7 @@ async function download(from = url): Promise<Buffer> {
 async function failureOf(work: Promise<unknown>): Promise<string> {
   const error = await work.then(
     () => expect.unreachable(),
-    (caught: CommandError) => caught,
+    (caught: OperationError) => caught,
   );
   return `${error.message}\n${error.hint}`;
 }

@@ -6,9 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
-import { byLength } from "../../../../test/support/length.ts";
-import { EncodingError } from "../../../base/text/decode-text-file.ts";
-import { CommandError } from "../../exit-code.ts";
+import { byLength } from "../../../test/support/length.ts";
+import { OperationError } from "../../base/operation-error.ts";
+import { EncodingError } from "../../base/text/decode-text-file.ts";
 import { ImportError } from "./draft.ts";
 import { type Format, formatOf, importers } from "./formats.ts";
 import { joinCommand } from "./shell-words.ts";
@@ -83,7 +83,7 @@ describe.each(Object.keys(samples) as Format[])("%s", (format) => {
         // No program can be started with a zero byte in its arguments or variables.
         for (const { spec } of workers) expect(JSON.stringify(spec)).not.toMatch(/(?<!\\)\\u0000/);
       } catch (error) {
-        const isRefusal = [ImportError, CommandError, EncodingError].some(
+        const isRefusal = [ImportError, OperationError, EncodingError].some(
           (it) => error instanceof it,
         );
         if (!isRefusal) throw error;

@@ -2,11 +2,11 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { runCommandLine } from "../../cli/cli.ts";
+import { testIo } from "../../cli/testing/test-io.ts";
 import { op } from "../../client/kv/operation.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
-import { runCommandLine } from "../cli.ts";
-import { testIo } from "../testing/test-io.ts";
 import { lastChanges, readFullBackup } from "./full-backup.ts";
 
 test("samples include a written key even if the latest changes are deletions", async () => {

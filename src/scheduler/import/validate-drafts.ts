@@ -1,12 +1,12 @@
 // Turns the importers' drafts into validated workers that have unique names and depend only on each
 // other.
 
-import { check } from "../../../scheduler/control/check.ts";
-import { ControlError } from "../../../scheduler/control/control-error.ts";
-import { specOfRequest } from "../../../scheduler/control/spec-of-request.ts";
-import type { RequestedSpec } from "../../../scheduler/model/worker-spec.ts";
-import { createRequestSchema } from "../../../scheduler/transfer/api.ts";
-import { badArguments } from "../../exit-code.ts";
+import { ArgumentError } from "../../base/operation-error.ts";
+import { check } from "../control/check.ts";
+import { ControlError } from "../control/control-error.ts";
+import { specOfRequest } from "../control/spec-of-request.ts";
+import type { RequestedSpec } from "../model/worker-spec.ts";
+import { createRequestSchema } from "../transfer/api.ts";
 import { type Draft, isFields, type Variables, workerName } from "./draft.ts";
 
 export interface ImportSelection {
@@ -39,7 +39,7 @@ export function validateDrafts(
   const names = new Set<string>();
   for (const { name } of drafts) {
     if (names.has(name))
-      throw badArguments(`two programs would both be named "${name}"`, "rename one of them");
+      throw new ArgumentError(`two programs would both be named "${name}"`, "rename one of them");
     names.add(name);
   }
   const result: ValidatedWorkers = { workers: [], refused: [] };
@@ -63,7 +63,7 @@ function selectDrafts(
   const names = drafts.map(({ name }) => name);
   const unknown = only?.find((name) => !names.includes(name));
   if (unknown)
-    throw badArguments(
+    throw new ArgumentError(
       `--only: no program is named "${unknown}"`,
       `choose from ${names.join(", ")}`,
     );
