@@ -7,11 +7,11 @@ import { createServer } from "node:net";
 import { PassThrough } from "node:stream";
 import { Registry } from "prom-client";
 import { createLogger } from "../../dist/src/base/log/logger.js";
+import { MetricRegistry } from "../../dist/src/base/metrics/metric-registry.js";
 import { runGrpcProxy } from "../../dist/src/cli/server/grpc-proxy-command.js";
 import { addMetrics } from "../../dist/src/groupcache/metrics.js";
 import { metrics } from "../../dist/src/micro/middleware/metrics.js";
 import { Portal } from "../../dist/src/portal.js";
-import { MetricRegistry } from "../../dist/src/store/api/metrics/metric-registry.js";
 
 /** These families have no labels, and some have no samples outside Linux. */
 const processFamily = /^(process|os)_/;

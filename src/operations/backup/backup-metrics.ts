@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { errorText } from "../../base/error-text.ts";
+import { MetricRegistry, metricsContentType } from "../../base/metrics/metric-registry.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import { addressToBind } from "../../io/dns/host-names.ts";
-import { MetricRegistry, metricsContentType } from "../../store/api/metrics/metric-registry.ts";
 import { bindHost } from "../../store/config/bind-host.ts";
 
 export interface LastBackup {

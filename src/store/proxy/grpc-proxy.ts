@@ -3,6 +3,7 @@
 // cached serializable reads and MemberList itself, coalesces watches and relays everything else.
 
 import type { Logger } from "../../base/log/logger.ts";
+import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import type { TlsRules } from "../../io/net/tls-accept.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
@@ -15,7 +16,6 @@ import { type Listener, type ListenOptions, listen } from "../../rpc/http2/liste
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
 import { handlerOf } from "../api/http/serve-endpoint.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
-import { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { bindHost } from "../config/bind-host.ts";
 import { FileReloader } from "../config/file-reloader.ts";

@@ -2,10 +2,10 @@
 // the proxy. /metrics returns a member's metrics, and /proxy/metrics the proxy's own.
 
 import { errorText } from "../../base/error-text.ts";
+import { type MetricRegistry, metricsContentType } from "../../base/metrics/metric-registry.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { RangeRequest, WatchRequest } from "../../wire/generated/rpc.ts";
 import { type Endpoint, getOnly, reply, textReply } from "../api/http/endpoint.ts";
-import { type MetricRegistry, metricsContentType } from "../api/metrics/metric-registry.ts";
 import type { Upstream } from "./upstream.ts";
 
 export interface ProxyEndpointsDependencies {

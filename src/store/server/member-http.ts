@@ -2,6 +2,7 @@
 // endpoints.
 
 import type { Logger } from "../../base/log/logger.ts";
+import type { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { takeCpuProfile, takeHeapSnapshot } from "../../io/runtime/profiles.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
@@ -14,7 +15,6 @@ import { healthSourceOf } from "../api/http/health-source.ts";
 import { HttpRouter, type Versions } from "../api/http/http-router.ts";
 import { logLevelEndpoint, logLevelPath } from "../api/http/log-level-endpoint.ts";
 import { profileEndpoints } from "../api/http/profile-endpoints.ts";
-import type { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import type { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";

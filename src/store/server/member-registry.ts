@@ -2,13 +2,13 @@
 // separately.
 
 import type { Logger } from "../../base/log/logger.ts";
+import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { type CallTimes, registerClientMetrics } from "../api/metrics/call-times.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
 import { registerLogMetrics } from "../api/metrics/log-metrics.ts";
 import { registerMemberMetrics } from "../api/metrics/member-metrics.ts";
-import { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import { registerPlaceholderMetrics } from "../api/metrics/placeholder-metrics.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { registerRuntimeMetrics } from "../api/metrics/runtime-metrics.ts";

@@ -2,6 +2,7 @@
 // protocol.
 
 import type { Logger } from "../../base/log/logger.ts";
+import type { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
@@ -28,7 +29,6 @@ import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LongRanges } from "../api/limits/long-ranges.ts";
 import { CallTimes } from "../api/metrics/call-times.ts";
-import type { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import { slowCallLog } from "../api/slow-call-log.ts";
 import { WatchService } from "../api/watch/watch-service.ts";

@@ -4,7 +4,7 @@
 import { errorText } from "../../../base/error-text.ts";
 import type { Logger } from "../../../base/log/logger.ts";
 import { Counter } from "../../../base/metrics/instruments.ts";
-import type { MetricRegistry, Sample } from "../metrics/metric-registry.ts";
+import type { MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
 import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
 
 /** The member state that the health checks read. */

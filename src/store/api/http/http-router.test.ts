@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { Histogram } from "../../../base/metrics/instruments.ts";
+import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
-import { MetricRegistry } from "../metrics/metric-registry.ts";
 import type { HealthSource } from "./health-endpoints.ts";
 import { HttpRouter } from "./http-router.ts";
 

@@ -2,11 +2,11 @@
 // gateway. It enforces etcd's host whitelist and CORS rules.
 
 import type { Logger } from "../../../base/log/logger.ts";
+import { type MetricRegistry, metricsContentType } from "../../../base/metrics/metric-registry.ts";
 import { hostOf } from "../../../base/text/address.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
-import { type MetricRegistry, metricsContentType } from "../metrics/metric-registry.ts";
 import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
 import { HealthEndpoints, type HealthSource } from "./health-endpoints.ts";
 import { parseTarget } from "./request-target.ts";

@@ -3,12 +3,16 @@
 // zero.
 
 import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
+import type {
+  HistogramSample,
+  MetricRegistry,
+  Sample,
+} from "../../../base/metrics/metric-registry.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { MethodInfo, ServerCall } from "../../../rpc/grpc/types.ts";
 import { rulesOf } from "../rpc-methods.ts";
 import { labelsOf } from "./grpc-metrics.ts";
-import type { HistogramSample, MetricRegistry, Sample } from "./metric-registry.ts";
 
 const secondsBounds = exponentialBounds(0.001, 2, 14);
 const rangeBounds = exponentialBounds(0.0001, 2, 20);

@@ -1,10 +1,14 @@
 // Publishes a member's cluster metrics under etcd's names: leadership, read index rounds,
 // membership changes, applied commands and snapshots.
 
+import type {
+  HistogramSample,
+  MetricRegistry,
+  Sample,
+} from "../../../base/metrics/metric-registry.ts";
 import type { ApplyTimeSeries } from "../../member/apply/apply-times.ts";
 import type { MemberMetrics } from "../../member/member-metrics.ts";
 import { CommandField } from "../../member/replica-types.ts";
-import type { HistogramSample, MetricRegistry, Sample } from "./metric-registry.ts";
 
 export function registerClusterMetrics(registry: MetricRegistry, metrics: MemberMetrics): void {
   registerLeadership(registry, metrics);

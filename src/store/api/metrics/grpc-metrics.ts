@@ -1,10 +1,10 @@
 // Publishes the gRPC server's counters by method and status, under the names that
 // go-grpc-prometheus uses.
 
+import type { Labels, MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
 import type { MethodStats } from "../../../rpc/grpc/server/method-table.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { MethodInfo, MethodKind } from "../../../rpc/grpc/types.ts";
-import type { Labels, MetricRegistry, Sample } from "./metric-registry.ts";
 
 type MethodSource = Pick<GrpcServer, "methodStats">;
 

@@ -1,7 +1,7 @@
 // Publishes the state of the log's outputs, because an output that hangs cannot report itself.
 
 import type { Logger } from "../../../base/log/logger.ts";
-import type { MetricRegistry } from "./metric-registry.ts";
+import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 
 export function registerLogMetrics(registry: MetricRegistry, log: Logger): void {
   const states = () => log.outputs?.states() ?? [];

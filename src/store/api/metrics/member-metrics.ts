@@ -1,9 +1,9 @@
 // Publishes a member's metrics under the names that etcd's dashboards and alerts use.
 
+import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import type { MemberMetrics } from "../../member/member-metrics.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import { registerClusterMetrics } from "./cluster-metrics.ts";
-import type { MetricRegistry } from "./metric-registry.ts";
 
 export interface MemberMetricSources {
   readonly replica: Replica;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import { MetricRegistry } from "./metric-registry.ts";
 import { MetricsHistory } from "./metrics-history.ts";
 
 test("keeps a day of samples at full minutes and skips a minute that cannot be read", () => {

@@ -1,6 +1,7 @@
 // Keeps a day of a member's main metrics at one sample per minute, so that the dashboard can plot
 // what happened before it was opened. The history is held in memory and is lost on restart.
 
+import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import {
   type HistorySample,
   historyStepMs,
@@ -12,7 +13,6 @@ import {
 } from "../../../base/metrics/metric-samples.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { type Endpoint, getOnly, reply } from "../http/endpoint.ts";
-import type { MetricRegistry } from "./metric-registry.ts";
 
 export class MetricsHistory {
   readonly #registry: MetricRegistry;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import { PeerMetrics } from "../../peer/peer-metrics.ts";
-import { MetricRegistry } from "./metric-registry.ts";
 import { registerNetworkMetrics } from "./network-metrics.ts";
 
 test("peer traffic metrics have etcd's names and labels", () => {

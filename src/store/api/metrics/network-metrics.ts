@@ -2,8 +2,8 @@
 // ids.
 
 import type { Counter, Histogram } from "../../../base/metrics/instruments.ts";
+import type { Labels, MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
 import type { PeerCounters, PeerMetrics } from "../../peer/peer-metrics.ts";
-import type { Labels, MetricRegistry, Sample } from "./metric-registry.ts";
 
 export interface NetworkMetricSources {
   readonly memberId: bigint;

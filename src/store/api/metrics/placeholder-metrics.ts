@@ -3,7 +3,7 @@
 // on absent series from firing.
 
 import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
-import type { MetricRegistry } from "./metric-registry.ts";
+import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 
 type Placeholder = readonly [name: string, type: "counter" | "gauge", help: string];
 

@@ -1,7 +1,7 @@
 // Process metrics, under the names that the Prometheus client libraries use.
 
+import type { MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
 import type { ProcessStats } from "../../../io/runtime/process-stats.ts";
-import type { MetricRegistry, Sample } from "./metric-registry.ts";
 
 /**
  * `startedSeconds` is the start of the process in Unix time. A statistic that the platform does not

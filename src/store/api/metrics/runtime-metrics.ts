@@ -2,9 +2,9 @@
 // metric with no equivalent is always zero, and its help text says so.
 
 import { getHeapStatistics } from "node:v8";
+import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import { readEnvironment } from "../../../io/runtime/environment.ts";
 import { residentBytes } from "../../../io/runtime/process-stats.ts";
-import type { MetricRegistry } from "./metric-registry.ts";
 
 const none = "Always zero: Node.js has no equivalent.";
 

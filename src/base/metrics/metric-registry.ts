@@ -1,7 +1,7 @@
 // Exposes metrics in the Prometheus text format. The registry stores only names and callbacks, and
 // reads the values at scrape time.
 
-import type { Histogram } from "../../../base/metrics/instruments.ts";
+import type { Histogram } from "./instruments.ts";
 
 export const metricsContentType = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
