@@ -2,8 +2,7 @@
 // program.
 
 import { type Logger, silentLogger } from "./base/log/logger.ts";
-import { hint, LenientRules } from "./base/options/lenient-rules.ts";
-import { Kind } from "./base/options/option-rules.ts";
+import { hint, Kind, OptionRules } from "./base/options/option-rules.ts";
 import { Client } from "./client/client.ts";
 import { keepNodeRunning } from "./io/time/real-timers.ts";
 import { ConfigError } from "./store/config/config-error.ts";
@@ -33,7 +32,7 @@ export interface PortalOptions {
   readonly log?: Logger;
 }
 
-const rules = new LenientRules<PortalOptions>(
+const rules = new OptionRules<PortalOptions>(
   "Portal.start",
   {
     dataDir: Kind.text,

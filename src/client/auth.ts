@@ -1,12 +1,12 @@
 // Client for the Auth service, which manages users, roles and permissions. Once authentication is
 // enabled, the management calls require the root role.
 
-import { insteadOf } from "../base/options/lenient-rules.ts";
-import { Kind } from "../base/options/option-rules.ts";
-import type { Permission as WirePermission } from "../wire/generated/auth.ts";
-import { Permission_Type as WireType } from "../wire/generated/auth.ts";
-import type { CallOptions } from "./call-options.ts";
-import { clientOptionRules } from "./call-options.ts";
+import { insteadOf, Kind } from "../base/options/option-rules.ts";
+import {
+  type Permission as WirePermission,
+  Permission_Type as WireType,
+} from "../wire/generated/auth.ts";
+import { type CallOptions, clientOptionRules } from "./call-options.ts";
 import { lookUpChoice } from "./choices.ts";
 import type { Caller } from "./connection/caller.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./kv/key-range.ts";

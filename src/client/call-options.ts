@@ -2,8 +2,13 @@
 // request is sent.
 
 import { types } from "node:util";
-import { type Advice, LenientRules } from "../base/options/lenient-rules.ts";
-import { Kind, type OptionKind, type OptionKinds } from "../base/options/option-rules.ts";
+import {
+  type Advice,
+  Kind,
+  type OptionKind,
+  type OptionKinds,
+  OptionRules,
+} from "../base/options/option-rules.ts";
 import { invalidArgument } from "./errors.ts";
 
 /** Options that every client call accepts. */
@@ -49,8 +54,8 @@ export function clientOptionRules<Options extends object>(
   owner: string,
   kinds: OptionKinds<Options>,
   advice?: Readonly<Record<string, Advice>>,
-): LenientRules<Options> {
-  return new LenientRules(owner, kinds, advice, { createError: invalidArgument });
+): OptionRules<Options> {
+  return new OptionRules(owner, kinds, advice, { createError: invalidArgument });
 }
 
 export const callKinds = {

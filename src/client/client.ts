@@ -1,8 +1,7 @@
 // The client for Portal and etcd. It owns its connections and two shared streams, one for watches
 // and one for lease renewals, and closes them in `close`.
 
-import { hint } from "../base/options/lenient-rules.ts";
-import { Kind } from "../base/options/option-rules.ts";
+import { hint, Kind } from "../base/options/option-rules.ts";
 import { findStrayAddress } from "../base/options/stray-address.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";

@@ -1,10 +1,8 @@
 // Client for the Cluster service, which lists and changes the cluster's members.
 
-import { insteadOf } from "../base/options/lenient-rules.ts";
-import { Kind } from "../base/options/option-rules.ts";
+import { insteadOf, Kind } from "../base/options/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
-import type { CallOptions } from "./call-options.ts";
-import { callKinds, clientOptionRules } from "./call-options.ts";
+import { type CallOptions, callKinds, clientOptionRules } from "./call-options.ts";
 import type { Caller } from "./connection/caller.ts";
 import { headerOf, type ResponseHeader } from "./kv/results.ts";
 

@@ -7,8 +7,13 @@ import { Registry } from "prom-client";
 import { typeName } from "../base/encoding/to-bytes.ts";
 import type { Logger } from "../base/log/logger.ts";
 import { asLogger, warningLog } from "../base/log/text-log.ts";
-import { hint, insteadOf, LenientRules } from "../base/options/lenient-rules.ts";
-import { Kind, withoutNullish } from "../base/options/option-rules.ts";
+import {
+  hint,
+  insteadOf,
+  Kind,
+  OptionRules,
+  withoutNullish,
+} from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { formatAddress, isWildcardHost } from "../base/text/address.ts";
 import { type Network, systemNetwork } from "../io/net/network.ts";
@@ -77,7 +82,7 @@ export interface GroupCacheDependencies {
 
 const minGroupBytes = 64 * 1024;
 
-const cacheRules = new LenientRules<GroupCacheOptions>(
+const cacheRules = new OptionRules<GroupCacheOptions>(
   "a cache",
   {
     listen: Kind.text,
@@ -94,7 +99,7 @@ const cacheRules = new LenientRules<GroupCacheOptions>(
   { ttlMs: hint("set it on each group") },
 );
 
-const groupRules = new LenientRules<GroupOptions>(
+const groupRules = new OptionRules<GroupOptions>(
   "a group",
   {
     load: Kind.any,

@@ -2,8 +2,7 @@
 
 import { orAborted } from "../base/async/or-aborted.ts";
 import { type GivenBytes, toBytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
-import { LenientRules } from "../base/options/lenient-rules.ts";
-import { Kind } from "../base/options/option-rules.ts";
+import { Kind, OptionRules } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 
@@ -42,7 +41,7 @@ export interface LoadedValue {
  * Checks for extra properties. A database row with a column named "value" looks like a wrapped
  * result, and its other columns would be dropped silently.
  */
-const loadedRules = new LenientRules("the result of load (serialize objects with toJson)", {
+const loadedRules = new OptionRules("the result of load (serialize objects with toJson)", {
   value: Kind.any,
   ttlMs: Kind.any,
 });

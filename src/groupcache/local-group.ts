@@ -12,8 +12,7 @@ import { asBuffer } from "../base/bytes.ts";
 import { toJson } from "../base/encoding/strict-json.ts";
 import { type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
 import type { Logger } from "../base/log/logger.ts";
-import { insteadOf, LenientRules } from "../base/options/lenient-rules.ts";
-import { Kind } from "../base/options/option-rules.ts";
+import { insteadOf, Kind, OptionRules } from "../base/options/option-rules.ts";
 import { ttlOptions } from "../base/options/ttl.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
@@ -68,8 +67,8 @@ const maxKeyLength = 32 * 1024;
 /** Time allowed for the round trip to the owner, in addition to the load timeout. */
 const fetchSlackMs = 5_000;
 
-const getRules = new LenientRules<GetOptions>("get", { signal: Kind.signal });
-const setRules = new LenientRules<SetOptions>(
+const getRules = new OptionRules<GetOptions>("get", { signal: Kind.signal });
+const setRules = new OptionRules<SetOptions>(
   "set",
   { ttlMs: Kind.any },
   { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },

@@ -3,11 +3,12 @@
 
 import type { Logger } from "../base/log/logger.ts";
 import { asLogger } from "../base/log/text-log.ts";
-import { type Advice, LenientRules } from "../base/options/lenient-rules.ts";
 import {
+  type Advice,
   Kind,
   type OptionKind,
   type OptionKinds,
+  OptionRules,
   withoutNullish,
 } from "../base/options/option-rules.ts";
 import type { Clock } from "../io/time/clock.ts";
@@ -34,7 +35,7 @@ export const registryKind: OptionKind = {
   accepts: (value) => "getService" in Object(value) || "register" in Object(value),
 };
 
-export class ComponentRules<Options extends object> extends LenientRules<Options> {
+export class ComponentRules<Options extends object> extends OptionRules<Options> {
   readonly #limits: readonly string[];
 
   constructor(
@@ -49,7 +50,7 @@ export class ComponentRules<Options extends object> extends LenientRules<Options
   }
 
   override read<Read extends object = Options>(options: Read): Read {
-    // LenientRules would treat 0 as unset.
+    // The base class would treat 0 as unset.
     for (const name of this.#limits) {
       if (Reflect.get(Object(options), name) === 0)
         throw this.createError(`The option ${name} must be ${aboveZero.wanted}, not 0`);

@@ -1,12 +1,12 @@
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
-import { Kind, OptionRules } from "./option-rules.ts";
+import { hint, Kind, OptionRules } from "./option-rules.ts";
 
 const retry = new OptionRules("retry", { attempts: Kind.count });
 const rules = new OptionRules(
   "a call",
   { timeoutMs: Kind.timeout, signal: Kind.signal, retry },
-  { deadline: "use timeoutMs" },
+  { deadline: hint("use timeoutMs") },
 );
 
 class HandedOn {

@@ -1,17 +1,18 @@
-// Strict validation of the options that user code passes in. An option that is unknown or has the
-// wrong type is rejected by name. Ignoring it silently could disable a timeout or delete the wrong
-// keys.
+// Validates the options that user code passes in. An unusable value is rejected by name, because
+// ignoring it silently could disable a timeout or delete the wrong keys.
+//
+// `check` also rejects unknown names. `read` is for options that programs share between several
+// libraries or take from environment variables. There, an unknown name only causes one warning, and
+// a numeric string is converted to a number.
 
 import { typeName, viewAsBytes } from "../encoding/to-bytes.ts";
+import { Warnings } from "../log/warnings.ts";
 import { Status, StatusError } from "../status.ts";
 
 export interface OptionKind {
   /** Completes the phrase "must be" in an error message, for example "a number of milliseconds". */
   readonly wanted: string;
-  /**
-   * If true, LenientRules does not coerce values of this kind and does not treat a falsy value as
-   * absent.
-   */
+  /** If true, `read` neither coerces values of this kind nor treats a falsy value as absent. */
   readonly isExact?: boolean;
   /** If true, only Portal sets the option, and messages do not list it. */
   readonly isInternal?: boolean;
@@ -28,15 +29,51 @@ export interface OptionKind {
  */
 export type OptionKinds<Options> = { readonly [Name in keyof Options]-?: OptionKind };
 
+type RawOptions = Readonly<Record<string, unknown>>;
+
+/**
+ * Advice for an option name that users know from another library. If it is fatal, the options are
+ * rejected, because the program relies on behaviour that it would not get.
+ */
+export interface Advice {
+  readonly text: string;
+  isFatal(options: RawOptions): boolean;
+}
+
+/**
+ * Returns advice that only adds text to the warning, because the option may be intended for another
+ * library.
+ */
+export function hint(text: string): Advice {
+  return { text, isFatal: () => false };
+}
+
+/** Returns advice that is fatal unless the equivalent option `name` is also set. */
+export function insteadOf(name: string, text = `use ${name}`): Advice {
+  return { text, isFatal: (options) => options[name] === undefined };
+}
+
+export interface OptionPolicy {
+  /** Creates the error for invalid options. Default: a StatusError with INVALID_ARGUMENT. */
+  readonly createError?: (message: string) => Error;
+  /**
+   * If true, an unknown name is an error when it looks like a misspelling of an option that is
+   * absent.
+   */
+  readonly rejectsMisspellings?: boolean;
+}
+
 /**
  * Validates one type of options. Create it once per type. A check costs one lookup per option that
  * is present, and allocates nothing.
  */
-export class OptionRules<Options> implements OptionKind {
+export class OptionRules<Options extends object> implements OptionKind {
   readonly wanted = "an object";
   readonly #owner: string;
   readonly #kinds: ReadonlyMap<string, OptionKind>;
-  readonly #advice: ReadonlyMap<string, string>;
+  readonly #advice: ReadonlyMap<string, Advice>;
+  readonly #policy: OptionPolicy;
+  readonly #warnings = new Warnings();
 
   /**
    * `owner` completes the phrase "an option of" in error messages. `advice` maps option names from
@@ -45,18 +82,47 @@ export class OptionRules<Options> implements OptionKind {
   constructor(
     owner: string,
     kinds: OptionKinds<Options>,
-    advice: Readonly<Record<string, string>> = {},
+    advice: Readonly<Record<string, Advice>> = {},
+    policy: OptionPolicy = {},
   ) {
+    this.#policy = policy;
     this.#owner = owner;
     this.#kinds = new Map(Object.entries(kinds));
     this.#advice = new Map(Object.entries(advice));
   }
 
-  /** Throws a StatusError with INVALID_ARGUMENT if the options are invalid. */
-  check(options: Options | undefined): void {
-    const error = this.findError(options);
-    if (error !== undefined)
-      throw new StatusError(Status.INVALID_ARGUMENT, error, { notExecuted: true });
+  /** Throws the result of `createError` unless the options are valid as they are. */
+  check(options: unknown): void {
+    const message = this.findError(options);
+    if (message !== undefined) throw this.createError(message);
+  }
+
+  /**
+   * Returns the normalized options, which are the same object if they are already valid. Throws the
+   * result of `createError` if they are unusable.
+   */
+  read<Read extends object = Options>(options: Read): Read {
+    if (this.accepts(options)) return options;
+    // A number or a falsy value means no options. `ids.map(client.get)` passes an index, and
+    // `isUrgent && { timeoutMs }` may be false.
+    if (typeof options === "number" || !options) return {} as Read;
+    const isList = Symbol.iterator in Object(options);
+    if (isList || !Kind.object.accepts(options) || Object.keys(options).length === 0)
+      this.check(options);
+    const raw = options as RawOptions;
+    const read: Record<string, unknown> = {};
+    for (const [name, kind] of this.#kinds) {
+      const value = coerce(raw[name], kind);
+      if (value !== undefined) read[name] = value;
+    }
+    this.check(read);
+    for (const [name, value] of Object.entries(raw)) {
+      if (this.#kinds.has(name)) continue;
+      const advice = this.#advice.get(name) ?? this.#misspellingAdvice(name);
+      if (value && advice?.isFatal(raw)) this.check({ [name]: value });
+      this.#warnings.once(name, () => this.findError({ [name]: value }));
+    }
+    return read as Read;
   }
 
   /**
@@ -84,6 +150,19 @@ export class OptionRules<Options> implements OptionKind {
     return this.findError(value) === undefined;
   }
 
+  protected createError(message: string): Error {
+    return (
+      this.#policy.createError?.(message) ??
+      new StatusError(Status.INVALID_ARGUMENT, message, { notExecuted: true })
+    );
+  }
+
+  #misspellingAdvice(name: string): Advice | undefined {
+    if (!this.#policy.rejectsMisspellings) return undefined;
+    const suggestion = suggestName(name, this.#kinds.keys());
+    return suggestion === undefined ? undefined : insteadOf(suggestion);
+  }
+
   #hasKnownOption(options: object): boolean {
     for (const name of this.#kinds.keys()) if (name in options) return true;
     return false;
@@ -91,13 +170,13 @@ export class OptionRules<Options> implements OptionKind {
 
   #describe(name: string, value: unknown): string | undefined {
     const kind = this.#kinds.get(name);
-    if (kind instanceof OptionRules) return kind.findError(value);
+    if (kind instanceof OptionRules && typeof value === "object") return kind.findError(value);
     if (kind !== undefined) {
       return `The option ${name} of ${this.#owner} must be ${kind.wanted}, not ${describeValue(value)}`;
     }
     const suggestion = suggestName(name, this.#kinds.keys());
     const advice =
-      this.#advice.get(name) ??
+      this.#advice.get(name)?.text ??
       (suggestion ? `did you mean ${suggestion}?` : `the options are ${this.#names()}`);
     return `${JSON.stringify(name)} is not an option of ${this.#owner}; ${advice}`;
   }
@@ -175,6 +254,20 @@ export const Kind = {
       kinds.some((one) => one.accepts(value)),
     ),
 } as const;
+
+const truthyValues: ReadonlySet<unknown> = new Set([1, "1", "true", "yes", "on"]);
+
+/** Converts `value` to the type that `kind` expects, if the caller's intent is unambiguous. */
+function coerce(value: unknown, kind: OptionKind): unknown {
+  if (value === undefined || value === null || kind.isExact || kind.accepts(value)) return value;
+  if (kind instanceof OptionRules && typeof value === "object") return kind.read(value);
+  if (kind === Kind.boolean) return truthyValues.has(value) || value || false;
+  const isNumeric = typeof value === "string" || typeof value === "bigint";
+  const number = isNumeric ? Number(value) : Number.NaN;
+  if (!Number.isNaN(number) && kind.accepts(number)) return number;
+  // A falsy value, as from `log: isVerbose && log`, means that the option is not set.
+  return value === false || value === "" || value === 0 ? undefined : value;
+}
 
 function kind(wanted: string, accepts: (value: unknown) => boolean): OptionKind {
   return { wanted, accepts };

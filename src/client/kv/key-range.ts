@@ -3,8 +3,7 @@
 
 import { prefixEnd as endOfPrefix } from "../../base/bytes.ts";
 import { typeName, viewAsBytes } from "../../base/encoding/to-bytes.ts";
-import type { Advice } from "../../base/options/lenient-rules.ts";
-import { Kind, OptionRules } from "../../base/options/option-rules.ts";
+import { type Advice, Kind, OptionRules } from "../../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";

@@ -1,12 +1,10 @@
 // Defines the options of a put and builds its `PutRequest`.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
-import { insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { insteadOf, Kind } from "../../base/options/option-rules.ts";
 import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
-import type { CallOptions } from "../call-options.ts";
-import { callKinds, clientOptionRules } from "../call-options.ts";
+import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
 
 export interface PutOptions extends CallOptions {

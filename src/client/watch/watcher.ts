@@ -9,11 +9,14 @@ import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { listenForAbort } from "../../base/async/listen-for-abort.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
-import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status } from "../../base/status.ts";
-import type { DeepPartial, WatchCreateRequest, WatchResponse } from "../../wire/generated/rpc.ts";
-import { WatchCreateRequest_FilterType as FilterType } from "../../wire/generated/rpc.ts";
+import {
+  type DeepPartial,
+  WatchCreateRequest_FilterType as FilterType,
+  type WatchCreateRequest,
+  type WatchResponse,
+} from "../../wire/generated/rpc.ts";
 import { clientOptionRules, wholeNumber } from "../call-options.ts";
 import { lookUpChoice } from "../choices.ts";
 import { ClosedError, PortalError } from "../errors.ts";

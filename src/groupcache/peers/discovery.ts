@@ -3,8 +3,7 @@
 // expires.
 
 import type { Logger } from "../../base/log/logger.ts";
-import { LenientRules } from "../../base/options/lenient-rules.ts";
-import { Kind, withoutNullish } from "../../base/options/option-rules.ts";
+import { Kind, OptionRules, withoutNullish } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { parseJson } from "../../client/bytes.ts";
@@ -49,7 +48,7 @@ export interface DiscoverOptions {
   readonly ttlSeconds?: number;
 }
 
-const rules = new LenientRules<DiscoverOptions>("discover", {
+const rules = new OptionRules<DiscoverOptions>("discover", {
   service: Kind.any,
   ttlMs: Kind.timeout,
   ttlSeconds: Kind.number,

@@ -1,8 +1,7 @@
 // Validates subscription options. Ignoring a misnamed `queue` option would deliver every message to
 // every subscriber.
 
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import { ComponentRules } from "../component-rules.ts";
 import type { SubscribeOptions } from "./broker.ts";
 

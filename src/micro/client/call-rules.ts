@@ -1,7 +1,6 @@
 // Validates the options of calls and publishes.
 
-import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { ComponentRules } from "../component-rules.ts";
 import type { CallOptions, PublishOptions } from "./client.ts";
 

@@ -1,7 +1,6 @@
 // The Client that discovers instances in a registry and calls them over a transport.
 
-import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Broker } from "../broker/broker.ts";

@@ -3,8 +3,7 @@
 // etcd.
 
 import { isBytes } from "../../base/encoding/to-bytes.ts";
-import { insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { topicOf, writeMessage } from "../broker/typed-messages.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
@@ -15,8 +14,7 @@ import type { Headers } from "../transport/transport.ts";
 import { consumerKinds } from "./consumer.ts";
 import { replayDeadLetters } from "./dead-letters.ts";
 import { type ConsumeOptions, EventStream, type EventsDependencies } from "./event-stream.ts";
-import type { StartAt, StoredMessage } from "./topics.ts";
-import { checkName, deadLetterTopic } from "./topics.ts";
+import { checkName, deadLetterTopic, type StartAt, type StoredMessage } from "./topics.ts";
 
 const consumeRules = new ComponentRules<ConsumeOptions>(
   "consume",

@@ -2,8 +2,7 @@
 // flight.
 
 import { Gauge, Histogram, type Registry, register } from "prom-client";
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import { ComponentRules } from "../component-rules.ts";
 

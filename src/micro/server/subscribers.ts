@@ -1,8 +1,7 @@
 // A server's broker subscriptions. Messages pass through the same middleware as calls.
 
 import type { Logger } from "../../base/log/logger.ts";
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import type { Broker, BrokerEvent, Subscription } from "../broker/broker.ts";
 import { checkHandler } from "../broker/handler-errors.ts";
 import { readMessage, requireBroker } from "../broker/typed-messages.ts";

@@ -2,8 +2,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
-import { insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";

@@ -2,8 +2,7 @@
 // with a TTL is attached to a lease, which it shares with records written at about the same time.
 
 import { isUtf8 } from "node:buffer";
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
 import { orderedWrite } from "../../client/call-options.ts";
 import type { KeyspaceClient } from "../../client/index.ts";

@@ -2,8 +2,7 @@
 // For atomic or conditional updates, use the client's transactions instead.
 
 import { toBytes } from "../../base/encoding/to-bytes.ts";
-import { insteadOf } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { ttlOptions } from "../../base/options/ttl.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { type Bytes, parseJson, toText } from "../../client/bytes.ts";

@@ -1,8 +1,7 @@
 // Locks and leader election in Portal or etcd. It wraps the client's own locks and elections under
 // a key prefix.
 
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";

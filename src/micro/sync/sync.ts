@@ -2,8 +2,7 @@
 // when a lock or leadership is lost, so pass it to the protected work.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { ComponentRules } from "../component-rules.ts";
 

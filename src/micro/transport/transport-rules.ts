@@ -1,8 +1,7 @@
 // Validates the `listen` and `dial` options. Ignoring certificates placed next to `tls` instead of
 // inside it would leave calls unencrypted.
 
-import { hint } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
 import { ComponentRules } from "../component-rules.ts";
 import type { DialOptions, ListenOptions } from "./transport.ts";
 

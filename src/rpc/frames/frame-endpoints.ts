@@ -4,8 +4,7 @@
 import { inOwnContext } from "../../base/async/call-context.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
-import { LenientRules } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { Kind, OptionRules } from "../../base/options/option-rules.ts";
 import { findStrayAddress } from "../../base/options/stray-address.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { HostPort } from "../../base/text/address.ts";
@@ -73,12 +72,12 @@ const kinds = {
   host: Kind.text,
   payloadBytesMax: Kind.count,
 };
-const listenRules = new LenientRules<FrameListenOptions>("listenFrames", {
+const listenRules = new OptionRules<FrameListenOptions>("listenFrames", {
   ...kinds,
   connectionsMax: Kind.count,
   onError: Kind.function,
 });
-const connectRules = new LenientRules<FrameConnectOptions>("connectFrames", {
+const connectRules = new OptionRules<FrameConnectOptions>("connectFrames", {
   ...kinds,
   signal: Kind.signal,
   connectTimeoutMs: Kind.timeout,

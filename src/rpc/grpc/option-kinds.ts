@@ -1,8 +1,14 @@
 // Validation shared by the options of channels, calls and servers.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
-import { type Advice, insteadOf, LenientRules } from "../../base/options/lenient-rules.ts";
-import { Kind, type OptionKind, type OptionKinds } from "../../base/options/option-rules.ts";
+import {
+  type Advice,
+  insteadOf,
+  Kind,
+  type OptionKind,
+  type OptionKinds,
+  OptionRules,
+} from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
 /** Returns rules that also reject misspelled options. Ignoring `timeout` or `interceptor` would silently drop a limit or a check. */
@@ -10,8 +16,8 @@ export function grpcOptionRules<Options extends object>(
   owner: string,
   kinds: OptionKinds<Options>,
   advice?: Readonly<Record<string, Advice>>,
-): LenientRules<Options> {
-  return new LenientRules(owner, kinds, advice, { rejectsMisspellings: true });
+): OptionRules<Options> {
+  return new OptionRules(owner, kinds, advice, { rejectsMisspellings: true });
 }
 
 export const headerTextKind: OptionKind = {

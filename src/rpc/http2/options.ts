@@ -1,10 +1,10 @@
 // Default values and validation of the HTTP/2 options.
 
 import { assert } from "../../base/assert.ts";
-import { LenientRules } from "../../base/options/lenient-rules.ts";
 import {
   type OptionKind,
   type OptionKinds,
+  OptionRules,
   withoutNullish,
 } from "../../base/options/option-rules.ts";
 import { defaultFrameBytes, maxFrameBytes, maxWindowBytes } from "./frames.ts";
@@ -63,7 +63,7 @@ export const streamLimit = within(1, Number.POSITIVE_INFINITY);
  * Validates options supplied by a user. Apply it early, because a session is created too late to
  * report an error to the caller.
  */
-export const http2OptionRules = new LenientRules<Http2Options>("http2Options", {
+export const http2OptionRules = new OptionRules<Http2Options>("http2Options", {
   ...(Object.fromEntries(
     Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
   ) as OptionKinds<Http2Options>),

@@ -11,7 +11,6 @@ import { inRootContext } from "../../base/async/call-context.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { orAborted } from "../../base/async/or-aborted.ts";
 import { type Bytes, toBytes } from "../../base/encoding/to-bytes.ts";
-import { LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind, OptionRules } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -52,7 +51,7 @@ export interface NativeClientOptions {
   readonly signal?: AbortSignal;
 }
 
-const rules = new LenientRules<NativeClientOptions>("NativeClient", {
+const rules = new OptionRules<NativeClientOptions>("NativeClient", {
   address: Kind.either(Kind.text, Kind.listOf(Kind.text)),
   tls: Kind.either(Kind.object, Kind.boolean),
   auth: Kind.object,
@@ -64,7 +63,7 @@ const rules = new LenientRules<NativeClientOptions>("NativeClient", {
 const leaseRules = new OptionRules<{ readonly ttlMs: number }>("grantLease", {
   ttlMs: Kind.duration,
 });
-const loginRules = new LenientRules("a login", {
+const loginRules = new OptionRules("a login", {
   name: Kind.any,
   password: Kind.any,
   token: Kind.any,

@@ -2,8 +2,7 @@
 // again if leadership is lost, until the work finishes or the worker stops.
 
 import { bindListeners } from "../../base/async/call-signal.ts";
-import { LenientRules } from "../../base/options/lenient-rules.ts";
-import { Kind } from "../../base/options/option-rules.ts";
+import { Kind, OptionRules } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason, isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
@@ -49,7 +48,7 @@ export interface LeaderWorkOptions extends LeadOptions {
   readonly onWaiting: (error: unknown) => void;
 }
 
-export const leadRules = new LenientRules<LeadOptions>("worker.lead", {
+export const leadRules = new OptionRules<LeadOptions>("worker.lead", {
   ttlMs: Kind.duration,
   ttlSeconds: Kind.number,
 });

@@ -4,10 +4,12 @@
 import {
   hint,
   insteadOf,
-  type LenientPolicy,
-  LenientRules,
-} from "../../../base/options/lenient-rules.ts";
-import { Kind, type OptionKind, withoutNullish } from "../../../base/options/option-rules.ts";
+  Kind,
+  type OptionKind,
+  type OptionPolicy,
+  OptionRules,
+  withoutNullish,
+} from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { Metadata } from "../metadata.ts";
@@ -57,12 +59,12 @@ const kinds = {
   onTrailers: Kind.function,
 };
 
-const policy: LenientPolicy = {
+const policy: OptionPolicy = {
   createError: (message) => new RpcError(Status.INVALID_ARGUMENT, message, new UnsentTrailers()),
   rejectsMisspellings: true,
 };
 
-const rules = new LenientRules<CallOptions>(
+const rules = new OptionRules<CallOptions>(
   "a call",
   kinds,
   {

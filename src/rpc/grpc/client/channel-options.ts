@@ -1,7 +1,6 @@
 // The options of a channel, and the dependencies that tests can replace.
 
-import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
-import { Kind } from "../../../base/options/option-rules.ts";
+import { hint, insteadOf, Kind } from "../../../base/options/option-rules.ts";
 import type { HostNames } from "../../../io/dns/host-names.ts";
 import type { TextRecords } from "../../../io/dns/txt-records.ts";
 import type { Network } from "../../../io/net/network.ts";

@@ -3,8 +3,7 @@
 
 import { fileURLToPath } from "node:url";
 import type protobuf from "protobufjs";
-import { hint } from "../../../base/options/lenient-rules.ts";
-import { Kind } from "../../../base/options/option-rules.ts";
+import { hint, Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";

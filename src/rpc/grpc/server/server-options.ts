@@ -1,7 +1,6 @@
 // The options of a server and its listeners, and their validation rules.
 
-import { hint, insteadOf } from "../../../base/options/lenient-rules.ts";
-import { Kind } from "../../../base/options/option-rules.ts";
+import { hint, insteadOf, Kind } from "../../../base/options/option-rules.ts";
 import type { Network, NetworkListenOptions } from "../../../io/net/network.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { ListenOptions } from "../../http2/listener.ts";

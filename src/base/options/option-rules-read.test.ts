@@ -1,8 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { insteadOf, LenientRules } from "./lenient-rules.ts";
-import { Kind } from "./option-rules.ts";
+import { insteadOf, Kind, OptionRules } from "./option-rules.ts";
 
-const rules = new LenientRules<Record<string, unknown>>(
+const rules = new OptionRules<Record<string, unknown>>(
   "a call",
   { timeoutMs: Kind.timeout, key: Kind.text },
   { timeout: insteadOf("timeoutMs") },
