@@ -1,0 +1,52 @@
+// Lists the folders that are mutated and the tests that judge their mutants.
+import { isolationOf, isTestCode, isTestFile, kindOf } from "../test/kinds.mjs";
+
+const authTests = [
+  "src/store/member/apply/apply-auth",
+  "src/store/server/auth-",
+  "src/store/server/client-tls",
+  "src/store/server/member-auth",
+  "src/store/server/member-tokens",
+  "src/store/server/open-streams",
+  "test/fuzz/auth",
+];
+
+/** Each folder, with the path prefixes of the tests that run in addition to its own. */
+export const areas = {
+  "src/store/auth/": ["src/store/api/auth/", ...authTests],
+  "src/store/api/auth/": authTests,
+  "src/store/raft/": ["src/store/member/loop/", "sim/raft/"],
+  "src/store/wal/": [
+    "src/store/member/loop/log-writer",
+    "src/store/member/maintenance/log-release",
+    "src/store/member/membership/force-new-cluster",
+    "sim/storage",
+    "test/contracts/durable-directories",
+  ],
+  "src/store/lease/": [
+    "src/store/api/lease/",
+    "src/store/member/apply/apply-auth",
+    "src/store/member/apply/large-entries",
+    "src/store/member/apply/state-machine",
+    "src/store/member/leases/",
+    "src/store/member/replica",
+  ],
+};
+
+/** Returns an area's sources, except the entry points of threads, which bypass the loader. */
+export function sourcesOf(area, repository) {
+  return repository.files.filter(
+    (path) => path.startsWith(area) && /(?<!-thread)\.ts$/.test(path) && !isTestCode(path),
+  );
+}
+
+/** Returns an area's tests, except those that start programs or mock modules. */
+export function testsOf(area, repository) {
+  return repository.files.filter(
+    (path) =>
+      [area, ...areas[area]].some((prefix) => path.startsWith(prefix)) &&
+      isTestFile(path) &&
+      kindOf(path) !== "process" &&
+      isolationOf(path, repository.read(path)) !== "source",
+  );
+}
