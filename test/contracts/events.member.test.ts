@@ -17,6 +17,7 @@ import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { PortalTopics } from "../../src/micro/events/portal/portal-topics.ts";
 import type { Topics } from "../../src/micro/events/topics.ts";
 import { Portal } from "../../src/portal.ts";
+import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
@@ -377,7 +378,7 @@ describe.each(Object.keys(fixtures))("events: %s", (name) => {
 
   it("ends the iteration when the signal aborts, and releases unacknowledged events", async () => {
     const stop = new AbortController();
-    const stream = await consume({ group: "g", signal: stop.signal });
+    const stream = await consume({ group: "g", signal: stop.signal, ackWaitMs: neverMs });
     await events.publish(topic, "a");
     const seen: unknown[] = [];
     const reading = (async () => {

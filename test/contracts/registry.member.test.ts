@@ -12,6 +12,7 @@ import { PortalRegistry } from "../../src/micro/registry/portal-registry.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "../../src/micro/registry/registry.ts";
 import { freeUdpPort } from "../../src/micro/registry/testing/free-udp-port.ts";
 import { Portal } from "../../src/portal.ts";
+import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
@@ -231,7 +232,7 @@ describe.each(Object.keys(fixtures))("registry: %s", (kind) => {
 
   it("deregisters only its own nodes when it closes", async () => {
     const registry = fixture.open();
-    await registry.register(record(name, "a"));
+    await registry.register(record(name, "a"), { ttlMs: neverMs });
     await registry.register(record(name, "taken"));
     await mine.register(record(name, "b"));
     await mine.register(record(name, "taken"));

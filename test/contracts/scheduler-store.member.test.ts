@@ -11,12 +11,13 @@ import { Portal } from "../../src/portal.ts";
 import { ClientStore } from "../../src/scheduler/store/client-store.ts";
 import type { Entry, KeyChange, Store } from "../../src/scheduler/store/store.ts";
 import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
 
 interface Fixture {
-  readonly open: () => Store;
+  readonly open: (electionTtlMs?: number) => Store;
   /** Compacts the store's history up to the current revision. */
   readonly compactHistory: () => Promise<void>;
   readonly close: () => Promise<void>;
@@ -33,7 +34,7 @@ async function clientFixture(
     return client;
   };
   return {
-    open: () => new ClientStore(connect(), { electionTtlMs: 2_000 }),
+    open: (electionTtlMs = 2_000) => new ClientStore(connect(), { electionTtlMs }),
     compactHistory: async () => {
       const client = connect();
       const { revision } = await client.put("forgotten", "");
@@ -54,7 +55,7 @@ const fixtures: Record<string, () => Promise<Fixture>> = {
   "the model in memory": async () => {
     const store = new MemoryStore(systemClock);
     return {
-      open: () => store.client({ electionTtlMs: 2_000 }),
+      open: (electionTtlMs = 2_000) => store.client({ electionTtlMs }),
       compactHistory: async () => store.forgetHistory(),
       close: async () => {},
     };
@@ -230,7 +231,7 @@ describe.each(Object.keys(fixtures))("scheduler store: %s", (name) => {
   it("cancels a campaign when its signal aborts, and removes the candidate", async () => {
     const leading = await store.campaign(`${at}planner`, "one", new AbortController().signal);
     const stop = new AbortController();
-    const waiting = store.campaign(`${at}planner`, "two", stop.signal);
+    const waiting = fixture.open(neverMs).campaign(`${at}planner`, "two", stop.signal);
     waiting.catch(() => {});
     const candidates = async () => (await store.read([`${at}planner/`])).entries.length;
     await vi.waitFor(async () => expect(await candidates()).toBe(2), patience);

@@ -16,6 +16,7 @@ import type { ServerOptions } from "../../src/micro/server/handler-table.ts";
 import type { Server } from "../../src/micro/server/server.ts";
 import { Service } from "../../src/micro/service/service.ts";
 import { KVDefinition } from "../../src/wire/generated/rpc.ts";
+import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 import { fixtures } from "./service-fixtures.ts";
 
@@ -237,7 +238,7 @@ describe.each(Object.entries(fixtures))("%s", (_name, createFixture) => {
       server.handle(outer, {
         ask: async () => (await hello({ name: "Ann" })).text,
         leave: async () => {
-          await wait().finally(() => ended++);
+          await wait(undefined, { timeoutMs: neverMs }).finally(() => ended++);
         },
       }),
     );
@@ -248,7 +249,7 @@ describe.each(Object.entries(fixtures))("%s", (_name, createFixture) => {
     expect(seen[0]?.timeLeftMs()).toBeLessThanOrEqual(20_000);
     const caller = new AbortController();
     const { signal } = caller;
-    const left = leave(undefined, { signal });
+    const left = leave(undefined, { signal, timeoutMs: neverMs });
     await vi.waitFor(() => expect(seen.length).toBe(2), patience);
     caller.abort();
     await expect(left).rejects.toMatchObject({ code: Status.CANCELLED });

@@ -8,6 +8,7 @@ import { MemorySync } from "../../src/micro/sync/memory-sync.ts";
 import { PortalSync } from "../../src/micro/sync/portal-sync.ts";
 import type { Sync } from "../../src/micro/sync/sync.ts";
 import { Portal } from "../../src/portal.ts";
+import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
@@ -86,7 +87,7 @@ describe.each(Object.keys(fixtures))("sync: %s", (name) => {
   it("stops waiting and leaves the queue when the signal aborts", async () => {
     const first = await one.lock(task);
     const stop = new AbortController();
-    const waiting = other.lock(task, { signal: stop.signal });
+    const waiting = other.lock(task, { signal: stop.signal, ttlSeconds: neverMs / 1_000 });
     waiting.catch(() => {});
     stop.abort();
     await expect(waiting).rejects.toThrow();

@@ -17,6 +17,7 @@ import type {
   TransportTls,
 } from "../../src/micro/transport/transport.ts";
 import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
+import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 import {
   allOf,
@@ -247,8 +248,10 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
   it("aborts the handler's signal when the caller cancels", async () => {
     const { service, connection } = await connect();
     const controller = new AbortController();
-    const call = codeOf(connection.call(headOf("hang"), bytesOf(""), controller));
-    const stream = connection.open(headOf("wait"), controller);
+    const call = codeOf(
+      connection.call(headOf("hang", { timeoutMs: neverMs }), bytesOf(""), controller),
+    );
+    const stream = connection.open(headOf("wait", { timeoutMs: neverMs }), controller);
     const read = codeOf(allOf(stream));
     const left = connection.open(headOf("count"));
     await left.send(bytesOf("1000000"));
@@ -258,7 +261,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     controller.abort();
     expect(await call).toBe(Status.CANCELLED);
     expect(await read).toBe(Status.CANCELLED);
-    const cancelled = connection.open(headOf("wait"));
+    const cancelled = connection.open(headOf("wait", { timeoutMs: neverMs }));
     cancelled.cancel();
     expect(await codeOf(allOf(cancelled))).toBe(Status.CANCELLED);
     await vi.waitFor(() => expect(service.aborts.length).toBeGreaterThanOrEqual(2), patience);
@@ -413,7 +416,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
       }
     });
     await vi.waitFor(() => expect(calls).toBeGreaterThan(500), patience);
-    await first.listener.close(10_000);
+    await first.listener.close(neverMs);
     const before = calls;
     await vi.waitFor(() => expect(calls).toBeGreaterThan(before + 200), patience);
     isDone = true;
@@ -456,7 +459,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     await sink.send(bytesOf("1"));
     sink.end();
     await vi.waitFor(() => expect(service.heads).toHaveLength(1), patience);
-    const closing = listener.close(30_000);
+    const closing = listener.close(neverMs);
     service.release();
     expect(await allOf(sink)).toEqual(["1"]);
     await closing;

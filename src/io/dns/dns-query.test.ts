@@ -1,6 +1,7 @@
 import { createSocket } from "node:dgram";
+import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { ManualClock } from "../testing/manual-clock.ts";
 import { createNameServers } from "./dns-query.ts";
 import { lookUpSrv } from "./srv-lookup.ts";
@@ -83,7 +84,11 @@ test("the first candidate with addresses wins, and silent names do not delay it"
   expect(await ask("six")).toEqual(["fd00::1"]);
   expect(await ask("unknown", "empty", "not..valid")).toBe("ENOTFOUND");
   expect(await ask("broken", "unknown")).toBe("EAI_AGAIN");
+  // The resolver's own timeout would end the queries with the same answer.
+  const cancel = vi.spyOn(Resolver.prototype, "cancel");
+  onTestFinished(() => cancel.mockRestore());
   stop.abort();
+  expect(cancel.mock.calls.length).toBeGreaterThanOrEqual(silent.length);
   expect(new Set(await Promise.all(silent))).toEqual(new Set(["EAI_AGAIN"]));
 });
 

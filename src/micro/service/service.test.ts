@@ -1,6 +1,7 @@
 import { Registry } from "prom-client";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
+import { neverMs } from "../../../test/support/disable-timeouts.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { HealthDefinition } from "../../wire/generated/health.ts";
@@ -214,7 +215,12 @@ test("stops waiting for dependencies on timeout, abort or stop, without running 
     new Service(
       front,
       {},
-      { registry: new MemoryRegistry(), dependsOn: ["stock", "mail"], afterStop },
+      {
+        registry: new MemoryRegistry(),
+        dependsOn: ["stock", "mail"],
+        dependsOnTimeoutMs: neverMs,
+        afterStop,
+      },
     );
   await expect(waiting().init({ dependsOnTimeoutMs: 30 }).run()).rejects.toThrow(
     "Cannot find stock, mail in the memory registry within 30 ms",

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
+import { neverMs } from "../../../test/support/disable-timeouts.ts";
 import { MemoryConnection } from "../../io/net/memory-connection.ts";
 import { ClientSession } from "./client-session.ts";
 import { Flag, FrameType, readUint32 } from "./frames.ts";
@@ -224,7 +225,7 @@ test("graceful shutdown finishes open streams, refuses new ones, and then closes
   const open = new Recorder();
   client.request(requestHeaders, true, open);
   await settle();
-  const done = server.shutdown(10_000);
+  const done = server.shutdown(neverMs);
   await settle();
   expect(goAways).toBe(2);
   expect(client.draining).toBe(true);

@@ -27,6 +27,8 @@ beforeAll(async () => {
     response.statusCode = Number(request.url?.slice(1));
     response.end("body");
   });
+  // Only the probe may close its connection.
+  web.keepAliveTimeout = 0;
   silent = createTcpServer((socket) => socket.on("error", () => undefined));
   await new Promise<void>((resolve) => web.listen(0, "127.0.0.1", resolve));
   await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));

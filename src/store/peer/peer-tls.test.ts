@@ -1,6 +1,7 @@
-import { connect } from "node:net";
 import { afterEach, beforeAll, expect, test } from "vitest";
+import { disableTimeouts } from "../../../test/support/disable-timeouts.ts";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { silentConnection } from "../../../test/support/silent-connection.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { MessageType } from "../raft/message.ts";
 import { PeerListener, type PeerListenTls } from "./index.ts";
@@ -143,12 +144,9 @@ test("a pending handshake does not keep the listener from closing", async () => 
     server: undefined,
     log: silentLogger,
   });
-  const silent = connect(listener.port, "127.0.0.1");
-  silent.on("error", () => undefined);
-  const gone = new Promise((resolve) => silent.once("close", resolve));
-  await new Promise((resolve) => silent.once("connect", resolve));
-  // Give the server time to accept the connection.
-  await new Promise((resolve) => setTimeout(resolve, 20));
-  await listener.close();
-  await gone;
+  disableTimeouts();
+  const { accepted, closed } = await silentConnection(listener.port);
+  const closing = listener.close();
+  expect(accepted.destroyed).toBe(true);
+  await Promise.all([closing, closed]);
 });

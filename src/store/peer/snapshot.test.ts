@@ -5,6 +5,7 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { neverMs } from "../../../test/support/disable-timeouts.ts";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { writeUint64 } from "../../base/bytes.ts";
 import { Random } from "../../base/random.ts";
@@ -24,6 +25,11 @@ const fastLimits = {
   dialTimeoutMs: 200,
   minRedialMs: 10,
   maxRedialMs: 40,
+};
+const patientLimits = {
+  ...fastLimits,
+  snapshotIdleTimeoutMs: neverMs,
+  snapshotReplyTimeoutMs: neverMs,
 };
 let folder: string;
 const closers: (() => Promise<unknown> | unknown)[] = [];
@@ -191,8 +197,8 @@ function beginRawSnapshot(member: TestMember, announcedBytes: number): net.Socke
   return socket;
 }
 
-test("removes the temporary file when a transfer is aborted or stalls", async () => {
-  const [, two] = await startTwo();
+test("removes the temporary file when a transfer is aborted", async () => {
+  const [, two] = await startTwo({ limits: patientLimits });
   const failures = two.transport.metrics.of(1n).snapshotReceiveFailures;
   const cut = beginRawSnapshot(two, 1_000_000);
   cut.write(Buffer.alloc(500_000));
@@ -200,9 +206,16 @@ test("removes the temporary file when a transfer is aborted or stalls", async ()
   expect((await received(two)).length).toBe(1);
   cut.destroy();
   await until(() => failures.value === 1);
+  expect(await received(two)).toEqual([]);
+  expect(two.handler.snapshots).toEqual([]);
+});
+
+test("removes the temporary file when a transfer stalls", async () => {
+  const [, two] = await startTwo();
+  const failures = two.transport.metrics.of(1n).snapshotReceiveFailures;
   const stalled = beginRawSnapshot(two, 1_000_000);
   stalled.write(Buffer.alloc(300_000));
-  await until(() => failures.value === 2);
+  await until(() => failures.value === 1);
   expect(await received(two)).toEqual([]);
   expect(two.handler.snapshots).toEqual([]);
 });
@@ -261,7 +274,7 @@ test("rejects a message that is not a MsgSnap, too long, truncated or misaddress
 });
 
 test("closing aborts a transfer in progress", async () => {
-  const [one, two] = await startTwo();
+  const [one, two] = await startTwo({ limits: patientLimits });
   two.handler.onSnapshotHook = () => new Promise(() => undefined);
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(1 << 20));
   await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === 1 << 20);

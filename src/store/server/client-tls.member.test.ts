@@ -5,11 +5,12 @@ import { writeFileSync } from "node:fs";
 import { copyFile, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
-import { connect as connectPlain } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import tls from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { disableTimeouts } from "../../../test/support/disable-timeouts.ts";
+import { silentConnection } from "../../../test/support/silent-connection.ts";
 import { createLogger } from "../../base/log/logger.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
@@ -326,13 +327,11 @@ test("a silent connection on a shared http and https port does not block shutdow
   const port = await freePort();
   const urls = `http://127.0.0.1:${port},https://127.0.0.1:${port}`;
   await start({ "listen-client-urls": urls });
-  const silent = connectPlain(port, "127.0.0.1");
-  silent.on("error", () => undefined);
-  const gone = new Promise((resolve) => silent.once("close", resolve));
-  await new Promise((resolve) => silent.once("connect", resolve));
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  disableTimeouts();
+  const { accepted, closed } = await silentConnection(port);
   await servers.splice(0)[0]?.close();
-  await gone;
+  expect(accepted.destroyed).toBe(true);
+  await closed;
 });
 
 test("logs a client that disconnects during the handshake, and releases the port on close", async () => {

@@ -20,6 +20,7 @@ import {
   headOf,
   textOf,
 } from "../../../../test/contracts/echo-service.ts";
+import { disableTimeouts } from "../../../../test/support/disable-timeouts.ts";
 import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
 import { Status } from "../../../base/status.ts";
 import { patience } from "../../../base/testing/patience.ts";
@@ -91,6 +92,7 @@ async function expectService(): Promise<void> {
 }
 
 test("disconnects a client that uses another protocol", async () => {
+  disableTimeouts();
   const peer = await dialRaw();
   peer.socket.write("POST /test.Echo/echo HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n");
   await vi.waitFor(() => expect(peer.isClosed()).toBe(true), patience);
