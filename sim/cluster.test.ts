@@ -7,7 +7,7 @@ import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 import { lastTestedSeed } from "./tested-seeds.ts";
 
-const maxSeeds = byLength({ short: 8, full: lastTestedSeed.cluster });
+const maxSeeds = byLength({ short: 2, full: lastTestedSeed.cluster });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);
@@ -28,6 +28,7 @@ it("maintains every cluster invariant under fault injection", async () => {
     expect(violation, `npm run sim -- --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
+  if (isShort) return;
   // Check coverage: the simulation is only useful if all these events occur in it.
   expect(total.ok).toBeGreaterThan(100 * maxSeeds);
   expect(total.unknown).toBeGreaterThan(maxSeeds);
@@ -39,8 +40,8 @@ it("maintains every cluster invariant under fault injection", async () => {
   expect(total.membershipChanges).toBeGreaterThan(maxSeeds / 6);
 });
 
-it("keeps reads linearizable while long commands are being applied", async () => {
-  for (let seed = 1; seed <= byLength({ short: 1, full: 8 }); seed++) {
+it.skipIf(isShort)("keeps reads linearizable while long commands are being applied", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
     expect(
       (await runClusterSeed(seed, { hasReaders: true })).violation,
       `seed ${seed}`,

@@ -2,13 +2,13 @@
 // more seeds with `npm run sim -- --ci`.
 
 import { expect, it } from "vitest";
-import { byLength } from "../../test/support/length.ts";
+import { byLength, isShort } from "../../test/support/length.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 import { runSchedulerSeed } from "./scheduler-world.ts";
 
-const maxSeeds = byLength({ short: 4, full: lastTestedSeed.scheduler });
+const maxSeeds = byLength({ short: 1, full: lastTestedSeed.scheduler });
 
-it("produces the same run for the same seed", async () => {
+it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runSchedulerSeed(3, { recordsEvents: true });
   const again = await runSchedulerSeed(3, { recordsEvents: true });
   expect(again.counts).toEqual(first.counts);
@@ -23,6 +23,7 @@ it("never runs a slot twice under fault injection, and converges after healing",
     expect(violation, `npm run sim -- --scheduler --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
+  if (isShort) return;
   // Check coverage: the simulation is only useful if all these events occur in it.
   expect(total.processes).toBeGreaterThan(30 * maxSeeds);
   expect(total.faults).toBeGreaterThan(10 * maxSeeds);

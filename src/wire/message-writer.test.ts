@@ -6,6 +6,7 @@ import {
 } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { scaled } from "../../test/support/length.ts";
 import { serviceOf } from "../rpc/grpc/schema/service-of.ts";
 import { MessageEncoder } from "../rpc/grpc/typed-messages.ts";
 import { messageWriter } from "./message-writer.ts";
@@ -93,7 +94,7 @@ it.each(["proto2", "proto3"])("produces the same bytes as toBinary: %s", (syntax
     const written = some.map((one) => encoder.encode(one));
     expect(written.map(hex)).toEqual(some.map((one) => hex(toBinary(schema, create(schema, one)))));
   });
-  fc.assert(property, { numRuns: 100, seed: 1 });
+  fc.assert(property, { numRuns: scaled(100), seed: 1 });
   expect(counts.byPackage).toBe(0);
 });
 

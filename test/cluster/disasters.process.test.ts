@@ -26,7 +26,7 @@ const mainDisasters: readonly DisasterName[] = [
 ];
 
 test("three members stay linearizable through kills, pauses and partitions", async () => {
-  await runScenario(3, isShort ? mainDisasters.slice(0, 4) : mainDisasters, {
+  await runScenario(3, isShort ? mainDisasters.slice(0, 2) : mainDisasters, {
     durationMs: 1_200,
     clients: 8,
   });

@@ -11,7 +11,7 @@ import { type Backend, maxBackendKeyBytes, WriteBatch } from "../../src/store/st
 import { LsmDatabaseFiles } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";
 import { tinyTuning } from "../../src/store/storage/testing/tiny-tuning.ts";
-import { byLength } from "../support/length.ts";
+import { scaled } from "../support/length.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");
 
@@ -277,7 +277,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
           expect(rows(backend, range)).toEqual(expected.map((k) => `${k}=v`));
         },
       ),
-      { numRuns: byLength({ short: 15, full: 60 }), seed: 1 },
+      { numRuns: scaled(60), seed: 1 },
     );
   });
 

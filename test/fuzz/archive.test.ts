@@ -25,6 +25,7 @@ import { decodeManifest } from "../../src/store/storage/lsm/format/manifest.ts";
 import { allRuns, filesOf } from "../../src/store/storage/lsm/format/version.ts";
 import { LsmDatabaseFiles } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../../src/store/storage/testing/tiny-tuning.ts";
+import { byLength, scaled } from "../support/length.ts";
 import { damageBytes, damageJson, forSeeds, overwrite } from "./damage.ts";
 import { fuzzTimeoutMs } from "./runs.ts";
 
@@ -111,7 +112,8 @@ async function buildSample(random: Random) {
   return { rows, archive: await archiveOf(disk, backend) };
 }
 
-const samples = await Promise.all([1, 2, 3, 4, 5, 6].map((seed) => buildSample(new Random(seed))));
+const sampleSeeds = byLength({ short: [1, 2], full: [1, 2, 3, 4, 5, 6] });
+const samples = await Promise.all(sampleSeeds.map((seed) => buildSample(new Random(seed))));
 
 /** Reads everything at several revisions, then writes, compacts and defragments. */
 async function exercise(random: Random, backend: Backend): Promise<void> {
@@ -170,13 +172,13 @@ function manifestOf(archive: Buffer): Buffer {
 
 function fuzz(title: string, runs: number, damage: (random: Random) => Buffer | Promise<Buffer>) {
   const attempt = async (random: Random) => void (await tryRestore(random, await damage(random)));
-  test(title, () => forSeeds(runs, attempt), fuzzTimeoutMs);
+  test(title, () => forSeeds(scaled(runs), attempt), fuzzTimeoutMs);
 }
 
 test(
   "accepts every intact archive, also during a compaction and after a bump",
   () =>
-    forSeeds(5, async (random) => {
+    forSeeds(scaled(5), async (random) => {
       const { archive } = await buildSample(random);
       expect(await tryRestore(random, archive, random.pick([0, 1000]))).toBeUndefined();
     }),

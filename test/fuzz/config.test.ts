@@ -8,6 +8,7 @@ import { afterAll, expect, test } from "vitest";
 import { ConfigError } from "../../src/store/config/config-error.ts";
 import { flagNames } from "../../src/store/config/flags/flag-table.ts";
 import { parseServerConfig } from "../../src/store/config/server-config.ts";
+import { scaled } from "../support/length.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-fuzz-"));
@@ -78,7 +79,7 @@ test("arbitrary arguments are parsed or rejected with a ConfigError", {
     fc.asyncProperty(fc.array(argument, { maxLength: 6 }), async (parts) => {
       seen.add(await outcome(parts.flat()));
     }),
-    fuzzing(1_500),
+    fuzzing(scaled(1_500)),
   );
   expect([...seen]).toEqual(expect.arrayContaining(["config", "refused"]));
 });
@@ -91,7 +92,7 @@ test("arbitrary environment variables are parsed or rejected with a ConfigError"
     fc.asyncProperty(fc.dictionary(variable, value, { maxKeys: 6 }), async (environment) => {
       await outcome([], environment);
     }),
-    fuzzing(800),
+    fuzzing(scaled(800)),
   );
 });
 
@@ -137,7 +138,7 @@ test("an arbitrary config file is parsed or rejected with a ConfigError", {
       writeFileSync(file, text);
       await outcome([`--config-file=${file}`]);
     }),
-    fuzzing(500),
+    fuzzing(scaled(500)),
   );
   expect(({} as Record<string, unknown>)["cert-file"]).toBeUndefined();
 });

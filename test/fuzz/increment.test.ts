@@ -22,6 +22,7 @@ import { writeDatabaseFile } from "../../src/store/member/snapshot/write-databas
 import { Store } from "../../src/store/mvcc/store.ts";
 import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";
 import { KeyValue } from "../../src/wire/generated/kv.ts";
+import { scaled } from "../support/length.ts";
 import { damageBytes, damageJson, forSeeds } from "./damage.ts";
 import { fuzzTimeoutMs } from "./runs.ts";
 
@@ -127,7 +128,7 @@ test("restores the intact increment, including a lease with a negative id", asyn
 test(
   "a damaged block",
   () =>
-    forSeeds(200, async (random) => {
+    forSeeds(scaled(200), async (random) => {
       await restore(damageBlocks(random)).catch((error: unknown) => {
         if (!(error instanceof BackupError)) throw error;
         expect(error.message).toMatch(/^\/a\.inc is damaged at byte \d+: [ -~]{1,200}$/);

@@ -11,3 +11,8 @@ export function byLength<Value>(values: { short: Value; full: Value; long?: Valu
   if (isShort) return values.short;
   return length === "long" ? (values.long ?? values.full) : values.full;
 }
+
+/** Returns how many of a randomized test's `runs` to perform. A short run performs a tenth. */
+export function scaled(runs: number): number {
+  return isShort ? Math.ceil(runs / 10) : runs;
+}

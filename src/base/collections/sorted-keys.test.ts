@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { SortedKeys } from "./sorted-keys.ts";
 
 const key = fc.string({ unit: fc.constantFrom("\0", "a", "b", "\xff"), maxLength: 5 });
@@ -38,7 +39,7 @@ describe("SortedKeys", () => {
         }
         expect(keys.slice("", undefined, Number.POSITIVE_INFINITY)).toEqual([...model].sort());
       }),
-      { numRuns: 150, seed: 3 },
+      { numRuns: scaled(150), seed: 3 },
     );
   });
 });

@@ -1,5 +1,6 @@
 import { LRUCache } from "lru-cache";
 import { describe, expect, it } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { Random } from "../../base/random.ts";
 import { ByteCache, evictions } from "./byte-cache.ts";
 import { type CacheEntry, sizeOf } from "./eviction-policy.ts";
@@ -61,7 +62,7 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
 
   it("never returns a stale entry or exceeds its capacity, and keeps exact statistics", () => {
     const maxBytes = 10_000;
-    for (let seed = 1; seed <= 4; seed++) {
+    for (let seed = 1; seed <= scaled(4); seed++) {
       const random = new Random(seed);
       const cache = new ByteCache(maxBytes, eviction);
       // Every entry that was set and not deleted, whether or not the cache has evicted it.

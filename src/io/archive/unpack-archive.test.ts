@@ -4,6 +4,7 @@ import { join, sep } from "node:path";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { ArchiveError } from "./archive-rules.ts";
 import { checkArchive } from "./read-archive.ts";
 import { readTree, type TestEntry, tarOf } from "./testing/archives.ts";
@@ -11,7 +12,7 @@ import { unpackArchive } from "./unpack-archive.ts";
 
 const limits = { maxUnpackedBytes: 2 ** 20, maxEntries: 50 };
 /** fast-check prints the seed and the smallest failing input. */
-const runs = { seed: 20_261_226, numRuns: 200 };
+const runs = { seed: 20_261_226, numRuns: scaled(200) };
 
 let parent: string;
 let release: string;

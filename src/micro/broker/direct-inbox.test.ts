@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { systemClock } from "../../io/time/clock.ts";
 import { encodeMessage } from "../events/message-bytes.ts";
 import { DirectInbox } from "./direct-inbox.ts";
@@ -8,7 +8,8 @@ test("does not leak topics when subscribers are repeatedly added and closed", as
   const sender = {} as DirectSender; // The sender is used only for queue groups.
   const inbox = new DirectInbox({}, { sender, clock: systemClock, log: undefined });
   const body = encodeMessage({ headers: {}, body: Buffer.from("news") });
-  const handler = vi.fn();
+  let handled = 0;
+  const handler = () => void handled++;
   for (let i = 0; i <= 10_000; i++) {
     const id = String(i);
     const subscription = await inbox.add({ id, topic: "a" }, handler, {});
@@ -17,5 +18,5 @@ test("does not leak topics when subscribers are repeatedly added and closed", as
     await inbox.call(head, body);
     await subscription.close();
   }
-  expect(handler).toHaveBeenCalled();
+  expect(handled).toBeGreaterThan(0);
 });

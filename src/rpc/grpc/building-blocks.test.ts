@@ -3,6 +3,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
@@ -55,7 +56,7 @@ describe("MessageReader", () => {
         expect(reader.takeCredit()).toBe(bytes.length);
         expect(budget.usedBytes).toBe(0);
       }),
-      { numRuns: 100, seed: 1 },
+      { numRuns: scaled(100), seed: 1 },
     );
   });
 
@@ -110,7 +111,7 @@ describe("MessageReader", () => {
         reader.release();
         expect(budget.usedBytes).toBe(0);
       }),
-      { numRuns: 300, seed: 2 },
+      { numRuns: scaled(300), seed: 2 },
     );
   });
 });
@@ -144,7 +145,7 @@ describe("DeadlineWheel", () => {
           expect([wheel.size, clock.timers]).toEqual([0, 0]);
         },
       ),
-      { numRuns: 100, seed: 3 },
+      { numRuns: scaled(100), seed: 3 },
     );
   });
 
@@ -197,7 +198,7 @@ describe("Metadata", () => {
           ]);
         expect(plain(Metadata.fromHeaders(headers))).toEqual(plain(entries));
       }),
-      { numRuns: 200, seed: 4 },
+      { numRuns: scaled(200), seed: 4 },
     );
   });
 
@@ -241,7 +242,7 @@ describe("text formats", () => {
         expect(encoded).toMatch(/^[\x20-\x7e]*$/);
         expect(decodeStatusMessage(encoded)).toBe(Buffer.from(message).toString());
       }),
-      { numRuns: 300, seed: 5 },
+      { numRuns: scaled(300), seed: 5 },
     );
     expect(decodeStatusMessage("100% %zz %4")).toBe("100% %zz %4");
     expect(["0", "16", "17", "-1", "1x", ""].map(parseStatusCode)).toEqual([0, 16, 2, 2, 2, 2]);
@@ -260,7 +261,7 @@ describe("text formats", () => {
         expect(parsed).toBeGreaterThanOrEqual(timeoutMs * 0.999999);
         expect(parsed).toBeLessThanOrEqual(timeoutMs * 1.1 + 0.001);
       }),
-      { numRuns: 200, seed: 6 },
+      { numRuns: scaled(200), seed: 6 },
     );
     expect(formatTimeout(-5)).toBe("1n");
   });

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { MemoryConnection } from "../../io/net/memory-connection.ts";
 import { ClientSession } from "./client-session.ts";
 import { Flag, FrameType } from "./frames.ts";
@@ -113,8 +114,8 @@ function mutate(random: Random, bytes: Buffer): Buffer {
   return random(4) === 0 ? copy.subarray(0, random(copy.length)) : copy;
 }
 
-test("a server survives 600 corrupted conversations", async () => {
-  for (let seed = 1; seed <= 600; seed++) {
+test("a server survives corrupted conversations", async () => {
+  for (let seed = 1; seed <= scaled(600); seed++) {
     const random = randomOf(seed);
     const peer = new RawPeer({
       greet: seed % 20 !== 0,
@@ -140,8 +141,8 @@ test("a server survives 600 corrupted conversations", async () => {
   }
 });
 
-test("a client survives 300 misbehaving servers", async () => {
-  for (let seed = 1; seed <= 300; seed++) {
+test("a client survives misbehaving servers", async () => {
+  for (let seed = 1; seed <= scaled(300); seed++) {
     const random = randomOf(seed * 7_919);
     const [left, right] = MemoryConnection.pair();
     const client = new ClientSession(left, {});

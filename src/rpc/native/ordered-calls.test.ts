@@ -3,6 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import { BufferedFrame, NativeCall } from "./native-call.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
@@ -132,6 +133,6 @@ test("replies arrive in request order, and each reflects all earlier requests an
       }
       expect(world.replies).toEqual(expected);
     }),
-    { numRuns: 1000 },
+    { numRuns: scaled(1000) },
   );
 });

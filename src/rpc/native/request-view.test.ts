@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { StatusError } from "../../base/status.ts";
 import { SetRequest } from "../../wire/generated/portal.ts";
 import { PutRequest } from "../../wire/generated/rpc.ts";
@@ -68,6 +69,6 @@ test("parses arbitrary bytes like the generated decoder, or rejects them", () =>
         if (decoded !== undefined) expect(error).toBeInstanceOf(StatusError);
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: scaled(2000) },
   );
 });

@@ -1,13 +1,14 @@
 // A seeded test that kills the agent at random moments. It checks that an instance never has two
 // live runs, and that run.json names every running program.
 import { expect, test } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { Random } from "../../base/random.ts";
 import { readTextFile } from "../../io/disk/text-file.ts";
 import { parseRunRecord } from "./run-record.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 import type { Instance } from "./types.ts";
 
-const seeds = 12;
+const seeds = scaled(12);
 const stepMs = 10;
 const steps = 1_000;
 

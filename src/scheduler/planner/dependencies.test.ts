@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { byLength } from "../../../test/support/length.ts";
+import { scaled } from "../../../test/support/length.ts";
 import { applyWorkers } from "../control/apply-workers.ts";
 import { restartWorker, rollBackWorker, stopWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
@@ -336,6 +336,6 @@ test("no new generation starts behind a failed job, in any file order and at any
         }
       },
     ),
-    { numRuns: byLength({ short: 10, full: 40 }) },
+    { numRuns: scaled(40) },
   );
 });

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { byLength } from "../../../test/support/length.ts";
+import { scaled } from "../../../test/support/length.ts";
 import {
   createWorker,
   deleteWorker,
@@ -174,6 +174,6 @@ test("no slot starts again after its exit, whatever happens to the agents", () =
         }
       }
     }),
-    { numRuns: byLength({ short: 10, full: 40 }) },
+    { numRuns: scaled(40) },
   );
 });

@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { byLength } from "../../../test/support/length.ts";
+import { scaled } from "../../../test/support/length.ts";
 import { keys } from "../model/keys.ts";
 import { PlanWorld, type ScriptedOutcome, type TestSpec } from "./testing/plan-world.ts";
 
@@ -116,7 +116,7 @@ test("plans converge, respect capacity and explain missing instances", () => {
         if (ready < record.spec.count) expect(world.explain(name)).not.toBe("");
       }
     }),
-    { numRuns: byLength({ short: 15, full: 60 }) },
+    { numRuns: scaled(60) },
   );
 });
 
@@ -160,6 +160,6 @@ test("updates and drains never take down more instances than allowed", () => {
       expect(isDone, world.placed.join()).toBe(true);
       expect(world.placed).toHaveLength(count);
     }),
-    { numRuns: byLength({ short: 7, full: 30 }) },
+    { numRuns: scaled(30) },
   );
 });

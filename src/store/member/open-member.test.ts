@@ -160,7 +160,7 @@ test.each(Object.entries(situations))("%s can fail at any disk operation", async
   const prepared = new Process();
   await prepare(prepared);
   const keys = await (await prepared.copy()).run();
-  const stride = byLength({ short: 3, full: 1, long: 1 });
+  const stride = byLength({ short: 11, full: 1 });
   for (let at = 0, isReached = true; isReached; at += stride) {
     // A disk that stays broken makes the cleanup fail too.
     for (const count of [1, Number.POSITIVE_INFINITY]) {

@@ -2,6 +2,7 @@
 // in rows and bytes read from the backend.
 
 import { describe, expect, test } from "vitest";
+import { byLength } from "../../../test/support/length.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Random } from "../../base/random.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
@@ -163,34 +164,37 @@ test.each([
   expect(subject.page({ ...bounds, countOnly: true }).count).toBe(0);
 });
 
-test.each([1, 2])("paged lists of a long history match the model (seed %i)", async (seed) => {
-  const random = new Random(seed);
-  const subject = new Subject(seed === 1 ? 128 : undefined);
-  const model = new StoreModel();
-  const write = (operations: ModelOperation[]) => {
-    subject.write(operations);
-    model.execute(operations);
-  };
-  const hot = ["k/00007", "k/00007\0", longPrefix.slice(0, 949), `${longPrefix}00003`];
-  // There are enough keys for several buckets of counts.
-  const keys = [...names(2600), ...names(30, longPrefix)];
-  write(keys.map(put));
-  for (let i = 1; i <= 3000; i++) {
-    const chosen = [random.pick(hot), random.pick(keys)];
-    write([...new Set(chosen)].map((key) => (random.chance(0.3) ? remove(key) : put(key))));
-    if (random.chance(i < 2000 ? 0.03 : 0.002)) await subject.flush();
-    if (i % 300 !== 0) continue;
-    const revision = Math.max(2, model.currentRevision - random.pick([1, 40, 400, 2500]));
-    const sortOrder = random.pick([SortOrder.ascend, SortOrder.descend]);
-    let listing: Listing = { key: "k/", rangeEnd: "k0", revision, limit: 20, sortOrder };
-    for (let page = 0; page < 3; page++) {
-      const expected = model.range(listing);
-      if ("error" in expected) throw new Error(expected.error);
-      const kvs = expected.kvs.map(({ key, modRevision }) => ({ key, modRevision }));
-      expect(subject.page(listing)).toEqual({ kvs, count: expected.count, more: expected.more });
-      const last = kvs.at(-1)?.key + random.pick(["", "\0", "\xff"]);
-      listing = { ...listing, [sortOrder === SortOrder.ascend ? "key" : "rangeEnd"]: last };
-      write([remove(random.pick(keys))]);
+test.each(byLength({ short: [2], full: [1, 2] }))(
+  "paged lists of a long history match the model (seed %i)",
+  async (seed) => {
+    const random = new Random(seed);
+    const subject = new Subject(seed === 1 ? 128 : undefined);
+    const model = new StoreModel();
+    const write = (operations: ModelOperation[]) => {
+      subject.write(operations);
+      model.execute(operations);
+    };
+    const hot = ["k/00007", "k/00007\0", longPrefix.slice(0, 949), `${longPrefix}00003`];
+    // There are enough keys for several buckets of counts.
+    const keys = [...names(2600), ...names(30, longPrefix)];
+    write(keys.map(put));
+    for (let i = 1; i <= 3000; i++) {
+      const chosen = [random.pick(hot), random.pick(keys)];
+      write([...new Set(chosen)].map((key) => (random.chance(0.3) ? remove(key) : put(key))));
+      if (random.chance(i < 2000 ? 0.03 : 0.002)) await subject.flush();
+      if (i % 300 !== 0) continue;
+      const revision = Math.max(2, model.currentRevision - random.pick([1, 40, 400, 2500]));
+      const sortOrder = random.pick([SortOrder.ascend, SortOrder.descend]);
+      let listing: Listing = { key: "k/", rangeEnd: "k0", revision, limit: 20, sortOrder };
+      for (let page = 0; page < 3; page++) {
+        const expected = model.range(listing);
+        if ("error" in expected) throw new Error(expected.error);
+        const kvs = expected.kvs.map(({ key, modRevision }) => ({ key, modRevision }));
+        expect(subject.page(listing)).toEqual({ kvs, count: expected.count, more: expected.more });
+        const last = kvs.at(-1)?.key + random.pick(["", "\0", "\xff"]);
+        listing = { ...listing, [sortOrder === SortOrder.ascend ? "key" : "rangeEnd"]: last };
+        write([remove(random.pick(keys))]);
+      }
     }
-  }
-});
+  },
+);

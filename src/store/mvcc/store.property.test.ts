@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { byLength } from "../../../test/support/length.ts";
+import { scaled } from "../../../test/support/length.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import {
   KeyValueView,
@@ -388,12 +388,7 @@ describe.each(["memory", "files", "tiny files"])(
           }
         }),
         {
-          numRuns: Number(
-            process.env.STORE_RUNS ??
-              (kind === "memory"
-                ? byLength({ short: 37, full: 150 })
-                : byLength({ short: 10, full: 40 })),
-          ),
+          numRuns: Number(process.env.STORE_RUNS ?? (kind === "memory" ? scaled(150) : scaled(40))),
           seed: Number(process.env.STORE_SEED ?? 7),
         },
       );

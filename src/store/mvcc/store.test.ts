@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { WriteBatch } from "../storage/backend.ts";
@@ -218,7 +219,7 @@ describe("Store", () => {
     let index = 0;
     const check = () => {
       const bounds = fc.sample(fc.tuple(fc.nat(100_000), fc.nat(100_000)), {
-        numRuns: 8,
+        numRuns: scaled(8),
         seed: index,
       });
       for (const [a, b] of bounds) {

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import * as generated from "../../wire/generated/raft.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import type { Entry } from "../raft/types.ts";
@@ -28,7 +29,7 @@ test("messages survive a round trip", () => {
       const bytes = encode(message);
       expect(plain(reader.message(bytes, 0, bytes.length))).toBe(plain(message));
     }),
-    { numRuns: 300, seed: 1 },
+    { numRuns: scaled(300), seed: 1 },
   );
 });
 
@@ -46,7 +47,7 @@ test("the generated protobuf code decodes encoded messages", () => {
       expect(other.snapshot?.metadata?.index).toBe(message.snapshot?.metadata.index || undefined);
       expect(other.responses.length).toBe(message.responses.length);
     }),
-    { numRuns: 200, seed: 2 },
+    { numRuns: scaled(200), seed: 2 },
   );
 });
 
@@ -56,7 +57,7 @@ test("decodes the output of the generated protobuf code, including explicit zero
       const bytes = Buffer.from(generated.Message.encode(asGenerated(message)).finish());
       expect(plain(reader.message(bytes, 0, bytes.length))).toBe(plain(message));
     }),
-    { numRuns: 200, seed: 3 },
+    { numRuns: scaled(200), seed: 3 },
   );
 });
 
@@ -74,7 +75,7 @@ test("entries survive a round trip and match the generated protobuf code", () =>
       ]);
       expect(Buffer.compare(other.Data ?? Buffer.alloc(0), entry.data)).toBe(0);
     }),
-    { numRuns: 300, seed: 4 },
+    { numRuns: scaled(300), seed: 4 },
   );
 });
 
@@ -91,7 +92,7 @@ test("corrupt input throws only StatusError", () => {
         expect((error as Error).name).toBe("StatusError");
       }
     }),
-    { numRuns: 1000, seed: 5 },
+    { numRuns: scaled(1000), seed: 5 },
   );
 });
 

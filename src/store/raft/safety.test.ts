@@ -2,9 +2,10 @@
 // seed. To reproduce it, run `new Chaos(seed)` for the same number of steps.
 
 import { describe, expect, it } from "vitest";
+import { scaled } from "../../../test/support/length.ts";
 import { Chaos } from "./testing/chaos.ts";
 
-const seeds = 25;
+const seeds = scaled(25);
 const steps = 8_000;
 
 describe("a group under random schedules", () => {
@@ -23,7 +24,7 @@ describe("a group under random schedules", () => {
       commits += chaos.checker.commitIndex;
     }
     // Guard against schedules that pass only because they make no progress.
-    expect(reads).toBeGreaterThan(1_000);
-    expect(commits).toBeGreaterThan(3_000);
+    expect(reads).toBeGreaterThan(40 * seeds);
+    expect(commits).toBeGreaterThan(120 * seeds);
   });
 });

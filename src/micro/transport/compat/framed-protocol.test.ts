@@ -22,6 +22,7 @@ import {
 } from "../../../../test/contracts/echo-service.ts";
 import { disableTimeouts } from "../../../../test/support/disable-timeouts.ts";
 import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
+import { scaled } from "../../../../test/support/length.ts";
 import { Status } from "../../../base/status.ts";
 import { patience } from "../../../base/testing/patience.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
@@ -177,7 +178,7 @@ test("keeps serving after random frames", async () => {
       peer.socket.end(Buffer.concat([...opening, ...list.map((one) => frame(...one))]));
       await vi.waitFor(() => expect(peer.isClosed()).toBe(true), patience);
     }),
-    { numRuns: 40 },
+    { numRuns: scaled(40) },
   );
   await expectService();
 });

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { prepareHeaders } from "../prepared-headers.ts";
 import { HpackDecoder } from "./hpack-decoder.ts";
 import { HpackEncoder } from "./hpack-encoder.ts";
@@ -82,7 +83,7 @@ test("Huffman coding round-trips every string of bytes", () => {
       const length = huffmanDecode(coded, 0, coded.length, decoded);
       expect(decoded.toString("latin1", 0, length)).toBe(text);
     }),
-    { seed: 7541, numRuns: 300 },
+    { seed: 7541, numRuns: scaled(300) },
   );
 });
 
@@ -127,7 +128,7 @@ test("encoder and decoder stay in sync across random lists, table sizes and repe
         }
       }
     }),
-    { seed: 1, numRuns: 200 },
+    { seed: 1, numRuns: scaled(200) },
   );
 });
 

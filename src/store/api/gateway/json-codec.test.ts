@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { runSteps } from "../../../base/async/steps.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import { JsonError, scanValue } from "./json-scan.ts";
@@ -93,7 +94,7 @@ test("a message survives a round trip through JSON", () => {
       const json = JSON.stringify(toJson("TxnRequest", first));
       expect(toMessage("TxnRequest", json)).toEqual(Buffer.from(first));
     }),
-    { numRuns: 200, seed: 5 },
+    { numRuns: scaled(200), seed: 5 },
   );
 });
 
@@ -124,7 +125,7 @@ test("arbitrary input throws nothing but JsonError", () => {
         if (!(error instanceof JsonError)) throw error;
       }
     }),
-    { numRuns: 5000, seed: 7 },
+    { numRuns: scaled(5000), seed: 7 },
   );
 });
 
@@ -134,6 +135,6 @@ test("finds the end of any valid JSON value", () => {
       const source = Buffer.from(`${json}\n${more}`);
       expect(source.toString("utf8", 0, runSteps(scanValue(source, 0)))).toBe(json);
     }),
-    { numRuns: 500, seed: 9 },
+    { numRuns: scaled(500), seed: 9 },
   );
 });

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import { RangeResponse } from "../../../wire/generated/rpc.ts";
@@ -230,7 +231,7 @@ test("matches a plain read for any range, limit and memory budget", async () => 
       expect([long.heldBytes, long.count]).toEqual([0, 0]);
     },
   );
-  await fc.assert(property, { seed: 11, numRuns: 150 });
+  await fc.assert(property, { seed: 11, numRuns: scaled(150) });
 });
 
 test("a compaction aborts a paced response, and a cancelled client releases its resources", async () => {

@@ -1,6 +1,7 @@
 import type { DetailedPeerCertificate } from "node:tls";
 import fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { TestAuthority } from "../testing/test-authority.ts";
 import { parseRevocationList, revokedSerial } from "./revocation-list.ts";
 
@@ -46,7 +47,7 @@ test("rejects a list truncated at any offset, and fails cleanly on mutated bytes
         expect((error as Error).name).toBe("Error");
       }
     }),
-    { seed: 5, numRuns: 2000 },
+    { seed: 5, numRuns: scaled(2000) },
   );
 });
 

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { Counter } from "../../../base/metrics/instruments.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { CommandView } from "../apply/command.ts";
@@ -68,5 +69,5 @@ it("notifies each proposer once for any order of results, even when the ids wrap
       expect([proposals.pending, proposals.hasCapacity]).toEqual([model.size, model.size <= 10]);
     }
   });
-  fc.assert(property, { seed: 7, numRuns: 20 });
+  fc.assert(property, { seed: 7, numRuns: scaled(20) });
 });

@@ -3,6 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { settle } from "../../../io/testing/manual-clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
@@ -47,7 +48,7 @@ test("writes, flushes and compactions between the steps do not change the hash",
         expect(result).toEqual(before);
       },
     ),
-    { numRuns: 25 },
+    { numRuns: scaled(25) },
   );
 });
 

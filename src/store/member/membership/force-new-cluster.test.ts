@@ -1,6 +1,7 @@
 // Starts a real member with --force-new-cluster on logs that a lost cluster could have left.
 
 import { expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { recordingLogger } from "../../../base/testing/recording-logger.ts";
 import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
@@ -126,7 +127,7 @@ test.each<[string, Proposal[], Partial<MemberOptions>]>([
 
 test("loses no write if the power fails during the forced start", async () => {
   const keys = [..."abcdef"];
-  for (let seed = 0; seed < 24; seed++) {
+  for (let seed = 0; seed < scaled(24); seed++) {
     const { world } = await survivor(three, [remove(self), ...keys.map(put)], {}, seed);
     world.disk.writesUntilCrash = seed % 3;
     await world.open().catch(() => {});

@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { byLength } from "../../../../test/support/length.ts";
+import { byLength, scaled } from "../../../../test/support/length.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
@@ -221,7 +221,7 @@ test("an imported database gives the same answers as the one that was exported",
         expect(describeStore(copied)).toEqual(describeStore(original));
       },
     ),
-    { numRuns: byLength({ short: 10, full: 40, long: 300 }) },
+    { numRuns: byLength({ short: 4, full: 40, long: 300 }) },
   );
 });
 
@@ -322,7 +322,7 @@ test("watchers get every event exactly once when the store adopts another databa
         await Promise.all([follower.close(), leader.store.close()]);
       },
     ),
-    { numRuns: byLength({ short: 25, full: 100 }) },
+    { numRuns: scaled(100) },
   );
 });
 

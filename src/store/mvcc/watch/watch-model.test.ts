@@ -4,7 +4,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { byLength } from "../../../../test/support/length.ts";
+import { scaled } from "../../../../test/support/length.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
 import { ArrayHistory, type Change, RecordingSink, runHub } from "../testing/watch-fakes.ts";
@@ -301,13 +301,13 @@ const sizes: [string, Limits][] = [
 test.each(sizes)("watchers of an array history match the model: %s", async (_, limits) => {
   await fc.assert(
     fc.asyncProperty(steps, (actions) => play(arraySubject(limits), actions)),
-    { seed: 11, numRuns: byLength({ short: 100, full: 400 }) },
+    { seed: 11, numRuns: scaled(400) },
   );
 });
 
 test.each(sizes)("watchers of a real store match the model: %s", async (_, limits) => {
   await fc.assert(
     fc.asyncProperty(steps, (actions) => play(storeSubject(limits), actions)),
-    { seed: 12, numRuns: byLength({ short: 62, full: 250 }) },
+    { seed: 12, numRuns: scaled(250) },
   );
 });

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { writeUint64 } from "../../../base/bytes.ts";
 import { Random } from "../../../base/random.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
@@ -121,7 +122,7 @@ test("messages survive a round trip at any chunk size", () => {
         expect(decode("message", bytes, sizes).map(plain)).toEqual(messages.map(plain));
       },
     ),
-    { numRuns: 100, seed: 1 },
+    { numRuns: scaled(100), seed: 1 },
   );
 });
 
@@ -191,6 +192,6 @@ test("corrupt input throws only StatusError", () => {
         expect((error as Error).name).toBe("StatusError");
       }
     }),
-    { numRuns: 600, seed: 2 },
+    { numRuns: scaled(600), seed: 2 },
   );
 });

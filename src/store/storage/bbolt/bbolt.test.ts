@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { byLength } from "../../../../test/support/length.ts";
+import { scaled } from "../../../../test/support/length.ts";
 import { compareBytes } from "../../../base/bytes.ts";
 import { Random } from "../../../base/random.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -151,7 +151,7 @@ describe("a database file", () => {
         await file.close();
         await rm(path);
       }),
-      { numRuns: byLength({ short: 15, full: 60 }), seed: 4 },
+      { numRuns: scaled(60), seed: 4 },
     );
   });
 
@@ -234,7 +234,7 @@ describe("a corrupt file", () => {
     const intact = await contentOf(disk, await write(content, "/d/a", disk));
     const random = new Random(9);
     let refused = 0;
-    const rounds = 500;
+    const rounds = scaled(500);
     for (let round = 0; round < rounds; round++) {
       const bytes = damage(Buffer.from(intact), random);
       const path = "/d/b";

@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { Random } from "../../../base/random.ts";
 import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
@@ -87,7 +88,7 @@ test("rejects a corrupt file with an error that names it", async () => {
 
 test("reports arbitrary corruption of page headers as DatabaseDamagedError", async () => {
   const random = new Random(1);
-  for (let round = 0; round < 40; round++) {
+  for (let round = 0; round < scaled(40); round++) {
     const bytes = Buffer.from(released);
     for (let page = 8192; page < bytes.length; page += 4096)
       bytes[page + random.below(48)] = random.below(256);

@@ -5,6 +5,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { isShort } from "../../../../test/support/length.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status } from "../../../base/status.ts";
 import { installation } from "../../../io/installation.ts";
@@ -172,6 +173,7 @@ test("detects a flipped bit in any byte and reports the file and offset", async 
   for (const file of ["/m/db", "/m/tables/1/1-0"]) {
     const bytes = disk.bytesOf(file);
     for (const [at, byte] of bytes.entries()) {
+      if (isShort && at % 7 !== 0) continue;
       bytes[at] = byte ^ (1 << (at % 8));
       const error = await readAll().catch((thrown) => thrown);
       expect([error.code, error.file], `byte ${at}`).toEqual([Status.DATA_LOSS, file]);
