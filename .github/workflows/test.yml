@@ -1,20 +1,24 @@
-# Runs `npm test` on each operating system. `.ci/run` has the complete set of checks.
+# Runs `npm test` on each operating system for every change, and `npm run test:release` every night.
 name: Test
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   test:
+    if: github.event_name != 'schedule'
     strategy:
       fail-fast: false
       matrix:
@@ -25,7 +29,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # `npm test` reads the history to find the tests that a change affects.
+          # `--affected` reads the history to find the tests that a change affects.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v5
@@ -33,4 +37,31 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       # This command installs the locked packages and builds.
-      - run: npm test
+      - run: npm test -- --affected
+        # PowerShell would remove the "--".
+        shell: bash
+
+  release:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # The checks need Debian and root, and they create namespaces, mounts and cgroups.
+    container:
+      image: node:20-bookworm
+      options: --privileged --cgroupns=host --init
+      volumes: [/tmp]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # One check installs the package from a clone of this checkout.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache-dependency-path: test/interop/go/*/go.sum
+      - uses: mamba-org/setup-micromamba@v2
+      - run: apt-get update && apt-get install --yes iproute2
+      # The checkout belongs to the runner's user, and the container runs as root.
+      - run: git config --system --add safe.directory '*'
+      - run: npm run test:release

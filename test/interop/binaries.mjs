@@ -2,12 +2,13 @@
 // pin their versions. The binaries go to .cache/bin, and are rebuilt only when a module's files
 // change. Set PORTAL_INTEROP_BIN to use a directory of prebuilt binaries instead.
 //
-//     node test/interop/binaries.mjs      builds the missing binaries
+//     node test/interop/binaries.mjs [ci|release]      builds the missing binaries
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { fail, formatDuration, say } from "../../tools/support.mjs";
+import { goModulesOf, listSuites } from "./runner/suites.mjs";
 import { goBuild, goDownload, goSources } from "./support/go.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
@@ -64,10 +65,12 @@ const benchModules = {
 const extraBuildFlags = { judges: ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"] };
 
 /**
- * Builds the missing binaries of the suites and returns their directory. Exits if a build fails.
+ * Builds the missing binaries of these suites and returns their directory. Exits if a build fails.
  */
-export function ensureBinaries() {
-  for (const name of Object.values(modules).flatMap(Object.keys)) binary(name);
+export function ensureBinaries(suites) {
+  for (const module of new Set(suites.flatMap(goModulesOf))) {
+    for (const name of Object.keys(modules[module])) binary(name);
+  }
   return prebuiltFolder ?? cacheFolder;
 }
 
@@ -114,5 +117,5 @@ function hashOf(folder, binaries) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  console.log(ensureBinaries());
+  console.log(ensureBinaries(listSuites(process.argv[2])));
 }

@@ -1,6 +1,6 @@
 // Lists the system programs that the suites need, and the Debian packages that provide them.
 //
-//     node test/interop/packages.mjs
+//     node test/interop/packages.mjs [SUITE ...]
 //
 // As root, the script installs the missing packages. Otherwise it prints what to install.
 import { fileURLToPath } from "node:url";
@@ -34,6 +34,7 @@ export function ensurePackages(suites) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  ensurePackages(Object.keys(needs));
-  say("all system packages for the interop suites are installed");
+  const suites = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(needs);
+  ensurePackages(suites);
+  say(`the system packages are installed for: ${suites.join(", ")}`);
 }

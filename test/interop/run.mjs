@@ -13,7 +13,8 @@ import { runConcurrently } from "./runner/run-concurrently.mjs";
 import { runJob } from "./runner/run-job.mjs";
 import { jobsOf, listSuites, needsPrograms } from "./runner/suites.mjs";
 
-const usage = `npm run test:interop -- [--long] [--cores N] [SUITE ...]
+const usage = `npm run test:interop -- [--group G] [--long] [--cores N] [SUITE ...]
+  --group G  run the suites of .ci/run ("ci") or of npm run test:release ("release")
   --long     run more seeds, rounds and minutes, and all of etcd's e2e tests
   --cores N  keep about N cores busy (default: all); 0 runs one suite at a time
 Suites: ${listSuites().sort().join(", ")}`;
@@ -22,7 +23,7 @@ const { suites, isLong, cores } = readOptions();
 ensureBuilt();
 prepare(() => ensurePackages(suites));
 if (suites.some(needsPrograms)) prepare(buildPrograms);
-const env = { ...process.env, PORTAL_INTEROP_BIN: ensureBinaries() };
+const env = { ...process.env, PORTAL_INTEROP_BIN: ensureBinaries(suites) };
 // Loading extra CA certificates adds 50 ms to every start of Node. The suites start it thousands of
 // times and use only loopback.
 delete env.NODE_EXTRA_CA_CERTS;
@@ -48,9 +49,9 @@ function readOptions() {
   try {
     const { values, positionals: wanted } = parseArgs({
       allowPositionals: true,
-      options: { long: { type: "boolean" }, cores: { type: "string" } },
+      options: { group: { type: "string" }, long: { type: "boolean" }, cores: { type: "string" } },
     });
-    const all = listSuites();
+    const all = listSuites(values.group);
     const unknown = wanted.filter((name) => !all.includes(name));
     if (unknown.length > 0) throw new Error(`no such suite: ${unknown.join(", ")}`);
     const cores = Number(values.cores ?? availableParallelism());

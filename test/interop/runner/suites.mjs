@@ -22,28 +22,37 @@ const fixedPorts = hasNetworkNamespaces() ? undefined : "the ports of etcd's tes
  * - `holds`: a resource that the suite needs exclusively.
  * - `long`: the suite's arguments under --long.
  * - `hasPrograms`: whether the suite runs programs from ../programs.
+ * - `go`: the module in ../go that the suite needs in addition to etcd.
  * - `alone`: a pattern for the tests that need the whole machine.
  */
 const suiteSettings = {
   // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
   // first second, each within 200 ms.
-  robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"] },
+  robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"], go: "etcd-tests" },
   // etcd's tests count the start of a cluster against their deadlines. The test in `alone` also
   // sleeps for half of its 14 seconds.
-  common: { cores: 0.6, parts: 2, holds: fixedPorts, alone: "^TestMemberRemove$" },
+  common: {
+    cores: 0.6,
+    parts: 2,
+    holds: fixedPorts,
+    alone: "^TestMemberRemove$",
+    go: "etcd-tests",
+  },
   // The first two tests in `alone` allow etcdctl only 100 ms to start and join a queue. The others
   // start so many processes at once that the tests of `common` would miss their deadlines.
   e2e: {
     cores: 0.6,
     holds: fixedPorts,
     long: ["--all"],
+    go: "etcd-tests",
     alone: "^Test(CtlV3Elect|CtlV3Lock|TLSClusterOf5.*|CurlV3_MaxStreams.*(Large|_TLS_Medium))$",
   },
   mixed: { cores: 0.3 },
   cli: { cores: 0.7 },
   soak: { cores: 0.7, long: ["--minutes=20"] },
-  porcupine: { cores: 0.5 },
+  porcupine: { cores: 0.5, go: "porcupine" },
   "cli-admin": { cores: 0.5 },
+  starting: { cores: 0.4 },
   members: { cores: 0.2 },
   scheduler: { cores: 0.3 },
   auth: { cores: 0.5, long: ["--steps", "2000"] },
@@ -56,21 +65,45 @@ const suiteSettings = {
   snapshot: { cores: 0.7 },
   native: { cores: 1.2 },
   "raft-random": { cores: 0.9, holds: ".cache/raft", long: ["4000"] },
-  "grpc-client": { cores: 0.9, hasPrograms: true },
-  conformance: { cores: 1.2, hasPrograms: true },
-  "grpc-server": { cores: 0.9, hasPrograms: true },
+  "grpc-client": { cores: 0.9, hasPrograms: true, go: "judges" },
+  conformance: { cores: 1.2, hasPrograms: true, go: "judges" },
+  "grpc-server": { cores: 0.9, hasPrograms: true, go: "judges" },
   "grpc-js": { cores: 1 },
+  h2spec: { go: "judges" },
+  reflection: { go: "judges" },
   matrix: { hasPrograms: true },
   "raft-transcripts": { holds: ".cache/raft" },
 };
 
-/** Returns the names of all suites, in start order. */
-export function listSuites() {
+/**
+ * The suites that `npm run test:release` runs. They are slow to run or to build, and their subjects
+ * rarely change. `.ci/run` runs all others.
+ */
+const releaseSuites = [
+  // These check etcd's flags and API, and the growth of memory over minutes.
+  ...["common", "e2e", "soak"],
+  // These check the gRPC library and the native protocol against other implementations.
+  ...["conformance", "grpc-client", "grpc-js", "grpc-server", "h2spec", "native", "reflection"],
+  // These repeat on etcd what `npm run test:all` checks on Portal.
+  ...["dashboard", "scheduler", "services"],
+];
+
+/** Returns the names of the suites in the group "ci" or "release", or of all, in start order. */
+export function listSuites(group) {
+  if (![undefined, "ci", "release"].includes(group))
+    throw new Error(`the group must be ci or release, got ${group}`);
   const scripts = readdirSync(folder)
     .filter((file) => file.endsWith(".mjs"))
     .map((file) => file.slice(0, -".mjs".length))
     .filter((name) => !notSuites.includes(name));
-  return [...new Set([...Object.keys(suiteSettings), ...scripts])];
+  return [...new Set([...Object.keys(suiteSettings), ...scripts])].filter(
+    (name) => group === undefined || releaseSuites.includes(name) === (group === "release"),
+  );
+}
+
+/** Returns the modules in ../go whose programs a suite runs. */
+export function goModulesOf(suite) {
+  return ["etcd"].concat(suiteSettings[suite]?.go ?? []);
 }
 
 /** Returns whether a suite needs the programs in ../programs to be built. */
