@@ -1,6 +1,6 @@
 // Configures the tests that need only Node (see docs/internals/testing.md). By default, Vitest runs
 // the sources, with one process per file. `npm test` builds first and passes `--mode=compiled`,
-// which is several times faster.
+// which is several times faster, unless it runs only a few files.
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
@@ -14,15 +14,21 @@ import { LongestFirst } from "./tools/test/longest-first.mjs";
 import { Repository } from "./tools/test/repository.mjs";
 
 const repository = new Repository(root);
-// On Windows, the runner passes its selection in a file, because a command line is too short for it.
-const { PORTAL_TEST_LIST } = process.env;
+// The runner passes its selection in a file, because a command line on Windows is too short for it.
+const { PORTAL_TEST_LIST, PORTAL_TEST_LENGTH } = process.env;
 const tests = PORTAL_TEST_LIST
   ? readFileSync(PORTAL_TEST_LIST, "utf8").split("\n")
   : repository.files.filter(isTestFile);
 
 const common = {
   pool: "forks",
-  setupFiles: isWindows ? ["tools/test/skip-posix.mjs"] : [],
+  setupFiles: [
+    "tools/test/equal-bytes.mjs",
+    ...(isWindows ? ["tools/test/skip-posix.mjs"] : []),
+    ...(PORTAL_TEST_LENGTH === "short" ? ["tools/test/fixed-seed.mjs"] : []),
+  ],
+  // Keeps the transformed files between runs.
+  experimental: { fsModuleCache: true },
   // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
   testTimeout: 600_000,
   hookTimeout: 300_000,

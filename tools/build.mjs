@@ -58,34 +58,31 @@ export function buildIfStale({ force = false } = {}) {
 }
 
 function isBuilt() {
-  // Compare the lockfile by content, because `npm install` and `npm prune` rewrite it even when
-  // nothing changes.
-  if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== lockHash()) return false;
-  const builtAt = statSync(stamp).mtimeMs;
-  const settings = ["tsconfig.json", "tsconfig.build.json", "tools/codegen.mjs", "package.json"];
-  return (
-    settings.every((name) => statSync(join(root, name)).mtimeMs <= builtAt) &&
-    ["proto", "src", "sim", "tools/build", "tools/codegen"].every(
-      (name) => newestIn(join(root, name)) <= builtAt,
-    )
-  );
+  return changedSinceBuild()?.length === 0;
 }
 
 /**
- * Returns the latest modification time in a directory tree. Directories count too, so that added
- * and removed files are noticed.
+ * Returns the inputs that are newer than the last build, relative to the root, or undefined if there
+ * is no usable build. Directories count too, so that added and removed files are noticed.
  */
-function newestIn(folder) {
-  let newest = statSync(folder).mtimeMs;
-  for (const entry of readdirSync(folder, { withFileTypes: true })) {
-    const path = join(folder, entry.name);
-    if (entry.isDirectory()) {
-      if (entry.name !== "generated") newest = Math.max(newest, newestIn(path));
-    } else if (!entry.name.endsWith(".test.ts")) {
-      newest = Math.max(newest, statSync(path).mtimeMs);
-    }
-  }
-  return newest;
+export function changedSinceBuild() {
+  // Compare the lockfile by content, because `npm install` and `npm prune` rewrite it even when
+  // nothing changes.
+  if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== lockHash()) return undefined;
+  const builtAt = statSync(stamp).mtimeMs;
+  return [
+    ...["tsconfig.json", "tsconfig.build.json", "tools/codegen.mjs", "package.json"],
+    ...["proto", "src", "sim", "tools/build", "tools/codegen"].flatMap(inputsIn),
+  ].filter((path) => statSync(join(root, path)).mtimeMs > builtAt);
+}
+
+function inputsIn(folder) {
+  const below = readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    if (entry.name === "generated" || entry.name.endsWith(".test.ts")) return [];
+    const path = `${folder}/${entry.name}`;
+    return entry.isDirectory() ? inputsIn(path) : [path];
+  });
+  return [folder, ...below];
 }
 
 function build(force) {

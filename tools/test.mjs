@@ -3,21 +3,28 @@
 // interruption. See docs/internals/testing.md.
 
 import { constants } from "node:os";
-import { ensureBuilt } from "./build.mjs";
+import { changedSinceBuild, ensureBuilt } from "./build.mjs";
 import { isWindows } from "./platform.mjs";
-import { fail, formatDuration, requireNode, root, say } from "./support.mjs";
+import { ensureInstalled, fail, formatDuration, requireNode, root, say } from "./support.mjs";
 import { runChecks } from "./test/checks.mjs";
 import { makePlan, UsageError, usage } from "./test/plan.mjs";
 import { withoutPosixTests } from "./test/posix-tests.mjs";
+import { needsBuild } from "./test/reach.mjs";
 import { Repository } from "./test/repository.mjs";
 import { RunScope } from "./test/run-scope.mjs";
 import { runVitest } from "./test/run-vitest.mjs";
 import { Tally } from "./test/tally.mjs";
+import { watchTests } from "./test/watch.mjs";
+
+/** Above this many test files, a build takes less time than loading the sources for each. */
+const maxUnbuiltFiles = 12;
 
 requireNode();
 const started = performance.now();
+const repository = new Repository(root);
 const plan = planOrExit(process.argv.slice(2));
 if (plan.isListing) console.log(plan.files.join("\n"));
+else if (plan.isWatching) watchTests(process.argv.slice(2));
 else await runPlan();
 
 function planOrExit(words) {
@@ -26,7 +33,7 @@ function planOrExit(words) {
     process.exit(0);
   }
   try {
-    const whole = makePlan(words, new Repository(root));
+    const whole = makePlan(words, repository);
     return isWindows ? { ...whole, ...withoutPosixTests(whole.files) } : whole;
   } catch (error) {
     if (error instanceof UsageError) fail(error.message);
@@ -34,8 +41,17 @@ function planOrExit(words) {
   }
 }
 
-async function runPlan() {
+/** Builds unless the tests are quicker without it, and returns the mode for vitest.config.ts. */
+function prepare() {
+  ensureInstalled();
+  const changed = changedSinceBuild();
+  const isSmall = changed?.length > 0 && plan.files.length <= maxUnbuiltFiles;
+  if (isSmall && !needsBuild(plan.files, changed, repository)) return "source";
   ensureBuilt();
+  return "compiled";
+}
+
+async function runPlan() {
   const scope = new RunScope();
   const tally = new Tally(plan.files);
   let interruption;
@@ -46,10 +62,14 @@ async function runPlan() {
       scope.endProcesses();
     });
   }
+  const mode = prepare();
   say(`${plan.title}\n        ${plan.length} length, on Node ${process.versions.node}`);
   for (const note of plan.notes ?? []) say(note);
   if (plan.files.length === 0) fail("none of the selected tests can run on this system.");
-  await Promise.all([runChecks(plan.checks, scope, tally), runVitest(plan, scope, tally)]);
+  await Promise.all([
+    runChecks(plan.checks, repository, scope, tally),
+    runVitest({ ...plan, mode }, scope, tally),
+  ]);
 
   const { lines, passed, failed } = tally.summary({ isInterrupted: interruption !== undefined });
   for (const line of lines) say(line);

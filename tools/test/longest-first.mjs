@@ -32,5 +32,6 @@ function rankOf({ moduleId, project }) {
   const rank = longTests.findIndex((start) =>
     withSlashes(relative(root, moduleId)).startsWith(start),
   );
-  return rank >= 0 ? rank : longTests.length + (project.config.isolate ? 0 : 1);
+  const offset = project.config.isolate ? 0 : longTests.length + 1;
+  return offset + (rank >= 0 ? rank : longTests.length);
 }

@@ -4,16 +4,18 @@
 // not depend on git.
 import { withSlashes } from "../platform.mjs";
 import { isTestFile, kindOf } from "./kinds.mjs";
-import { testsReaching } from "./reach.mjs";
+import { testsNamedAfter, testsOf, testsReaching } from "./reach.mjs";
 
 export const usage = `npm test -- [PATH...] [options] [Vitest options]
 
-  PATH          run only the test files whose path contains this text
+  PATH          run the tests of this source file, or the test files whose path contains this text
+  --watch       after each save, run PATH or else the saved files' tests (npm run test:watch)
+  --affected    also run every test that your changes can affect
   --all         run every test (npm run test:all)
   --rest        run the tests that a plain npm test omits or shortens
   --long        run the variable-length tests at their longest (npm run test:long)
   --length=L    set the length to short, full or long
-  --since=REF   select tests by the changes since this commit
+  --since=REF   like --affected, for the changes since this commit
   --list        print the selected files without running them`;
 
 /** The heavier tests that always run, in addition to the pure tests. */
@@ -27,7 +29,6 @@ export const smokeTests = [
   "test/worker.",
   "test/start.", // `npm start`, with a worker and the dashboard.
   "test/dashboard/first-page.",
-  "test/package",
   "tools/docs/", // The generated reference pages.
 ];
 
@@ -37,7 +38,7 @@ const sourceChecks = ["tidy", "lint", "pageTypes"];
 export class UsageError extends Error {}
 
 /**
- * Returns `{ title, files, length, checks, vitestOptions, isListing }`. Throws a `UsageError` for
+ * Returns `{ title, files, length, checks, vitestOptions, isListing, isWatching }`. Throws a `UsageError` for
  * invalid arguments.
  */
 export function makePlan(words, repository) {
@@ -50,15 +51,23 @@ export function makePlan(words, repository) {
     throw new UsageError(`--length is "${length}", and must be one of ${lengths.join(", ")}.`);
   }
   const title = `${plan.files.length} of ${tests.length} test files: ${plan.title}`;
-  return { ...plan, title, length, vitestOptions, isListing: options.list === true };
+  return {
+    ...plan,
+    title,
+    length,
+    vitestOptions,
+    isListing: options.list,
+    isWatching: options.watch,
+  };
 }
 
-function parseWords(words) {
+/** Splits the arguments into `{ options, paths, vitestOptions }`. */
+export function parseWords(words) {
   const parsed = { options: {}, paths: [], vitestOptions: [] };
   let mayBeValue = false;
   for (const word of words) {
     const [, flag, name, value] =
-      /^--(?:(all|rest|long|list)|(length|since)=(.*))$/.exec(word) ?? [];
+      /^--(?:(all|rest|long|list|watch|affected)|(length|since)=(.*))$/.exec(word) ?? [];
     const isOwn = (flag ?? name) !== undefined;
     if (isOwn) parsed.options[flag ?? name] = value ?? true;
     else if (word.startsWith("-") || mayBeValue) parsed.vitestOptions.push(word);
@@ -68,16 +77,23 @@ function parseWords(words) {
   return parsed;
 }
 
-function named(paths, tests, { root }) {
-  const files = paths.flatMap((path) => {
-    const part = withSlashes(path)
-      .replace(`${withSlashes(root)}/`, "")
-      .replace(/^\.\//, "");
-    const found = tests.filter((test) => test.includes(part));
+function named(paths, tests, repository) {
+  const parts = paths.map((path) =>
+    withSlashes(path)
+      .replace(`${withSlashes(repository.root)}/`, "")
+      .replace(/^\.\//, ""),
+  );
+  const isSource = (part) => repository.files.includes(part) && !isTestFile(part);
+  const files = parts.flatMap((part) => {
+    const found = isSource(part)
+      ? testsOf(part, tests, repository)
+      : tests.filter((test) => test.includes(part));
     if (found.length > 0) return found;
+    if (isSource(part)) throw new UsageError(`no test depends on ${part}.`);
     throw new UsageError(`no test file has "${part}" in its path; --all --list shows them.`);
   });
-  return { title: "selected by path", files: [...new Set(files)], length: "full", checks: [] };
+  const length = parts.every(isSource) ? "short" : "full";
+  return { title: "selected by path", files: [...new Set(files)], length, checks: [] };
 }
 
 function suite(options, tests, repository) {
@@ -92,23 +108,26 @@ function suite(options, tests, repository) {
   if (options.all) {
     return { title: "all", files: tests, length: "full", checks: [...sourceChecks, "testTypes"] };
   }
-  return quickSuite(options.since, tests, repository);
+  return quickSuite(options, tests, repository);
 }
 
-function quickSuite(since, tests, repository) {
+function quickSuite({ since, affected }, tests, repository) {
   const changed = repository.changedFiles(since);
   if (changed === undefined && since !== undefined) {
     throw new UsageError(`git does not know the commit "${since}" here.`);
   }
   const others = tests.filter((test) => !runsAlways(test));
-  const reaching = testsReaching(changed ?? [], others, repository);
+  const reaching =
+    affected || since !== undefined
+      ? testsReaching(changed ?? [], others, repository)
+      : [...new Set(changed?.flatMap((path) => testsNamedAfter(path, others)))];
   const more =
     changed === undefined
       ? "changes cannot be detected without git"
       : `${reaching.length} more for ${changed.length} changed files`;
   const mayBreakTypes = changed?.some((path) => /\.m?ts$/.test(path));
   return {
-    title: `the quick set; ${more} (to run all: npm run test:all)`,
+    title: `the quick set; ${more} (for more: npm test -- --affected)`,
     files: [...tests.filter(runsAlways), ...reaching],
     length: "short",
     checks: mayBreakTypes ? [...sourceChecks, "testTypes"] : sourceChecks,

@@ -4,17 +4,20 @@ import { root } from "../support.mjs";
 import { kindOf } from "./kinds.mjs";
 import { longTests } from "./longest-first.mjs";
 import { makePlan, smokeTests } from "./plan.mjs";
+import { needsBuild } from "./reach.mjs";
 import { Repository } from "./repository.mjs";
 
 const repository = new Repository(root);
 
 function plan(words, changed) {
-  return makePlan(words, Object.assign(Object.create(repository), { changedFiles: () => changed }));
+  repository.changedFiles = () => changed;
+  return makePlan(words, repository);
 }
 
 const all = plan(["--all"]);
 const quick = plan([], []);
-const addedFor = (path) => plan([], [path]).files.filter((file) => !quick.files.includes(file));
+const addedFor = (path, words = ["--affected"]) =>
+  plan(words, [path]).files.filter((file) => !quick.files.includes(file));
 
 test("npm test and --rest together cover all tests and checks, regardless of changes", () => {
   const rest = plan(["--rest"], ["src/main.ts"]);
@@ -64,6 +67,34 @@ test("a change does not select tests that it cannot affect", () => {
   expect(addedFor(file)).toEqual([file]);
   expect(addedFor("STYLE.md")).toEqual([]);
   expect(addedFor("src/groupcache/local-group.ts")).not.toContain(file);
+});
+
+test("without --affected, a change adds only the tests that are named after the file", () => {
+  expect(addedFor("src/io/process/processes.ts", [])).toEqual([
+    "src/io/process/processes.process.test.ts",
+  ]);
+  expect(addedFor("src/store/wal/wal.ts", [])).toEqual([]);
+});
+
+test("a source file selects its namesakes, or else the nearest tests that reach it", () => {
+  expect(plan(["src/store/wal/wal.ts"])).toMatchObject({
+    files: ["src/store/wal/wal.test.ts"],
+    length: "short",
+  });
+  expect(plan(["sim/scheduler/scheduler-world.ts"]).files).toEqual([
+    "sim/planted/scheduler-bugs.test.ts",
+    "sim/scheduler/scheduler.test.ts",
+  ]);
+});
+
+test.each([
+  ["src/store/wal/wal.test.ts", "src/store/wal/wal.ts", false],
+  ["src/store/wal/wal.test.ts", "proto", true],
+  ["test/cluster/kill.process.test.ts", "src/store/wal/wal.ts", true],
+  ["src/io/net/threads/threaded-network.test.ts", "src/io/net/threads/io-thread.ts", true],
+  ["src/io/net/threads/threaded-network.test.ts", "src/store/wal/wal.ts", false],
+])("whether %s needs a build after a change to %s: %s", (file, changed, isNeeded) => {
+  expect(needsBuild([file], [changed], repository)).toBe(isNeeded);
 });
 
 test("paths select tests of any kind, and unknown options go to Vitest", () => {

@@ -8,17 +8,57 @@ import { isTestCode, isTestFile, kindOf } from "./kinds.mjs";
 const foundations =
   /^(?:package(?:-lock)?\.json|tsconfig\.|vitest\.config\.|proto\/|tools\/(?:build|codegen))/;
 const program = "src/main.ts";
+const isCode = (path) => /\.(?:tsx?|[mc]?js|md)$/.test(path);
 
 /** Returns the `tests` that depend on any of the `changed` files, which may have been deleted. */
 export function testsReaching(changed, tests, repository) {
-  if (changed.length === 0) return [];
   if (changed.some((path) => foundations.test(path))) return tests;
-  const graph = new Graph(new Set([...repository.files, ...changed]), repository);
-  return tests.filter((test) => {
-    const reached = new Set([test]);
-    for (const path of reached) for (const next of graph.usedBy(path)) reached.add(next);
-    return changed.some((path) => reached.has(path));
-  });
+  const graph = graphOf(repository, changed);
+  const reaching = new Set(graph.usersOf(changed, tests).flat());
+  return tests.filter((test) => reaching.has(test));
+}
+
+/**
+ * Returns the tests of one file. These are the tests that are named after it, or else those that
+ * reach it in the fewest steps. Among the latter, the tests that start no program are preferred.
+ */
+export function testsOf(path, tests, repository) {
+  const namesakes = testsNamedAfter(path, tests);
+  if (namesakes.length > 0) return namesakes;
+  const levels = graphOf(repository, [path]).usersOf([path], tests);
+  const level = levels.find((files) => files.some(isTestFile)) ?? [];
+  const nearest = tests.filter((test) => level.includes(test));
+  const light = nearest.filter((test) => kindOf(test) !== "process");
+  return light.length > 0 ? light : nearest;
+}
+
+/** Returns a test file itself, and for `x.ts` the tests `x.test.ts`, `x.member.test.ts` and so on. */
+export function testsNamedAfter(path, tests) {
+  const stem = path.replace(/\.\w+$/, "");
+  return tests.filter((test) => test.startsWith(`${stem}.`));
+}
+
+/**
+ * Reports whether `tests` would run outdated code from dist/ even if Vitest loaded the sources.
+ * Programs and threads always start from the bundles. `changed` lists the inputs that are newer.
+ */
+export function needsBuild(tests, changed, repository) {
+  if (changed.some((path) => !/^(?:src|sim)\b/.test(path))) return true;
+  if (tests.some((test) => kindOf(test) === "process")) return true;
+  const graph = graphOf(repository, []);
+  const bundled = [...graph.reachedFrom(tests)].flatMap((path) => graph.bundledBy(path));
+  const reached = graph.reachedFrom(bundled);
+  return changed.some((path) => reached.has(path));
+}
+
+const graphs = new WeakMap();
+
+/** Returns a graph that includes `paths`. It is reused unless one of them has been deleted. */
+function graphOf(repository, paths) {
+  const deleted = paths.filter((path) => !repository.files.includes(path));
+  if (deleted.length > 0) return new Graph(repository, deleted);
+  if (!graphs.has(repository)) graphs.set(repository, new Graph(repository, []));
+  return graphs.get(repository);
 }
 
 class Graph {
@@ -29,11 +69,11 @@ class Graph {
   /** The files other than tests at any depth below each directory. */
   #filesByFolder = new Map();
 
-  constructor(files, repository) {
-    this.#files = files;
+  constructor(repository, deleted) {
+    this.#files = new Set([...repository.files, ...deleted]);
     this.#repository = repository;
     this.#exports = JSON.parse(repository.read("package.json")).exports;
-    for (const path of files) {
+    for (const path of this.#files) {
       if (isTestFile(path)) continue;
       for (let end = path.indexOf("/"); end >= 0; end = path.indexOf("/", end + 1)) {
         const folder = path.slice(0, end);
@@ -43,9 +83,43 @@ class Graph {
     }
   }
 
-  usedBy(path) {
+  /** Returns `paths` and everything that they depend on. */
+  reachedFrom(paths) {
+    const reached = new Set(paths);
+    for (const path of reached) for (const next of this.#usedBy(path)) reached.add(next);
+    return reached;
+  }
+
+  /** Returns `paths`, their users, the users of those and so on, as far as `tests` reach them. */
+  usersOf(paths, tests) {
+    const unseen = this.reachedFrom(tests);
+    const levels = [];
+    for (let level = paths; level.length > 0; ) {
+      levels.push(level);
+      const used = new Set(level);
+      for (const path of level) unseen.delete(path);
+      level = [...unseen].filter((path) => this.#usedBy(path).some((next) => used.has(next)));
+    }
+    return levels;
+  }
+
+  /** Returns the sources of the threads and modules that a file loads from dist/. */
+  bundledBy(path) {
+    if (!isCode(path)) return [];
+    const text = this.#repository.read(path);
+    const found = (pattern) => [...text.matchAll(pattern)].map(([, name]) => name);
+    const threads = found(/\bthreadEntry\(\s*"([^"]+)"/g).map((name) => `src/${name}.ts`);
+    const modules = isTestCode(path) ? found(/"((?:portal-kv|[./]*dist\/)[^"]*)"/g) : [];
+    return [...threads, ...modules.flatMap((name) => this.#resolve(name, path))];
+  }
+
+  #usedBy(path) {
     if (!this.#edges.has(path))
-      this.#edges.set(path, [...this.#named(path), ...this.#implied(path)]);
+      this.#edges.set(path, [
+        ...this.#named(path),
+        ...this.#implied(path),
+        ...this.bundledBy(path),
+      ]);
     return this.#edges.get(path);
   }
 
@@ -66,10 +140,15 @@ class Graph {
   #named(path) {
     // Build scripts are skipped. They name every source, and a change to them selects all tests
     // anyway.
-    if (!/\.(?:tsx?|[mc]?js|md)$/.test(path) || foundations.test(path)) return [];
+    if (!isCode(path) || foundations.test(path)) return [];
     const text = this.#repository.read(path).replace(/^(?:import|export) type [^;]*;/gm, "");
     const names = [...text.matchAll(/"([\w./-]*\w)\/?"/g)].map(([, name]) => name);
-    return [...new Set(names)].flatMap((name) => this.#resolve(name, path));
+    // These tools and their tests name sources as data, without running them.
+    const isData = (name) =>
+      /^tools\/(?:test|tidy|mutation)\//.test(path) && !/^\.|^tools\//.test(name);
+    return [...new Set(names)]
+      .filter((name) => !isData(name))
+      .flatMap((name) => this.#resolve(name, path));
   }
 
   #resolve(name, from) {

@@ -2,10 +2,9 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isWindows } from "../platform.mjs";
 import { root } from "../support.mjs";
 
-export async function runVitest({ files, length, vitestOptions }, scope, tally) {
+export async function runVitest({ files, length, mode, vitestOptions }, scope, tally) {
   const journal = join(scope.folder, "journal");
   writeFileSync(journal, "");
   const list = join(scope.folder, "list");
@@ -14,18 +13,17 @@ export async function runVitest({ files, length, vitestOptions }, scope, tally) 
     process.execPath,
     join(root, "node_modules/vitest/vitest.mjs"),
     "run",
-    ...(isWindows ? [] : files.map((file) => join(root, file))),
     "--reporter=default",
     `--reporter=${join(root, "tools/test/journal-reporter.mjs")}`,
     "--reporter=json",
     `--outputFile.json=${join(root, "node_modules/.cache/portal/vitest.json")}`,
-    "--mode=compiled",
+    `--mode=${mode}`,
     ...vitestOptions,
   ];
   const env = {
     PORTAL_TEST_LENGTH: length,
     PORTAL_TEST_JOURNAL: journal,
-    PORTAL_TEST_LIST: isWindows ? list : undefined,
+    PORTAL_TEST_LIST: list,
     // Loading extra CA certificates adds 50 ms to every Node start, and no test connects to other
     // machines.
     NODE_EXTRA_CA_CERTS: undefined,

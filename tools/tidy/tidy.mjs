@@ -39,7 +39,7 @@ const files = listFiles().filter(
 );
 const problems = files.flatMap((path) => checkFile(path, read(path), exceptions.maxLines[path]));
 problems.push(...files.filter(isTestFile).flatMap((path) => checkKind(path, read)));
-const sources = files.filter((path) => /^src\/.*\.tsx?$/.test(path) && !isTestFile(path));
+const sources = files.filter((path) => /\.(?:tsx?|m?js)$/.test(path));
 problems.push(...checkCycles(new Map(sources.map((path) => [path, read(path)]))));
 for (const path of Object.keys(exceptions.maxLines)) {
   if (!existsSync(join(root, path))) {
