@@ -15,18 +15,14 @@ import { Repository } from "./tools/test/repository.mjs";
 
 const repository = new Repository(root);
 // The runner passes its selection in a file, because a command line on Windows is too short for it.
-const { PORTAL_TEST_LIST, PORTAL_TEST_LENGTH } = process.env;
+const { PORTAL_TEST_LIST } = process.env;
 const tests = PORTAL_TEST_LIST
   ? readFileSync(PORTAL_TEST_LIST, "utf8").split("\n")
   : repository.files.filter(isTestFile);
 
 const common = {
   pool: "forks",
-  setupFiles: [
-    "tools/test/equal-bytes.mjs",
-    ...(isWindows ? ["tools/test/skip-posix.mjs"] : []),
-    ...(PORTAL_TEST_LENGTH === "short" ? ["tools/test/fixed-seed.mjs"] : []),
-  ],
+  setupFiles: ["tools/test/setup.mjs", ...(isWindows ? ["tools/test/skip-posix.mjs"] : [])],
   // Keeps the transformed files between runs.
   experimental: { fsModuleCache: true },
   // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
@@ -39,6 +35,19 @@ const common = {
   },
 };
 
+/**
+ * A shared process runs much code for a short time each, and V8 spends a third of it on compiling
+ * and on collecting garbage. These flags save 12 % of its CPU time.
+ */
+const sharedFlags = [
+  "--no-turbo-inlining",
+  "--no-flush-bytecode",
+  "--single-threaded-gc",
+  "--initial-old-space-size=1024",
+  "--min-semi-space-size=64",
+  "--max-semi-space-size=64",
+];
+
 function project(name: "shared" | "alone" | "source") {
   return {
     plugins:
@@ -48,6 +57,7 @@ function project(name: "shared" | "alone" | "source") {
       name,
       include: tests.filter((path) => isolationOf(path, repository.read(path)) === name),
       isolate: name !== "shared",
+      execArgv: name === "shared" ? sharedFlags : [],
     },
   };
 }

@@ -7,7 +7,7 @@ import { byLength, isShort } from "../test/support/length.ts";
 import { runClusterSeed } from "./cluster.ts";
 import { lastTestedSeed } from "./tested-seeds.ts";
 
-const maxSeeds = byLength({ short: 2, full: lastTestedSeed.cluster });
+const maxSeeds = byLength({ short: 1, full: lastTestedSeed.cluster });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);

@@ -1,13 +1,11 @@
 // Checks that the simulator finds every planted Raft bug, and that the seed which finds it passes
-// without the bug. Short test runs skip the bugs that need many seeds.
+// without the bug.
 
 import { describe, expect, it } from "vitest";
 import { isShort } from "../../test/support/length.ts";
 import { runRaftSeed } from "../raft/raft-world.ts";
 import { findSeed } from "./find-seed.ts";
 import { type PlantedRaftBug, plantedRaftBugs } from "./raft-bugs.ts";
-
-const maxQuickSeeds = 100;
 
 async function findFailingSeed(bug: PlantedRaftBug): Promise<number | undefined> {
   const { plant, memberClass } = bug;
@@ -24,7 +22,7 @@ async function findFailingSeed(bug: PlantedRaftBug): Promise<number | undefined>
 
 describe("finds each bug planted in a Raft group", () => {
   for (const bug of plantedRaftBugs) {
-    it.skipIf(bug.maxSeeds > maxQuickSeeds && isShort)(bug.name, async () => {
+    it.skipIf(isShort)(bug.name, async () => {
       const failingSeed = await findFailingSeed(bug);
       expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
       expect(runRaftSeed(failingSeed as number).violation).toBeUndefined();

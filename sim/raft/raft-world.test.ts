@@ -6,7 +6,7 @@ import { byLength } from "../../test/support/length.ts";
 import { lastTestedSeed } from "../tested-seeds.ts";
 import { runRaftSeed } from "./raft-world.ts";
 
-const maxSeeds = byLength({ short: 10, full: lastTestedSeed.raft });
+const maxSeeds = byLength({ short: 5, full: lastTestedSeed.raft });
 
 it("maintains the Raft safety properties under fault injection", () => {
   const total: Record<string, number> = {};

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { scaled } from "../../test/support/length.ts";
 import { Random } from "../base/random.ts";
 import { type FlatCompare, type FlatList, type FlatOperation, FlatTxnView } from "./flat-txn.ts";
 import { TxnRequest } from "./generated/rpc.ts";
@@ -19,7 +20,7 @@ test("agrees with the generated decoder on every request that it accepts", () =>
   const random = new Random(1);
   const view = new FlatTxnView();
   let flat = 0;
-  for (let i = 0; i < 5000; i++) {
+  for (let i = 0; i < scaled(5000); i++) {
     const message = anyTxn(random);
     const source = Buffer.concat([random.bytes(3), message, random.bytes(3)]);
     if (!view.read(source, 3, 3 + message.length)) continue;
@@ -42,7 +43,7 @@ test("agrees with the generated decoder on every request that it accepts", () =>
       }),
     ]);
   }
-  expect(flat).toBeGreaterThan(1500);
+  expect(flat).toBeGreaterThan(scaled(1500));
 });
 
 test.each([

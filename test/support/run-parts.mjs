@@ -2,7 +2,7 @@
 //
 //     npm run test:SUITE [-- [--download] PART ...]
 //
-// `--download` only installs what the parts need, so that CI can do that beside other work.
+// `--download` only installs what the parts need, so that `.ci/release` can do that beside other work.
 import { mkdtempSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

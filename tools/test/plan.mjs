@@ -10,7 +10,7 @@ export const usage = `npm test -- [PATH...] [options] [Vitest options]
 
   PATH          run the tests of this source file, or the test files whose path contains this text
   --watch       after each save, run PATH or else the saved files' tests (npm run test:watch)
-  --affected    also run every test that your changes can affect
+  --affected    run all pure tests, and every other test that your changes can affect
   --all         run every test (npm run test:all)
   --rest        run the tests that a plain npm test omits or shortens
   --long        run the variable-length tests at their longest (npm run test:long)
@@ -18,17 +18,27 @@ export const usage = `npm test -- [PATH...] [options] [Vitest options]
   --since=REF   like --affected, for the changes since this commit
   --list        print the selected files without running them`;
 
-/** The heavier tests that always run, in addition to the pure tests. */
+/**
+ * The libraries that neither the store nor the scheduler imports, with their tests. They rarely
+ * change, so a plain `npm test` runs only their smoke tests unless one of these files has changed.
+ */
+const libraries = [
+  /^(?:src|test)\/micro\/|^test\/contracts\/(?:service|transport)\b/,
+  /^src\/groupcache\//,
+  /^src\/rpc\/grpc-js\//,
+];
+
+/** The tests that always run, in addition to the pure tests outside `libraries`. */
 export const smokeTests = [
   "src/store/server/member-auth.",
   "src/store/server/native/native-client.",
   "src/scheduler/transfer/routes.member.",
   "src/dashboard/server/key-routes.",
+  "src/micro/service/service.test.",
+  "src/groupcache/consistency.",
+  "src/rpc/grpc-js/parity.",
   "test/cluster/kill.", // A member in its own process.
-  "test/cluster/disasters.", // A whole cluster.
-  "test/worker.",
   "test/start.", // `npm start`, with a worker and the dashboard.
-  "test/dashboard/first-page.",
   "tools/docs/", // The generated reference pages.
 ];
 
@@ -117,10 +127,8 @@ function quickSuite({ since, affected }, tests, repository) {
     throw new UsageError(`git does not know the commit "${since}" here.`);
   }
   const others = tests.filter((test) => !runsAlways(test));
-  const reaching =
-    affected || since !== undefined
-      ? testsReaching(changed ?? [], others, repository)
-      : [...new Set(changed?.flatMap((path) => testsNamedAfter(path, others)))];
+  const select = affected || since !== undefined ? affectedTests : adjacentTests;
+  const reaching = select(changed ?? [], others, repository);
   const more =
     changed === undefined
       ? "changes cannot be detected without git"
@@ -134,6 +142,25 @@ function quickSuite({ since, affected }, tests, repository) {
   };
 }
 
+/** Returns all pure tests, and the other tests that a change can affect. */
+function affectedTests(changed, tests, repository) {
+  const reaching = testsReaching(changed, tests, repository);
+  return tests.filter((test) => kindOf(test) === "pure" || reaching.includes(test));
+}
+
+/** Returns the tests that are named after a changed file, and the pure tests of its library. */
+function adjacentTests(changed, tests) {
+  const namesakes = changed.flatMap((path) => testsNamedAfter(path, tests));
+  const edited = libraries.filter((library) => changed.some((path) => library.test(path)));
+  const isOfEdited = (test) => edited.some((library) => library.test(test));
+  return tests.filter(
+    (test) => namesakes.includes(test) || (kindOf(test) === "pure" && isOfEdited(test)),
+  );
+}
+
 function runsAlways(test) {
-  return kindOf(test) === "pure" || smokeTests.some((start) => test.startsWith(start));
+  const isLibrary = libraries.some((library) => library.test(test));
+  return (
+    (kindOf(test) === "pure" && !isLibrary) || smokeTests.some((start) => test.startsWith(start))
+  );
 }

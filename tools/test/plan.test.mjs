@@ -16,8 +16,11 @@ function plan(words, changed) {
 
 const all = plan(["--all"]);
 const quick = plan([], []);
-const addedFor = (path, words = ["--affected"]) =>
-  plan(words, [path]).files.filter((file) => !quick.files.includes(file));
+
+function addedFor(path, words = ["--affected"]) {
+  const { files } = plan(words, []);
+  return plan(words, [path]).files.filter((file) => !files.includes(file));
+}
 
 test("npm test and --rest together cover all tests and checks, regardless of changes", () => {
   const rest = plan(["--rest"], ["src/main.ts"]);
@@ -29,10 +32,12 @@ test("npm test and --rest together cover all tests and checks, regardless of cha
   expect(plan(["--long"]).files).toEqual(expect.arrayContaining(twice));
 });
 
-test("all pure tests always run, also without git", () => {
-  expect(quick.files).toEqual(
-    expect.arrayContaining(all.files.filter((file) => kindOf(file) === "pure")),
-  );
+test("a pure test is omitted only if it belongs to an unchanged library", () => {
+  const pure = expect.arrayContaining(all.files.filter((file) => kindOf(file) === "pure"));
+  const libraries = ["micro", "groupcache", "rpc/grpc-js"].map((name) => `src/${name}/index.ts`);
+  expect(plan([], libraries).files).toEqual(pure);
+  expect(plan(["--affected"], undefined).files).toEqual(pure);
+  expect(quick.files).not.toContain("src/groupcache/local-group.test.ts");
   expect(plan([], undefined).files).toEqual(quick.files);
 });
 
@@ -82,7 +87,6 @@ test("a source file selects its namesakes, or else the nearest tests that reach 
     length: "short",
   });
   expect(plan(["sim/scheduler/scheduler-world.ts"]).files).toEqual([
-    "sim/planted/scheduler-bugs.test.ts",
     "sim/scheduler/scheduler.test.ts",
   ]);
 });

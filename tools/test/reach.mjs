@@ -8,28 +8,35 @@ import { isTestCode, isTestFile, kindOf } from "./kinds.mjs";
 const foundations =
   /^(?:package(?:-lock)?\.json|tsconfig\.|vitest\.config\.|proto\/|tools\/(?:build|codegen))/;
 const program = "src/main.ts";
+const page = "src/dashboard/page";
+const maxNearestTests = 3;
 const isCode = (path) => /\.(?:tsx?|[mc]?js|md)$/.test(path);
 
 /** Returns the `tests` that depend on any of the `changed` files, which may have been deleted. */
 export function testsReaching(changed, tests, repository) {
+  if (changed.length === 0) return [];
   if (changed.some((path) => foundations.test(path))) return tests;
   const graph = graphOf(repository, changed);
-  const reaching = new Set(graph.usersOf(changed, tests).flat());
+  const reaching = new Set(graph.usersOf(changed, tests));
   return tests.filter((test) => reaching.has(test));
 }
 
 /**
- * Returns the tests of one file. These are the tests that are named after it, or else those that
- * reach it in the fewest steps. Among the latter, the tests that start no program are preferred.
+ * Returns the tests of one file, which are those that are named after it. If there are none, it
+ * returns a few of the tests that reach the file, from the closest directory that has any. It
+ * prefers the tests that start no program, and then those with the shortest import chain.
  */
 export function testsOf(path, tests, repository) {
   const namesakes = testsNamedAfter(path, tests);
   if (namesakes.length > 0) return namesakes;
-  const levels = graphOf(repository, [path]).usersOf([path], tests);
-  const level = levels.find((files) => files.some(isTestFile)) ?? [];
-  const nearest = tests.filter((test) => level.includes(test));
-  const light = nearest.filter((test) => kindOf(test) !== "process");
-  return light.length > 0 ? light : nearest;
+  const graph = graphOf(repository, [path]);
+  for (let folder = posix.dirname(path); ; folder = posix.dirname(folder)) {
+    const inside = tests.filter((test) => folder === "." || test.startsWith(`${folder}/`));
+    const users = graph.usersOf([path], inside).filter((user) => inside.includes(user));
+    const light = users.filter((test) => kindOf(test) !== "process");
+    if (users.length > 0 || folder === ".")
+      return (light.length > 0 ? light : users).slice(0, maxNearestTests);
+  }
 }
 
 /** Returns a test file itself, and for `x.ts` the tests `x.test.ts`, `x.member.test.ts` and so on. */
@@ -100,7 +107,7 @@ class Graph {
       for (const path of level) unseen.delete(path);
       level = [...unseen].filter((path) => this.#usedBy(path).some((next) => used.has(next)));
     }
-    return levels;
+    return levels.flat();
   }
 
   /** Returns the sources of the threads and modules that a file loads from dist/. */
@@ -131,8 +138,8 @@ class Graph {
     if (path === "src/scheduler/instance/create-instances.ts")
       return this.#below("src/scheduler/worker");
     if (path.startsWith("bin/")) return [program];
-    if (path.startsWith("test/") && kindOf(path) === "process") return [program];
-    if (path === "src/dashboard/server/page-files.ts") return this.#below("src/dashboard/page");
+    if (/^test\/dashboard\/.*\.process\./.test(path)) return [program, ...this.#below(page)];
+    if (kindOf(path) === "process") return [program];
     if (path === "test/released/releases.mjs") return this.#below("test/released");
     return [];
   }
@@ -141,13 +148,15 @@ class Graph {
     // Build scripts are skipped. They name every source, and a change to them selects all tests
     // anyway.
     if (!isCode(path) || foundations.test(path)) return [];
+    // This file names the command, but only process tests run it.
+    const isCommand = (name) => path === "src/io/installation.ts" && name.startsWith("bin/");
     const text = this.#repository.read(path).replace(/^(?:import|export) type [^;]*;/gm, "");
     const names = [...text.matchAll(/"([\w./-]*\w)\/?"/g)].map(([, name]) => name);
     // These tools and their tests name sources as data, without running them.
     const isData = (name) =>
       /^tools\/(?:test|tidy|mutation)\//.test(path) && !/^\.|^tools\//.test(name);
     return [...new Set(names)]
-      .filter((name) => !isData(name))
+      .filter((name) => !isData(name) && !isCommand(name))
       .flatMap((name) => this.#resolve(name, path));
   }
 
@@ -160,7 +169,8 @@ class Graph {
       if (file !== undefined) return [file];
       // A bare word that happens to match a directory name rarely refers to it.
       const mayBeFolder = name.includes("/") || ["bin", "docs", "examples"].includes(name);
-      return mayBeFolder && isTestCode(from) ? this.#below(path) : [];
+      const readsFolders = isTestCode(from) && (!from.startsWith("src/") || name.startsWith("."));
+      return mayBeFolder && readsFolders ? this.#below(path) : [];
     });
   }
 

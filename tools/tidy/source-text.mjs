@@ -13,6 +13,7 @@ export function codeOnly(text) {
   let at = 0;
   /** The number of open braces in each enclosing template expression. */
   const templateDepths = [];
+  const plainCode = /[^/"'`{}]*/y;
 
   const blank = (end) => {
     output += text.slice(at, end).replace(/[^\n]/g, " ");
@@ -48,7 +49,9 @@ export function codeOnly(text) {
     } else if (character === "/" && startsRegex(output)) {
       blank(endOfRegex(text, at));
     } else {
-      keep(at + 1);
+      plainCode.lastIndex = at + 1;
+      plainCode.test(text);
+      keep(plainCode.lastIndex);
     }
   }
   return output;

@@ -131,7 +131,9 @@ test("fails over from a hung instance after attemptMs", async () => {
 
 test("says in a timeout error what the call was waiting for", async () => {
   const { serve, client, registry } = setUp();
-  const { address } = await serve("hangs", () => new Promise(() => {}));
+  // The handler ends before the server stops, which would otherwise wait for it.
+  const hang = () => new Promise<string>((resolve) => cleanups.push(async () => resolve("")));
+  const { address } = await serve("hangs", hang);
   const { who } = client({ timeoutMs: 50 });
   await expect(who()).rejects.toThrow(`took longer than its 50 ms, waiting for ${address}`);
   vi.spyOn(registry, "getService").mockReturnValue(new Promise(() => {}));

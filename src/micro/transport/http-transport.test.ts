@@ -12,6 +12,7 @@ import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { EchoService, errorOf, headOf } from "../../../test/contracts/echo-service.ts";
+import { isShort } from "../../../test/support/length.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { applicationHeaders } from "./http/http-head.ts";
 import { HttpTransport } from "./http-transport.ts";
@@ -174,15 +175,18 @@ test.each([true, false])("serves a Connect client (binary: %s)", async (useBinar
   expect(crashed).toMatchObject({ code: Code.Internal, rawMessage: "internal error" });
 });
 
-test("queues large requests, so that together they can exceed the server's memory budget", async () => {
-  const roomy = await new HttpTransport().listen("127.0.0.1:0", service);
-  const connection = new HttpTransport().dial(roomy.address);
-  const body = Buffer.alloc(4_000_000);
-  const calls = Array.from(
-    { length: 70 },
-    async () => (await connection.call(headOf("echo"), body)).body.length,
-  );
-  expect(new Set(await Promise.all(calls))).toEqual(new Set([body.length]));
-  await connection.close();
-  await roomy.close();
-});
+test.skipIf(isShort)(
+  "queues large requests, so that together they can exceed the server's memory budget",
+  async () => {
+    const roomy = await new HttpTransport().listen("127.0.0.1:0", service);
+    const connection = new HttpTransport().dial(roomy.address);
+    const body = Buffer.alloc(4_000_000);
+    const calls = Array.from(
+      { length: 70 },
+      async () => (await connection.call(headOf("echo"), body)).body.length,
+    );
+    expect(new Set(await Promise.all(calls))).toEqual(new Set([body.length]));
+    await connection.close();
+    await roomy.close();
+  },
+);

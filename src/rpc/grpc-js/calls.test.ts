@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { isShort } from "../../../test/support/length.ts";
 import * as layer from "./exports.ts";
 import {
   callUnary,
@@ -376,9 +377,12 @@ describe("behaviour specific to the layer", () => {
       );
   });
 
-  it("accepts a batch of calls that exceeds the connection's stream limit", async () => {
-    const { client } = await start(layer, echo);
-    const ids = [...Array(22_000).keys()];
-    expect(await Promise.all(ids.map((id) => callUnary(client, id)))).toEqual(ids);
-  });
+  it.skipIf(isShort)(
+    "accepts a batch of calls that exceeds the connection's stream limit",
+    async () => {
+      const { client } = await start(layer, echo);
+      const ids = [...Array(22_000).keys()];
+      expect(await Promise.all(ids.map((id) => callUnary(client, id)))).toEqual(ids);
+    },
+  );
 });

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { isShort } from "../../../test/support/length.ts";
 import { delay } from "../../io/time/delay.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
@@ -316,23 +317,27 @@ test("performs a requested restart only once, even if the agent is killed afterw
   expect(world.processes.started).toBe(2);
 });
 
-test("leaks no timers or states after 1,000 orders, and keeps only 100 directories", async () => {
-  const world = new AgentWorld();
-  const { clock } = await world.start();
-  await world.clock.advance(1_000);
-  const timers = clock.timers;
-  for (let round = 0; round < 20; round++) {
-    for (let slot = 0; slot < 50; slot++) world.order(job, String(round * 50 + slot));
-    await world.clock.until(() => world.processes.living.length === 50);
-    for (let slot = 0; slot < 50; slot++) world.processes.exit("job", String(round * 50 + slot), 0);
-    await world.clock.until(() => world.keysUnder(prefixes.orders).length === 0);
-  }
-  await world.clock.advance(1_000);
-  expect(world.processes.started).toBe(1_000);
-  expect(clock.timers).toBeLessThanOrEqual(timers + 1);
-  expect(await world.disk.list("/data/instances/job")).toHaveLength(100);
-  expect(world.keysUnder(prefixes.states)).toEqual([]);
-});
+test.skipIf(isShort)(
+  "leaks no timers or states after 1,000 orders, and keeps only 100 directories",
+  async () => {
+    const world = new AgentWorld();
+    const { clock } = await world.start();
+    await world.clock.advance(1_000);
+    const timers = clock.timers;
+    for (let round = 0; round < 20; round++) {
+      for (let slot = 0; slot < 50; slot++) world.order(job, String(round * 50 + slot));
+      await world.clock.until(() => world.processes.living.length === 50);
+      for (let slot = 0; slot < 50; slot++)
+        world.processes.exit("job", String(round * 50 + slot), 0);
+      await world.clock.until(() => world.keysUnder(prefixes.orders).length === 0);
+    }
+    await world.clock.advance(1_000);
+    expect(world.processes.started).toBe(1_000);
+    expect(clock.timers).toBeLessThanOrEqual(timers + 1);
+    expect(await world.disk.list("/data/instances/job")).toHaveLength(100);
+    expect(world.keysUnder(prefixes.states)).toEqual([]);
+  },
+);
 
 test("does not store one generation's outcome as the result of the next", async () => {
   const world = new AgentWorld();

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { isShort } from "../../../test/support/length.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -128,28 +129,31 @@ test.each([undefined, "LINE"])(
   },
 );
 
-test("searches and downloads all log files, and compresses the chunks in the store", async () => {
-  const { store, append, read } = open();
-  const all = Array.from(
-    { length: 120_000 },
-    (_, at) => `${at % 1_000 === 0 ? "Größe (.*)" : "nothing special"} ${at}\n`,
-  );
-  append("0/log.1", all.slice(0, 70_000).join(""));
-  append("0/log", `${all.slice(70_000).join("")}größe (.*) without an end`);
-  const hits = [...all.filter((line) => line.startsWith("G")), "größe (.*) without an end\n"];
-  for (const lines of [0, 1, 2, 77, 500]) {
-    expect(await read({ search: "GRÖßE (.*", lines })).toBe(
-      lines ? hits.slice(-lines).join("") : "",
+test.skipIf(isShort)(
+  "searches and downloads all log files, and compresses the chunks in the store",
+  async () => {
+    const { store, append, read } = open();
+    const all = Array.from(
+      { length: 120_000 },
+      (_, at) => `${at % 1_000 === 0 ? "Größe (.*)" : "nothing special"} ${at}\n`,
     );
-  }
-  expect(await read({ search: "absent" })).toBe("");
-  const whole = await read({ all: true });
-  expect(whole === `${all.join("")}größe (.*) without an end`).toBe(true);
-  const passed = store.eventsAfter(1, prefixes.logChunks).filter(({ type }) => type === "put");
-  expect(passed.reduce((sum, { entry }) => sum + entry.value.length, 0)).toBeLessThan(
-    whole.length / 5,
-  );
-});
+    append("0/log.1", all.slice(0, 70_000).join(""));
+    append("0/log", `${all.slice(70_000).join("")}größe (.*) without an end`);
+    const hits = [...all.filter((line) => line.startsWith("G")), "größe (.*) without an end\n"];
+    for (const lines of [0, 1, 2, 77, 500]) {
+      expect(await read({ search: "GRÖßE (.*", lines })).toBe(
+        lines ? hits.slice(-lines).join("") : "",
+      );
+    }
+    expect(await read({ search: "absent" })).toBe("");
+    const whole = await read({ all: true });
+    expect(whole === `${all.join("")}größe (.*) without an end`).toBe(true);
+    const passed = store.eventsAfter(1, prefixes.logChunks).filter(({ type }) => type === "put");
+    expect(passed.reduce((sum, { entry }) => sum + entry.value.length, 0)).toBeLessThan(
+      whole.length / 5,
+    );
+  },
+);
 
 test("reads a separate standard error log, and explains how to enable it otherwise", async () => {
   const { append, read } = open({ stderrApart: true });

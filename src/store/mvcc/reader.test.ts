@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
+import { isShort } from "../../../test/support/length.ts";
 import { emptyBytes, latin1Bytes } from "../../base/bytes.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { DeleteLayer } from "./memtable/packed-deletes.ts";
@@ -35,21 +36,24 @@ test("a page of very long keys is bounded in bytes, in both directions and at pa
   check(2);
 });
 
-test("a descending page decodes a bounded number of very long keys whose deletes are not flushed", async () => {
-  const store = Store.open({ packAfterBytes: 0 }, { backend: new MemoryBackend() });
-  const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
-  let txn = store.begin();
-  for (let i = 0; i < 40; i++)
-    txn.put(latin1Bytes(`${i}/`.padEnd(200_000, "x")), emptyBytes, 0n, false);
-  txn.end();
-  await store.flush(1);
-  txn = store.begin();
-  txn.deleteRange(everything.key, everything.rangeEnd, false);
-  txn.end();
+test.skipIf(isShort)(
+  "a descending page decodes a bounded number of very long keys whose deletes are not flushed",
+  async () => {
+    const store = Store.open({ packAfterBytes: 0 }, { backend: new MemoryBackend() });
+    const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
+    let txn = store.begin();
+    for (let i = 0; i < 40; i++)
+      txn.put(latin1Bytes(`${i}/`.padEnd(200_000, "x")), emptyBytes, 0n, false);
+    txn.end();
+    await store.flush(1);
+    txn = store.begin();
+    txn.deleteRange(everything.key, everything.rangeEnd, false);
+    txn.end();
 
-  const slices = vi.spyOn(DeleteLayer.prototype, "sliceDescending");
-  onTestFinished(() => slices.mockRestore());
-  const result = store.range({ ...everything, revision: 2, sortOrder: SortOrder.descend });
-  expect("kvs" in result && result.kvs.length).toBe(40);
-  expect(Math.max(...slices.mock.results.map(({ value }) => value.length))).toBe(11);
-});
+    const slices = vi.spyOn(DeleteLayer.prototype, "sliceDescending");
+    onTestFinished(() => slices.mockRestore());
+    const result = store.range({ ...everything, revision: 2, sortOrder: SortOrder.descend });
+    expect("kvs" in result && result.kvs.length).toBe(40);
+    expect(Math.max(...slices.mock.results.map(({ value }) => value.length))).toBe(11);
+  },
+);

@@ -3,7 +3,7 @@
 // step while other callers read and start watches.
 
 import { expect, test } from "vitest";
-import { scaled } from "../../../test/support/length.ts";
+import { byLength } from "../../../test/support/length.ts";
 import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Random } from "../../base/random.ts";
@@ -227,7 +227,7 @@ function decode(bytes: Uint8Array) {
   return { ...kv, key: text(kv.key), value: text(kv.value) };
 }
 
-const length = Number(process.env.STORE_RUNS ?? scaled(30));
+const length = Number(process.env.STORE_RUNS ?? byLength({ short: 2, full: 30 }));
 
 test.each(Array.from({ length }, (_, seed) => seed))(
   "matches the model under any interleaving of steps, seed %i",

@@ -16,7 +16,7 @@ export function readList() {
   return JSON.parse(readFileSync(listFile, "utf8"));
 }
 
-/** Returns the tests that CI runs. The full suite would take too long. */
+/** Returns the default tests. The full suite would take too long. */
 export function ciTests(list) {
   return Object.keys(list).filter((name) => list[name].ci === true);
 }
@@ -71,9 +71,9 @@ ${rows("open")}
 
 etcd 3.7.3 has ${entries.length} black-box tests in \`tests/e2e\`. They run unchanged on \`bin/etcd\`, with the real etcdctl and etcdutl:
 ${of("pass").length} pass, ${of("skipped").length} skip themselves as they do on etcd, ${of("n/a").length} do not apply, and ${open.length === 0 ? "none" : open.length} fail.
-CI runs ${ciTests(list).length} of the passing tests, in about ${Math.round(seconds / 60)} minutes, and leaves out slower ones.
+\`npm run test:release\` runs ${ciTests(list).length} of the passing tests, in about ${Math.round(seconds / 60)} minutes, and leaves out slower ones.
 
-    node test/interop/e2e.mjs                      # the tests that CI runs
+    node test/interop/e2e.mjs                      # the default tests
     node test/interop/e2e.mjs --all                # all that apply, about half an hour
     node test/interop/e2e.mjs --run TestCtlV3Auth  # by name; --etcd: on the real etcd, --verbose: all output
 

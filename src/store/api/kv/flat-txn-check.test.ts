@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { scaled } from "../../../../test/support/length.ts";
 import { Random } from "../../../base/random.ts";
 import { TxnRequest } from "../../../wire/generated/rpc.ts";
 import { anyTxn } from "../../../wire/testing/any-txn.ts";
@@ -9,7 +10,7 @@ test.each([2, 128])("accepts only valid transactions that write (limit %d)", (li
   const random = new Random(limit);
   const check = new FlatTxnCheck(limit);
   let passed = 0;
-  for (let i = 0; i < 20_000; i++) {
+  for (let i = 0; i < scaled(20_000); i++) {
     const bytes = anyTxn(random);
     if (!check.isValidWrite(bytes, 0, bytes.length)) continue;
     passed++;
@@ -17,7 +18,7 @@ test.each([2, 128])("accepts only valid transactions that write (limit %d)", (li
     const verdict = checkTxn(request, limit) ?? isReadOnlyTxn(request);
     if (verdict !== false) expect(verdict, bytes.toString("hex")).toBe(false);
   }
-  expect(passed).toBeGreaterThan(2000);
+  expect(passed).toBeGreaterThan(scaled(2000));
 });
 
 test("accepts 128 puts and leaves more puts or duplicate keys to the full check", () => {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import { scaled } from "../../../../test/support/length.ts";
+import { isShort, scaled } from "../../../../test/support/length.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import { RangeResponse } from "../../../wire/generated/rpc.ts";
@@ -271,7 +271,7 @@ test("refuses an unpaced receiver when its response exceeds the memory budget", 
   expect([long.heldBytes, long.count]).toEqual([0, 0]);
 });
 
-test("ranges that arrive together are spread over several turns", async () => {
+test.skipIf(isShort)("ranges that arrive together are spread over several turns", async () => {
   const store = storeWith(1000, 4000);
   const long = new LongRanges(roomy);
   const clients = Array.from({ length: 20 }, () => send(store, all, long));

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
+import { byLength } from "../../../../test/support/length.ts";
 import { Random } from "../../../base/random.ts";
 import { Permission_Type } from "../../../wire/generated/auth.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
@@ -86,7 +87,7 @@ async function play(seed: number, stepKeys: number, hasUsers = false) {
   return { state, decoded: decoded.mock.calls.length };
 }
 
-test.each([1, 2, 3])(
+test.each(byLength({ short: [1], full: [1, 2, 3] }))(
   "the flat fast path gives the same results as the decoded path (seed %d)",
   async (seed) => {
     // With a step size of one key, only empty transactions take the fast path.

@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
+import { isShort } from "../../../../test/support/length.ts";
 import type { Backend, TableName, WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
@@ -39,24 +40,27 @@ function rowsOf(backend: Backend, table: TableName) {
   return rows;
 }
 
-test("rewrites each chunk only once when keys were overwritten in a different order than they were created", async () => {
-  const backend = new RecordingBackend();
-  const store = Store.open({}, { backend });
-  const keys = 20_000;
-  for (const stride of [1, 7919]) {
-    for (let at = 0; at < keys; at++) write(store, `${(at * stride) % keys}`, "v".repeat(100));
+test.skipIf(isShort)(
+  "rewrites each chunk only once when keys were overwritten in a different order than they were created",
+  async () => {
+    const backend = new RecordingBackend();
+    const store = Store.open({}, { backend });
+    const keys = 20_000;
+    for (const stride of [1, 7919]) {
+      for (let at = 0; at < keys; at++) write(store, `${(at * stride) % keys}`, "v".repeat(100));
+      await flush(store);
+    }
+    store.compact(store.currentRevision);
     await flush(store);
-  }
-  store.compact(store.currentRevision);
-  await flush(store);
-  const chunks = rowsOf(backend, "history").length;
-  backend.batches.length = 0;
-  await drain(store);
-  const operations = backend.batches.flatMap((batch) => batch.operations);
-  expect(operations.filter(({ table }) => table === "history").length).toBeLessThan(chunks / 2);
-  expect(store.compactedVersions).toBe(keys);
-  expect(rowsOf(backend, "versions")).toEqual([]);
-});
+    const chunks = rowsOf(backend, "history").length;
+    backend.batches.length = 0;
+    await drain(store);
+    const operations = backend.batches.flatMap((batch) => batch.operations);
+    expect(operations.filter(({ table }) => table === "history").length).toBeLessThan(chunks / 2);
+    expect(store.compactedVersions).toBe(keys);
+    expect(rowsOf(backend, "versions")).toEqual([]);
+  },
+);
 
 test("serves correct reads and reaches the same final state after a crash following any commit", async () => {
   const backend = new RecordingBackend();

@@ -4,6 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { isShort } from "../../../../test/support/length.ts";
 import { Status } from "../../../base/status.ts";
 import { Portal } from "../../../portal.ts";
 import { NativeClient } from "../../../rpc/native/native-client.ts";
@@ -50,7 +51,7 @@ test("sets, gets and deletes keys, and returns previous values", async () => {
   await expect(client.set("none", "", { ignoreValue: true })).rejects.toThrow("key not found");
 });
 
-test("matches thousands of concurrent requests to their responses", async () => {
+test.skipIf(isShort)("matches thousands of concurrent requests to their responses", async () => {
   const numbers = Array.from({ length: 2000 }, (_, i) => i);
   await Promise.all(numbers.map((i) => client.set(`many/${i}`, String(i))));
   const values = await Promise.all(numbers.map((i) => client.get(`many/${i}`)));
@@ -100,7 +101,7 @@ test("a watch delivers past and new events", async () => {
   expect(seen).toEqual(["set w/1", "set w/2", "delete w/1"]);
 });
 
-test("an unread watch applies backpressure and loses no events", async () => {
+test.skipIf(isShort)("an unread watch applies backpressure and loses no events", async () => {
   const reader = await NativeClient.connect({ address: portal.nativeEndpoints[0] as string });
   const watch = await reader.watch("slow");
   const count = 15_000;
