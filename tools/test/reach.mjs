@@ -169,7 +169,7 @@ class Graph {
       if (file !== undefined) return [file];
       // A bare word that happens to match a directory name rarely refers to it.
       const mayBeFolder = name.includes("/") || ["bin", "docs", "examples"].includes(name);
-      const readsFolders = isTestCode(from) && (!from.startsWith("src/") || name.startsWith("."));
+      const readsFolders = isTestCode(from) && (!from.startsWith("src/") || name.startsWith(".."));
       return mayBeFolder && readsFolders ? this.#below(path) : [];
     });
   }
