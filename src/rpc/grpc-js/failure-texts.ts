@@ -2,13 +2,10 @@
 // applications match those of grpc-js. A status that came from a peer or a handler must never pass
 // through here. The parity tests compare the results with the real library.
 
-import { closingText } from "../grpc/client/call-watch.ts";
+import type { Failure } from "../grpc/failure.ts";
 import { Status } from "./constants.ts";
 import { Metadata } from "./metadata.ts";
 import type { StatusObject } from "./statuses.ts";
-
-/** A pattern for the transport's text, and a function of its groups that gives grpc-js's text. */
-type Rewording<Context> = readonly [RegExp, (context: Context, ...groups: string[]) => string];
 
 /** What the texts of a client's failures mention about the call. */
 export interface FailedCall {
@@ -24,65 +21,6 @@ export interface FailedCall {
 
 export const channelClosedDetails = "Channel closed before call started";
 
-const onBothSides: readonly Rewording<unknown>[] = [
-  [
-    /^grpc: received message larger than max \((\d+) vs\. (\d+)/,
-    (_, size, limit) => `Received message larger than max (${size} vs ${limit})`,
-  ],
-  [
-    /^grpc: received message after decompression larger than max (\d+)/,
-    (_, limit) => `Received message that decompresses to a size larger than ${limit}`,
-  ],
-];
-
-const onClient: readonly Rewording<FailedCall>[] = [
-  ...onBothSides,
-  [/^context deadline exceeded/, (call) => call.deadlineDetails],
-  [
-    /^connection error: cannot connect to .*?: (.*)/s,
-    (call, cause) => noConnection(call, `Error: ${cause}`),
-  ],
-  [/^name resolution found no endpoints/, (call) => noConnection(call, "No addresses resolved")],
-  [
-    /^name resolution failed: cannot look up/,
-    (call) => `Name resolution failed for target ${call.target}`,
-  ],
-  [/^name resolution failed: (.*)/s, (_, cause = "") => cause],
-  [
-    /^trying to send message larger than max \(\d+ vs\. (\d+)/,
-    (_, limit) => `Attempted to send message with a size larger than ${limit}`,
-  ],
-  [
-    /^grpc: failed to decompress/,
-    (call) => `Failed to decompress ${call.encoding}-encoded message`,
-  ],
-];
-
-const onServer: readonly Rewording<string>[] = [
-  ...onBothSides,
-  [/^context deadline exceeded/, () => "Deadline exceeded"],
-  [
-    /^(unknown (method|service)|malformed method name)/,
-    (path) => `The server does not implement the method ${path}`,
-  ],
-  [/^malformed grpc-timeout: "(.*)"/s, (_, value = "") => invalidTimeoutDetails(value)],
-  [
-    /^trying to send message larger than max \((\d+) vs\. (\d+)/,
-    // grpc-js counts the 5-byte prefix in this text.
-    (_, size, limit) => `Sent message larger than max (${Number(size) + 5} vs. ${limit})`,
-  ],
-  [/^grpc: failed to decompress/, () => "Failed to decompress message"],
-  [
-    /^grpc: Decompressor is not installed for grpc-encoding (.*)/,
-    (_, name) => `Received message compressed with unsupported encoding ${name}`,
-  ],
-  [
-    /^received more than one/,
-    (path) => `Received a second request message for server streaming method ${path}`,
-  ],
-  [/^received no /, (path) => `Received no request message for server streaming method ${path}`],
-];
-
 /** Status codes that only a server may produce (gRFC A54). */
 const serverOnlyCodes: ReadonlySet<Status> = new Set([
   Status.OK,
@@ -96,18 +34,70 @@ const serverOnlyCodes: ReadonlySet<Status> = new Set([
 ]);
 
 /** Returns the status of a call that the client's transport has failed. */
-export function clientFailure(code: Status, message: string, call: FailedCall): StatusObject {
-  const metadata = new Metadata();
-  if (message === closingText)
-    return { code: Status.UNAVAILABLE, details: channelClosedDetails, metadata };
-  if (call.resolverError && message.startsWith("name resolution failed"))
+export function clientFailure(failure: Failure, call: FailedCall): StatusObject {
+  const kind = failure.reason?.kind;
+  if (kind === "resolver" && call.resolverError)
     return controlPlaneStatus(call.resolverError.code, call.resolverError.details);
-  return { code, details: reword(onClient, message, call), metadata };
+  const code = kind === "closing" ? Status.UNAVAILABLE : failure.code;
+  return { code, details: clientFailureDetails(failure, call), metadata: new Metadata() };
+}
+
+function clientFailureDetails(failure: Failure, call: FailedCall): string {
+  const { reason } = failure;
+  switch (reason?.kind) {
+    case "closing":
+      return channelClosedDetails;
+    case "deadline":
+      return call.deadlineDetails;
+    case "connect":
+      return noConnection(call, `Error: ${reason.cause}`);
+    case "no-endpoints":
+      return noConnection(call, "No addresses resolved");
+    case "lookup":
+      return `Name resolution failed for target ${call.target}`;
+    case "resolver":
+      return reason.cause;
+    case "send-limit":
+      return `Attempted to send message with a size larger than ${reason.max}`;
+    case "decompression":
+      return `Failed to decompress ${call.encoding}-encoded message`;
+    default:
+      return commonDetails(failure);
+  }
 }
 
 /** Returns the details of a call to `path` that the server's transport has failed. */
-export function serverFailureDetails(message: string, path: string): string {
-  return reword(onServer, message, path);
+export function serverFailureDetails(failure: Failure, path: string): string {
+  const { reason } = failure;
+  switch (reason?.kind) {
+    case "deadline":
+      return "Deadline exceeded";
+    case "unknown-method":
+      return `The server does not implement the method ${path}`;
+    case "timeout-header":
+      return invalidTimeoutDetails(reason.quotedValue);
+    case "encoding-header":
+      return `Received message compressed with unsupported encoding ${reason.quotedValue}`;
+    case "send-limit":
+      // grpc-js counts the 5-byte prefix in this text.
+      return `Sent message larger than max (${reason.bytes + 5} vs. ${reason.max})`;
+    case "decompression":
+      return "Failed to decompress message";
+    case "second-request":
+      return `Received a second request message for server streaming method ${path}`;
+    case "no-request":
+      return `Received no request message for server streaming method ${path}`;
+    default:
+      return commonDetails(failure);
+  }
+}
+
+function commonDetails({ reason, message }: Failure): string {
+  if (reason?.kind === "receive-limit")
+    return `Received message larger than max (${reason.bytes} vs ${reason.max})`;
+  if (reason?.kind === "decompression-limit")
+    return `Received message that decompresses to a size larger than ${reason.max}`;
+  return message;
 }
 
 /** Returns the status for an error from a resolver or from call credentials. */
@@ -122,8 +112,8 @@ export function controlPlaneStatus(code: Status, details: string): StatusObject 
   };
 }
 
-export function invalidTimeoutDetails(value: string): string {
-  return `Invalid grpc-timeout value "${value}"`;
+export function invalidTimeoutDetails(quotedValue: string): string {
+  return `Invalid grpc-timeout value ${quotedValue}`;
 }
 
 function noConnection({ policy }: FailedCall, cause: string): string {
@@ -131,16 +121,4 @@ function noConnection({ policy }: FailedCall, cause: string): string {
   const text = `${prefix}${cause}. Resolution note: `;
   // The other policies of grpc-js quote the error of a pick_first child.
   return policy === "pick_first" ? text : `${policy}: ${prefix}${text}`;
-}
-
-function reword<Context>(
-  table: readonly Rewording<Context>[],
-  message: string,
-  context: Context,
-): string {
-  for (const [pattern, textOf] of table) {
-    const match = pattern.exec(message);
-    if (match !== null) return textOf(context, ...match.slice(1));
-  }
-  return message;
 }

@@ -4,7 +4,8 @@
 
 import { Status } from "../../base/status.ts";
 import { nodeZlib } from "../../io/node-modules.ts";
-import { frameHeaderBytes, type ReadFailure, writeFrameHeader } from "./message-reader.ts";
+import type { Failure } from "./failure.ts";
+import { frameHeaderBytes, writeFrameHeader } from "./message-reader.ts";
 import type { Encoding } from "./types.ts";
 
 /** The value of the grpc-accept-encoding header that this library sends. */
@@ -46,7 +47,7 @@ export function decompressMessage(
   start: number,
   end: number,
   limitBytes: number,
-): Buffer | ReadFailure {
+): Buffer | Failure {
   if (encoding === "identity") {
     const message = "grpc: compressed flag set with identity or empty encoding";
     return { code: Status.INTERNAL, message };
@@ -60,9 +61,10 @@ export function decompressMessage(
   } catch (error) {
     if ((error as { code?: string }).code === "ERR_BUFFER_TOO_LARGE") {
       const message = `grpc: received message after decompression larger than max ${limitBytes}`;
-      return { code: Status.RESOURCE_EXHAUSTED, message };
+      const reason = { kind: "decompression-limit", max: limitBytes } as const;
+      return { code: Status.RESOURCE_EXHAUSTED, message, reason };
     }
     const message = `grpc: failed to decompress the received message: ${(error as Error).message}`;
-    return { code: Status.INTERNAL, message };
+    return { code: Status.INTERNAL, message, reason: { kind: "decompression" } };
   }
 }

@@ -4,15 +4,14 @@
 // announced length. Assembly buffers count against a budget that many streams share.
 
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
-import { Status, type StatusCode } from "../../base/status.ts";
+import { Status } from "../../base/status.ts";
+import type { Failure, FailureReason } from "./failure.ts";
 
 export const frameHeaderBytes = 5;
 
-export interface ReadFailure {
+export interface ReadFailure extends Failure {
   /** The length that follows an invalid flag byte. */
   readonly length?: number;
-  readonly code: StatusCode;
-  readonly message: string;
 }
 
 /**
@@ -158,7 +157,11 @@ export class MessageReader {
     }
     if (length > this.#limitBytes) {
       const text = `grpc: received message larger than max (${length} vs. ${this.#limitBytes})`;
-      return this.#fail(Status.RESOURCE_EXHAUSTED, text);
+      return this.#exceedLimit(text, {
+        kind: "receive-limit",
+        bytes: length,
+        max: this.#limitBytes,
+      });
     }
     this.flag = flag;
     this.compressed = (flag & 1) === 1;
@@ -206,8 +209,7 @@ export class MessageReader {
   #growAssembly(capacity: number): boolean {
     const before = this.#assembly?.length ?? 0;
     if (!this.#budget.tryAcquire(capacity - before)) {
-      return this.#fail(
-        Status.RESOURCE_EXHAUSTED,
+      return this.#exceedLimit(
         `grpc: partially received messages exceed the memory limit (${this.#budget.limitBytes} bytes)`,
       );
     }
@@ -229,8 +231,8 @@ export class MessageReader {
     this.#chunkEnd = next?.end ?? 0;
   }
 
-  #fail(code: StatusCode, message: string): false {
-    this.failure = { code, message };
+  #exceedLimit(message: string, reason?: FailureReason): false {
+    this.failure = { code: Status.RESOURCE_EXHAUSTED, message, reason };
     return false;
   }
 }
@@ -255,8 +257,4 @@ export function writeFrameHeader(target: Uint8Array, compressed: boolean, length
   target[2] = length >>> 16;
   target[3] = length >>> 8;
   target[4] = length;
-}
-
-export function tooLongToSendText(length: number, limitBytes: number): string {
-  return `trying to send message larger than max (${length} vs. ${limitBytes})`;
 }

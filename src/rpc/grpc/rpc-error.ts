@@ -7,6 +7,7 @@ import {
   StatusError,
   type StatusErrorOptions,
 } from "../../base/status.ts";
+import { LocalTrailers } from "./failure.ts";
 import { Metadata, type MetadataLike } from "./metadata.ts";
 
 /** A `StatusError` with metadata, which is sent as the call's trailers. */
@@ -28,7 +29,7 @@ export class RpcError extends StatusError {
  * Empty trailers that mark a call that no server started to process. They carry that fact through
  * any listeners, so that the resulting RpcError has `notExecuted` set.
  */
-export class UnsentTrailers extends Metadata {}
+export class UnsentTrailers extends LocalTrailers {}
 
 /** The status message that a peer receives for an unexpected exception. */
 export const unexpectedErrorMessage = "internal error";

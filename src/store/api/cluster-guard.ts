@@ -67,6 +67,6 @@ export class ClusterGuard implements ServerInterceptor {
     if (sinceMs === undefined || clock.now() - sinceMs < electionsToWait * electionTimeoutMs)
       return;
     const { code, message } = EtcdErrors.noLeader;
-    for (const call of this.#streams) call.failCall(code, message);
+    for (const call of this.#streams) call.failCall({ code, message });
   }
 }

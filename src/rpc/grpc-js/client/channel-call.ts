@@ -11,6 +11,7 @@ import type { EventEmitter } from "node:events";
 import type { StatusCode } from "../../../base/status.ts";
 import { hostOf } from "../../../base/text/address.ts";
 import type { InternalListener } from "../../grpc/client/caller-context-listener.ts";
+import { LocalTrailers } from "../../grpc/failure.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import { parseTimeout } from "../../grpc/timeout.ts";
 import type { CallOptions, ClientCallHandle, Encoding } from "../../grpc/types.ts";
@@ -196,8 +197,10 @@ export class ChannelCall implements BytesCall, InternalListener {
       return this.#end({ code: trailers.nonstandardCode ?? code, details, metadata });
     }
     const { target, share } = this.#route;
+    const reason = trailers instanceof LocalTrailers ? trailers.reason : undefined;
+    const failure = { code, message, reason };
     this.#end(
-      clientFailure(code, message, {
+      clientFailure(failure, {
         target,
         policy: share.policy,
         resolverError: share.target.resolverError,
@@ -230,7 +233,7 @@ export class ChannelCall implements BytesCall, InternalListener {
     // grpc-js finds the value anywhere in the text, so "300ms" works.
     const [, count, unit] = /(\d{1,8})\s*([HMSmun])/.exec(String(entry)) ?? [];
     const timeoutMs = parseTimeout(`${count}${unit}`);
-    if (timeoutMs === undefined) throw new Error(invalidTimeoutDetails(String(entry)));
+    if (timeoutMs === undefined) throw new Error(invalidTimeoutDetails(`"${entry}"`));
     this.#hasTimeoutEntry = true;
     return timeoutMs > unlimited ? undefined : timeoutMs;
   }

@@ -3,17 +3,13 @@
 // reached one.
 
 import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
-import { Status, type StatusCode } from "../../../base/status.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
-
-export const cancelledText = "context canceled";
-export const expiredText = "context deadline exceeded";
-export const closingText = "grpc: the client connection is closing";
+import { cancelled, deadlineExceeded, type Failure } from "../failure.ts";
 
 export interface WatchedCall {
   /** Why the call has not reached a server yet, or "" if nothing is holding it back. */
   readonly waitReason: string;
-  abort(code: StatusCode, message: string): void;
+  abort(failure: Failure): void;
 }
 
 export class CallWatch {
@@ -21,7 +17,7 @@ export class CallWatch {
   readonly #signal: AbortSignal | undefined;
   readonly #deadlines: DeadlineWheel;
   readonly #entry: DeadlineEntry | undefined;
-  readonly #onAbort = () => this.#end(Status.CANCELLED, cancelledText);
+  readonly #onAbort = () => this.#end(cancelled);
 
   /**
    * Starts watching. It never ends the call synchronously, because the caller does not have the
@@ -36,10 +32,10 @@ export class CallWatch {
     this.#call = call;
     this.#signal = signal;
     this.#deadlines = deadlines;
-    if (signal?.aborted) queueMicrotask(() => call.abort(Status.CANCELLED, cancelledText));
+    if (signal?.aborted) queueMicrotask(() => call.abort(cancelled));
     else if (signal !== undefined) listenForAbort(signal, this.#onAbort);
     if (deadlineMs === Number.POSITIVE_INFINITY) return;
-    this.#entry = deadlines.add(deadlineMs, () => this.#end(Status.DEADLINE_EXCEEDED, expiredText));
+    this.#entry = deadlines.add(deadlineMs, () => this.#end(deadlineExceeded));
   }
 
   stop(): void {
@@ -47,8 +43,9 @@ export class CallWatch {
     this.#signal?.removeEventListener("abort", this.#onAbort);
   }
 
-  #end(code: StatusCode, text: string): void {
+  #end(failure: Failure): void {
     const { waitReason } = this.#call;
-    this.#call.abort(code, waitReason === "" ? text : `${text}: ${waitReason}`);
+    const message = waitReason === "" ? failure.message : `${failure.message}: ${waitReason}`;
+    this.#call.abort({ ...failure, message });
   }
 }

@@ -9,6 +9,7 @@ import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http
 import { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { withCallerContext } from "../balancer/guarded-balancer.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
+import { channelClosing, failureOf } from "../failure.ts";
 import { Metadata } from "../metadata.ts";
 import { RetryingCall, type RetryingCallDependencies } from "../retry/retrying-call.ts";
 import { textOf } from "../rpc-error.ts";
@@ -20,7 +21,6 @@ import type {
   MethodInfo,
 } from "../types.ts";
 import { deadlineOf } from "./call-options.ts";
-import { closingText } from "./call-watch.ts";
 import {
   bindToCallerContext,
   CallerContextListener,
@@ -28,7 +28,7 @@ import {
 } from "./caller-context-listener.ts";
 import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
-import { type Connections, tooManyPendingText } from "./connections.ts";
+import { type Connections, tooManyPending } from "./connections.ts";
 import { FinishListener } from "./finish-listener.ts";
 import type { ResponseRules } from "./outcome.ts";
 import { RequestHeaders } from "./request-headers.ts";
@@ -153,9 +153,9 @@ export class ChannelCalls implements CallOwner {
    * when the channel closes.
    */
   stopWaiting(): void {
-    for (const call of [...this.#unresolved]) call.abort(Status.CANCELLED, closingText);
-    for (const call of [...this.#awaitingCredentials]) call.finish(Status.CANCELLED, closingText);
-    for (const call of [...this.#retrying]) call.stopRetrying(closingText);
+    for (const call of [...this.#unresolved]) call.abort(channelClosing);
+    for (const call of [...this.#awaitingCredentials]) call.finish(channelClosing);
+    for (const call of [...this.#retrying]) call.stopRetrying(channelClosing);
   }
 
   nowMs(): number {
@@ -252,7 +252,7 @@ export class ChannelCalls implements CallOwner {
       },
     );
     if (this.#unresolved.size >= (this.#options.pendingCallsMax ?? 10_000)) {
-      queueMicrotask(() => call.abort(Status.RESOURCE_EXHAUSTED, tooManyPendingText));
+      queueMicrotask(() => call.abort(tooManyPending));
     } else {
       this.#unresolved.add(call);
       connections.enter(nowMs);
@@ -333,8 +333,7 @@ export class ChannelCalls implements CallOwner {
   async #authorize(call: ClientCall, credentials: CallCredentials): Promise<void> {
     if (this.#awaitingCredentials.size >= (this.#options.pendingCallsMax ?? 10_000)) {
       call.finishLater(
-        Status.RESOURCE_EXHAUSTED,
-        "too many calls are waiting for their credentials",
+        failureOf(Status.RESOURCE_EXHAUSTED, "too many calls are waiting for their credentials"),
       );
       return;
     }
@@ -347,7 +346,7 @@ export class ChannelCalls implements CallOwner {
       this.#connections.place(call);
     } catch (error) {
       const code = error instanceof StatusError ? error.code : Status.UNAUTHENTICATED;
-      call.finish(code, `cannot get the call's credentials: ${textOf(error)}`);
+      call.finish(failureOf(code, `cannot get the call's credentials: ${textOf(error)}`));
     }
   }
 

@@ -11,6 +11,7 @@ import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
 import { readEnvironment } from "../../../io/runtime/environment.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
+import { channelClosing } from "../failure.ts";
 import { withKeepaliveDefaults } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
 import { checkArgument, graceMsOf, grpcOptionRules } from "../option-kinds.ts";
@@ -27,7 +28,6 @@ import type {
 } from "../types.ts";
 import { connectionBackoff } from "./backoff.ts";
 import { deadlineKind, deadlineOf, optionsOf, timeoutKind } from "./call-options.ts";
-import { closingText } from "./call-watch.ts";
 import { ChannelCalls } from "./channel-calls.ts";
 import { type ChannelDependencies, type ChannelOptions, channelRules } from "./channel-options.ts";
 import { Connections } from "./connections.ts";
@@ -212,7 +212,7 @@ export class Channel {
       this.connect();
       const { state } = this;
       if (state === "READY") return;
-      if (state === "SHUTDOWN") throw new RpcError(Status.CANCELLED, closingText);
+      if (state === "SHUTDOWN") throw new RpcError(Status.CANCELLED, channelClosing.message);
       const remainingMs = Math.max(0, deadlineMs - this.#clock.now());
       await this.watchState(state, { timeoutMs: remainingMs, ...(signal && { signal }) });
     }

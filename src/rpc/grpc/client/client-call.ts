@@ -15,8 +15,17 @@ import {
 } from "../../http2/types.ts";
 import { compressedFrame, decompressMessage, parseEncoding } from "../compression.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
-import { frameHeaderBytes, MessageReader, tooLongToSendText } from "../message-reader.ts";
-import { Metadata } from "../metadata.ts";
+import {
+  cancelled,
+  channelClosing,
+  deadlineExceeded,
+  type Failure,
+  failureOf,
+  LocalTrailers,
+  tooLargeToSend,
+} from "../failure.ts";
+import { frameHeaderBytes, MessageReader } from "../message-reader.ts";
+import type { Metadata } from "../metadata.ts";
 import { peerOf } from "../peer.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
 import type {
@@ -27,13 +36,7 @@ import type {
   Peer,
   WriteOptions,
 } from "../types.ts";
-import {
-  CallWatch,
-  cancelledText,
-  closingText,
-  expiredText,
-  type WatchedCall,
-} from "./call-watch.ts";
+import { CallWatch, type WatchedCall } from "./call-watch.ts";
 import { localOutcome, type Outcome, type ResponseRules } from "./outcome.ts";
 import type { Subchannel } from "./subchannel.ts";
 
@@ -137,8 +140,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   /** Starts watching the deadline and the signal, and asks the channel for a session. */
   start(nowMs: number): void {
     const { signal } = this.options;
-    if (signal?.aborted) return this.finishLater(Status.CANCELLED, cancelledText);
-    if (this.deadlineMs <= nowMs) return this.finishLater(Status.DEADLINE_EXCEEDED, expiredText);
+    if (signal?.aborted) return this.finishLater(cancelled);
+    if (this.deadlineMs <= nowMs) return this.finishLater(deadlineExceeded);
     if (signal !== undefined || this.deadlineMs !== Number.POSITIVE_INFINITY) {
       this.#watch = new CallWatch(this, this.deadlineMs, signal, this.#owner.deadlines);
     }
@@ -173,7 +176,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (this.#headerBytes > session.peerHeaderListBytesMax) {
       const sizes = `${this.#headerBytes} vs. ${session.peerHeaderListBytesMax}`;
       const text = `trying to send metadata larger than the server's limit (${sizes})`;
-      this.finishLater(Status.RESOURCE_EXHAUSTED, text);
+      this.finishLater(failureOf(Status.RESOURCE_EXHAUSTED, text));
       return;
     }
     // A server that rotates its connections is healthy, so reset the count. Under load, one call
@@ -219,8 +222,8 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#stream?.sendData(noBytes, 0, 0, true);
   }
 
-  cancel(reason = cancelledText): void {
-    this.abort(Status.CANCELLED, reason);
+  cancel(reason = cancelled.message): void {
+    this.abort(failureOf(Status.CANCELLED, reason));
   }
 
   pause(): void {
@@ -271,16 +274,15 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
       // The metadata probably caused the GOAWAY, so a retry would take down the next connection
       // too.
       const text = `${reason} after sending ${this.#headerBytes} bytes of metadata, which probably exceeds the server's limit`;
-      return this.#onOutcome(localOutcome(Status.RESOURCE_EXHAUSTED, text));
+      return this.#onOutcome(localOutcome(failureOf(Status.RESOURCE_EXHAUSTED, text)));
     }
     if (errorCode === ErrorCode.REFUSED_STREAM && this.#retryTransparently()) return;
-    if (this.#owner.isGraceExpired())
-      return this.#onOutcome(localOutcome(Status.CANCELLED, closingText));
+    if (this.#owner.isGraceExpired()) return this.#onOutcome(localOutcome(channelClosing));
     const reset = { errorCode, reason, isLost: closed, goAwayCode: farewell?.errorCode };
     const outcome = this.#owner.responses.ofReset(reset, this.#responseHeaders ?? []);
     // The server may notice the deadline and cancel the stream before the local timer fires.
     const isLate = outcome.code === Status.CANCELLED && this.#owner.nowMs() >= this.deadlineMs;
-    this.#onOutcome(isLate ? localOutcome(Status.DEADLINE_EXCEEDED, expiredText) : outcome);
+    this.#onOutcome(isLate ? localOutcome(deadlineExceeded) : outcome);
   }
 
   onWritable(): void {
@@ -290,22 +292,22 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   }
 
   /** Ends a call that no server has started to process. */
-  finish(code: StatusCode, message: string): void {
-    this.#finish(code, message, new UnsentTrailers());
+  finish(failure: Failure): void {
+    this.#finish(failure.code, failure.message, new UnsentTrailers(failure.reason));
   }
 
   /**
    * Like `finish`, but deferred to a microtask, because the caller may not have the call's handle
    * yet.
    */
-  finishLater(code: StatusCode, message: string): void {
-    queueMicrotask(() => this.finish(code, message));
+  finishLater(failure: Failure): void {
+    queueMicrotask(() => this.finish(failure));
   }
 
-  abort(code: StatusCode, message: string): void {
-    if (this.#attempts === 0) return this.finish(code, message);
+  abort(failure: Failure): void {
+    if (this.#attempts === 0) return this.finish(failure);
     this.#resetStream(ErrorCode.CANCEL);
-    this.#finish(code, message, new Metadata());
+    this.#finish(failure.code, failure.message, new LocalTrailers(failure.reason));
   }
 
   /** Sends a message, buffers it, or does both. Returns false if the message is dropped. */
@@ -318,10 +320,10 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   ): boolean {
     if (this.#isReleased || this.#halfClosed) return false;
     if (end - start > this.#maxSendBytes) {
-      const text = tooLongToSendText(end - start, this.#maxSendBytes);
+      const failure = tooLargeToSend(end - start, this.#maxSendBytes);
       this.#resetStream(ErrorCode.CANCEL);
       // Defer the failure, so that the listener is not invoked from inside `write`.
-      queueMicrotask(() => this.abort(Status.RESOURCE_EXHAUSTED, text));
+      queueMicrotask(() => this.abort(failure));
       return false;
     }
     this.#halfClosed = isLast;
@@ -379,8 +381,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (reader.failure !== undefined) {
       const headers = this.#responseHeaders ?? [];
       const { responses } = this.#owner;
-      const failure = responses.ofBadMessage(reader.failure, headers, this.#maxReceiveBytes);
-      this.abort(failure.code, failure.message);
+      this.abort(responses.ofBadMessage(reader.failure, headers, this.#maxReceiveBytes));
       return;
     }
     const credit = reader.takeCredit();
@@ -404,13 +405,13 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     const encoding = parseEncoding(name);
     if (encoding === undefined) {
       const text = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(name)}`;
-      return this.abort(Status.INTERNAL, text);
+      return this.abort(failureOf(Status.INTERNAL, text));
     }
     const { message, start, end } = reader;
     const decompressed = decompressMessage(encoding, message, start, end, this.#maxReceiveBytes);
     if (Buffer.isBuffer(decompressed))
       this.#listener.onMessage(decompressed, 0, decompressed.length, true);
-    else this.abort(decompressed.code, decompressed.message);
+    else this.abort(decompressed);
   }
 
   #onOutcome(outcome: Outcome): void {

@@ -10,12 +10,12 @@ import { ProcessKeepAlive } from "../../../io/runtime/process-keep-alive.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Balancer, Balancers } from "../balancer/balancer.ts";
 import { type BalancerChoice, chooseBalancer } from "../balancer/choose-balancer.ts";
+import { channelClosing, type Failure, type FailureReason, failureOf } from "../failure.ts";
 import type { StartResolver } from "../resolver/choose-resolver.ts";
 import type { Resolution, Resolver, ResolverListener } from "../resolver/resolver.ts";
 import { textOf } from "../rpc-error.ts";
 import { endpointText } from "../target.ts";
 import type { ChannelState } from "../types.ts";
-import { closingText } from "./call-watch.ts";
 import type { ClientCall } from "./client-call.ts";
 import { CheckedServiceConfig, type ServiceConfig } from "./service-config.ts";
 import { StateHistory } from "./state-history.ts";
@@ -48,7 +48,14 @@ export interface ConnectionsDependencies {
   readonly startResolver: StartResolver;
 }
 
-export const tooManyPendingText = "too many calls are waiting for a connection";
+export const tooManyPending = failureOf(
+  Status.RESOURCE_EXHAUSTED,
+  "too many calls are waiting for a connection",
+);
+const unknownFailure = failureOf(Status.UNAVAILABLE, "connection error");
+const noEndpoints = failureOf(Status.UNAVAILABLE, "name resolution found no endpoints", {
+  kind: "no-endpoints",
+});
 
 export class Connections {
   /** The resolver's service config, or else the channel's default. */
@@ -81,7 +88,7 @@ export class Connections {
   #listener: ResolverListener | undefined;
   /** True if a connection was requested before the first resolution. */
   #isConnectRequested = false;
-  #failure = "";
+  #failure: Failure | undefined;
   #state: ChannelState = "IDLE";
   readonly #history: StateHistory;
   #activeCalls = 0;
@@ -119,14 +126,14 @@ export class Connections {
   }
 
   /** The best known reason why there is no connection. */
-  get lastError(): string {
-    return this.#subchannels.lastError || this.#failure || "connection error";
+  get #lastFailure(): Failure {
+    return this.#subchannels.lastFailure ?? this.#failure ?? unknownFailure;
   }
 
   /** Why calls are waiting, for use in deadline and cancellation errors. */
   get waitReason(): string {
-    const known = this.#subchannels.lastError || this.#failure;
-    if (known !== "") return known;
+    const known = this.#subchannels.lastFailure ?? this.#failure;
+    if (known !== undefined) return known.message;
     if (!this.isResolved) return "the name has not been resolved yet";
     const connecting = [...this.#subchannels].find(
       (subchannel) => subchannel.state === "CONNECTING",
@@ -166,18 +173,18 @@ export class Connections {
   /** Assigns a session to the call, queues the call until one is ready, or fails it. */
   place(call: ClientCall): void {
     if (this.#state === "SHUTDOWN") {
-      call.finishLater(Status.CANCELLED, closingText);
+      call.finishLater(channelClosing);
       return;
     }
     if (this.#begin(call)) return;
     if (this.#state === "TRANSIENT_FAILURE" && !call.options.waitForReady) {
-      call.finishLater(Status.UNAVAILABLE, this.lastError);
+      call.finishLater(this.#lastFailure);
       // The resolver failed to start. Try again, so that the next call may succeed.
       if (this.#resolver === undefined) this.connect();
       return;
     }
     if (this.#pending.size >= this.#options.maxPendingCalls) {
-      call.finishLater(Status.RESOURCE_EXHAUSTED, tooManyPendingText);
+      call.finishLater(tooManyPending);
       return;
     }
     this.#pending.add(call);
@@ -194,7 +201,7 @@ export class Connections {
     if (this.#state !== "SHUTDOWN") {
       this.#changeState("SHUTDOWN");
       this.#idleTimer?.cancel();
-      for (const call of [...this.#pending]) call.finish(Status.CANCELLED, closingText);
+      for (const call of [...this.#pending]) call.finish(channelClosing);
       this.#stopResolver();
       this.#balancer.stop();
     }
@@ -209,7 +216,7 @@ export class Connections {
 
   statistics() {
     return {
-      resolutionError: this.#failure,
+      resolutionError: this.#failure?.message ?? "",
       subchannels: this.#subchannels.statistics(),
       ...this.#history.statistics(),
     };
@@ -229,14 +236,16 @@ export class Connections {
         throw new TypeError("pick() returned a value that is not a subchannel");
       }
     } catch (error) {
-      call.finishLater(Status.INTERNAL, `the channel's balancer failed: ${textOf(error)}`);
+      call.finishLater(
+        failureOf(Status.INTERNAL, `the channel's balancer failed: ${textOf(error)}`),
+      );
       return true;
     }
     const session = subchannel?.session;
     if (subchannel === undefined || session === undefined) return false;
     if (call.authorization !== undefined && !session.secure) {
       if (!this.#options.allowsPlainCredentials) {
-        call.finishLater(Status.UNAUTHENTICATED, plainCredentialsText);
+        call.finishLater(failureOf(Status.UNAUTHENTICATED, plainCredentialsText));
         return true;
       }
     }
@@ -262,6 +271,9 @@ export class Connections {
       onFailed: (reason) => {
         if (this.#listener === listener) this.#onResolveFailed(reason);
       },
+      onLookupFailed: (reason) => {
+        if (this.#listener === listener) this.#onResolveFailed(reason, { kind: "lookup" });
+      },
     };
     this.#listener = listener;
     try {
@@ -284,8 +296,8 @@ export class Connections {
     invokeCallback(() => resolver?.close());
   }
 
-  #onResolveFailed(reason: string): void {
-    this.#failure = `name resolution failed: ${reason}`;
+  #onResolveFailed(cause: string, reason: FailureReason = { kind: "resolver", cause }): void {
+    this.#failure = failureOf(Status.UNAVAILABLE, `name resolution failed: ${cause}`, reason);
     this.#update();
     this.#options.onResolverUpdate();
   }
@@ -296,13 +308,13 @@ export class Connections {
       this.#onResolveFailed("the resolver did not report an array of endpoints");
       return;
     }
-    this.#failure = endpoints.length === 0 ? "name resolution found no endpoints" : "";
+    this.#failure = endpoints.length === 0 ? noEndpoints : undefined;
     const isActive = this.#isConnectRequested || this.#balancer.state !== "IDLE";
     try {
       this.#useConfig(serviceConfig);
     } catch (error) {
       // The last valid service config stays in effect.
-      this.#failure = textOf(error);
+      this.#failure = failureOf(Status.UNAVAILABLE, textOf(error));
     }
     const removed = this.#subchannels.update(endpoints);
     this.isResolved = true;
@@ -352,7 +364,7 @@ export class Connections {
 
   #currentState(): ChannelState {
     if (this.isResolved) return this.#balancer.state;
-    if (this.#failure !== "") return "TRANSIENT_FAILURE";
+    if (this.#failure !== undefined) return "TRANSIENT_FAILURE";
     return this.#resolver === undefined ? "IDLE" : "CONNECTING";
   }
 
@@ -371,7 +383,7 @@ export class Connections {
     for (const call of [...this.#pending]) {
       if (this.#begin(call)) this.#pending.delete(call);
       else if (state === "TRANSIENT_FAILURE" && !call.options.waitForReady) {
-        call.finish(Status.UNAVAILABLE, this.lastError);
+        call.finish(this.#lastFailure);
       }
     }
   }
@@ -382,7 +394,7 @@ export class Connections {
       if (isInUse(this.#state)) this.hold.release();
     }
     this.#state = state;
-    this.#history.add(state, state === "TRANSIENT_FAILURE" ? this.lastError : "");
+    this.#history.add(state, state === "TRANSIENT_FAILURE" ? this.#lastFailure.message : "");
     this.#options.onStateChange(state);
   }
 

@@ -4,6 +4,7 @@
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { findHeader } from "../../http2/header-rules.ts";
 import { ErrorCode, errorCodeName, type HeaderList, resetByPeer } from "../../http2/types.ts";
+import { type Failure, failureOf, LocalTrailers } from "../failure.ts";
 import type { ReadFailure } from "../message-reader.ts";
 import { Metadata } from "../metadata.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
@@ -43,7 +44,7 @@ export interface ResponseRules {
   metadataOf(headers: HeaderList): Metadata;
   ofTrailers(trailers: HeaderList, headers: HeaderList, source?: Subchannel): Outcome;
   ofMissingTrailers(headers: HeaderList): Outcome;
-  ofBadMessage(failure: ReadFailure, headers: HeaderList, limitBytes: number): ReadFailure;
+  ofBadMessage(failure: ReadFailure, headers: HeaderList, limitBytes: number): Failure;
   ofReset(reset: StreamReset, headers: HeaderList): Outcome;
 }
 
@@ -53,14 +54,14 @@ export const standardResponseRules: ResponseRules = {
   metadataOf: (headers) => Metadata.fromHeaders(headers),
   ofTrailers: outcomeOfTrailers,
   ofMissingTrailers: () =>
-    localOutcome(Status.INTERNAL, "server closed the stream without sending trailers"),
+    localOutcome(failureOf(Status.INTERNAL, "server closed the stream without sending trailers")),
   ofBadMessage: (failure) => failure,
   ofReset: outcomeOfReset,
 };
 
 /** Returns an outcome that the client decided itself, without trailers from a server. */
-export function localOutcome(code: StatusCode, message: string): Outcome {
-  return { code, message, trailers: new Metadata() };
+export function localOutcome({ code, message, reason }: Failure): Outcome {
+  return { code, message, trailers: new LocalTrailers(reason) };
 }
 
 /**

@@ -7,13 +7,13 @@ import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { inRootContext } from "../../../base/async/call-context.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import type { ClientHandler, ClientHttp2Session } from "../../http2/types.ts";
-import { ErrorCode } from "../../http2/types.ts";
+import { type ClientHandler, type ClientHttp2Session, ErrorCode } from "../../http2/types.ts";
 import {
   type ConnectionRecord,
   type ConnectionStatistics,
   connectionStatistics,
 } from "../connection-statistics.ts";
+import { type Failure, failureOf } from "../failure.ts";
 import { Keepalive, type KeepaliveOptions } from "../keepalive.ts";
 import { textOf } from "../rpc-error.ts";
 import { type Endpoint, endpointText } from "../target.ts";
@@ -83,7 +83,8 @@ export class Subchannel {
   #quickLosses = 0;
   #isFailing = false;
   #backoffTimer: Timer | undefined;
-  #lastError = "";
+  /** @internal Why the last connection attempt failed, if it did. */
+  lastFailure: Failure | undefined;
 
   /** @internal */
   constructor(
@@ -134,7 +135,7 @@ export class Subchannel {
 
   /** Why the last connection attempt failed, or "" if it succeeded. */
   get lastError(): string {
-    return this.#lastError;
+    return this.lastFailure?.message ?? "";
   }
 
   get connections(): ConnectionStatistics[] {
@@ -270,7 +271,7 @@ export class Subchannel {
     this.#connectedMs = this.#dependencies.clock.now();
     this.#failures = 0;
     this.#isFailing = false;
-    this.#lastError = "";
+    this.lastFailure = undefined;
     this.#session = session;
     // Keepalive continues while the connection drains, so that its remaining calls fail if the
     // server disappears.
@@ -293,7 +294,8 @@ export class Subchannel {
 
   #onFailed(reason: string): void {
     this.#isFailing = true;
-    this.#lastError = `connection error: cannot connect to ${endpointText(this.endpoint)}: ${reason}`;
+    const text = `connection error: cannot connect to ${endpointText(this.endpoint)}: ${reason}`;
+    this.lastFailure = failureOf(Status.UNAVAILABLE, text, { kind: "connect", cause: reason });
     const { random } = this.#dependencies;
     const delayMs = backoffDelayMs(this.#options.backoff, this.#failures++, random);
     const onBackoffEnd = (): void => {
@@ -321,6 +323,6 @@ export class Subchannel {
   #enter(state: ChannelState): void {
     if (state === this.#state) return;
     this.#state = state;
-    this.history.add(state, state === "TRANSIENT_FAILURE" ? this.#lastError : "");
+    this.history.add(state, state === "TRANSIENT_FAILURE" ? this.lastError : "");
   }
 }

@@ -2,7 +2,9 @@
 // list keeps its subchannel and connection. A removed subchannel accepts no new calls but finishes
 // those in flight.
 
+import { Status } from "../../../base/status.ts";
 import type { ConnectionStatistics } from "../connection-statistics.ts";
+import { type Failure, failureOf } from "../failure.ts";
 import type { ResolvedEndpoint } from "../resolver/resolver.ts";
 import { textOf } from "../rpc-error.ts";
 import { type Endpoint, endpointText, parseTargets, withAuthority } from "../target.ts";
@@ -41,7 +43,7 @@ export class Subchannels {
   #byAddress: ReadonlyMap<string, Subchannel> = new Map();
   /** Subchannels that were removed from the list but still have calls in flight. */
   readonly #retired = new Set<Subchannel>();
-  #addressError = "";
+  #addressFailure: Failure | undefined;
   #lastId = 0;
 
   constructor(
@@ -59,10 +61,9 @@ export class Subchannels {
     return this.#byAddress.values();
   }
 
-  /** A subchannel's connection error, or else the error for an invalid address, or else "". */
-  get lastError(): string {
-    const errors = [...this].map((subchannel) => subchannel.lastError);
-    return errors.findLast((text) => text !== "") ?? this.#addressError;
+  /** A subchannel's connection error, or else the error for an invalid address. */
+  get lastFailure(): Failure | undefined {
+    return [...this].findLast((one) => one.lastFailure)?.lastFailure ?? this.#addressFailure;
   }
 
   /**
@@ -70,7 +71,7 @@ export class Subchannels {
    */
   update(endpoints: readonly ResolvedEndpoint[]): Subchannel[] {
     const next = new Map<string, Subchannel>();
-    this.#addressError = "";
+    this.#addressFailure = undefined;
     for (const endpoint of endpoints.slice(0, maxEndpoints)) this.#add(endpoint, next);
     const removed = [...this.#byAddress].filter(([address]) => !next.has(address));
     this.#byAddress = next;
@@ -122,7 +123,7 @@ export class Subchannels {
       subchannel ??= this.#open(address, authority);
     } catch (error) {
       // One invalid entry in a service registry must not make the other endpoints unusable.
-      this.#addressError = textOf(error);
+      this.#addressFailure = failureOf(Status.UNAVAILABLE, textOf(error));
       return;
     }
     subchannel.traits = { weight: weight > 0 && weight < 1e9 ? weight : 1, attributes };

@@ -5,6 +5,7 @@
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
+import { cancelled, type Failure, failureOf } from "../failure.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
 import type {
   CallOptions,
@@ -14,7 +15,7 @@ import type {
   WriteOptions,
 } from "../types.ts";
 import { withDeadline } from "./call-options.ts";
-import { CallWatch, cancelledText, type WatchedCall } from "./call-watch.ts";
+import { CallWatch, type WatchedCall } from "./call-watch.ts";
 import type { ClientCall } from "./client-call.ts";
 
 export interface UnresolvedCallDependencies {
@@ -114,9 +115,9 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
     this.#call?.halfClose();
   }
 
-  cancel(reason = cancelledText): void {
+  cancel(reason = cancelled.message): void {
     if (this.#call !== undefined) this.#call.cancel(reason);
-    else this.abort(Status.CANCELLED, reason);
+    else this.abort(failureOf(Status.CANCELLED, reason));
   }
 
   pause(): void {
@@ -130,12 +131,12 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
   }
 
   /** Ends the call, unless the real call has already started. */
-  abort(code: StatusCode, message: string): void {
+  abort({ code, message, reason }: Failure): void {
     if (this.#ended || this.#call !== undefined) return;
     this.#ended = true;
     this.#written = [];
     this.#watch.stop();
     this.#dependencies.onAborted(code);
-    this.#listener.onEnd(code, message, new UnsentTrailers());
+    this.#listener.onEnd(code, message, new UnsentTrailers(reason));
   }
 }

@@ -102,7 +102,9 @@ export class DnsResolver implements Resolver {
       return;
     }
     this.#resolveAt(clock.now() + backoffDelayMs(connectionBackoff, this.#failures++, random));
-    this.#listener.onFailed(`cannot look up the name ${host}: ${reason}`);
+    const text = `cannot look up the name ${host}: ${reason}`;
+    if (this.#listener.onLookupFailed) this.#listener.onLookupFailed(text);
+    else this.#listener.onFailed(text);
   }
 
   #report(addresses: readonly string[]): void {

@@ -45,6 +45,8 @@ export interface ResolverListener {
    * with `reason` unless they wait for ready.
    */
   onFailed(reason: string): void;
+  /** @internal If present, the DNS resolver calls it instead of `onFailed`. */
+  onLookupFailed?(reason: string): void;
 }
 
 export interface Resolver {

@@ -9,11 +9,12 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { Retries } from "../../retry/retries.ts";
 import type { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { withDeadline } from "../client/call-options.ts";
-import { CallWatch, cancelledText, type WatchedCall } from "../client/call-watch.ts";
+import { CallWatch, type WatchedCall } from "../client/call-watch.ts";
 import type { ClientCall } from "../client/client-call.ts";
 import { localOutcome, type Outcome } from "../client/outcome.ts";
 import type { AttemptPolicy } from "../client/service-config.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
+import { cancelled, type Failure, failureOf } from "../failure.ts";
 import { Metadata } from "../metadata.ts";
 import type {
   CallOptions,
@@ -128,21 +129,21 @@ export class RetryingCall implements ClientCallHandle, AttemptOwner, WatchedCall
     for (const attempt of [...this.#live]) attempt.call.halfClose();
   }
 
-  cancel(reason = cancelledText): void {
-    this.abort(Status.CANCELLED, reason);
+  cancel(reason = cancelled.message): void {
+    this.abort(failureOf(Status.CANCELLED, reason));
   }
 
-  abort(code: StatusCode, message: string): void {
-    this.#finish(localOutcome(code, message));
+  abort(failure: Failure): void {
+    this.#finish(localOutcome(failure));
   }
 
   /**
    * Prevents further attempts. Attempts in flight may still finish, and if there are none, the call
-   * is cancelled.
+   * ends with `failure`.
    */
-  stopRetrying(reason: string): void {
+  stopRetrying(failure: Failure): void {
     this.#retries.stop();
-    if (this.#live.size === 0) this.cancel(reason);
+    if (this.#live.size === 0) this.abort(failure);
   }
 
   pause(): void {

@@ -5,6 +5,7 @@
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { parseEncoding } from "../compression.ts";
+import type { Failure, FailureReason } from "../failure.ts";
 import { isGrpcContentType } from "../status-text.ts";
 import { parseTimeout } from "../timeout.ts";
 import type {
@@ -41,11 +42,9 @@ export interface RegisteredMethod extends MethodInfo {
 }
 
 /** The reason why a request is rejected before a call is created. */
-export interface HeadFailure {
+export interface HeadFailure extends Failure {
   /** The HTTP status of the response. It is 200 if only the gRPC status reports the failure. */
   readonly httpStatus: number;
-  readonly code: StatusCode;
-  readonly message: string;
 }
 
 export interface CallHead {
@@ -173,12 +172,18 @@ export class MethodTable {
       this.#acceptsAnyCodec ? "application/grpc" : contentType,
     );
     if (failure === undefined && timeoutMs === undefined) {
-      failure = grpcFailure(Status.INTERNAL, `malformed grpc-timeout: ${JSON.stringify(timeout)}`);
+      const quotedValue = JSON.stringify(timeout);
+      const text = `malformed grpc-timeout: ${quotedValue}`;
+      failure = grpcFailure(Status.INTERNAL, text, { kind: "timeout-header", quotedValue });
     }
-    if (failure === undefined && method === undefined) failure = this.#unknown(path);
+    if (failure === undefined && method === undefined)
+      failure = grpcFailure(Status.UNIMPLEMENTED, this.#unknownText(path), {
+        kind: "unknown-method",
+      });
     if (failure === undefined && encoding === undefined) {
-      const text = `grpc: Decompressor is not installed for grpc-encoding ${JSON.stringify(encodingName)}`;
-      failure = grpcFailure(Status.UNIMPLEMENTED, text);
+      const quotedValue = JSON.stringify(encodingName);
+      const text = `grpc: Decompressor is not installed for grpc-encoding ${quotedValue}`;
+      failure = grpcFailure(Status.UNIMPLEMENTED, text, { kind: "encoding-header", quotedValue });
     }
     return {
       headers,
@@ -203,15 +208,12 @@ export class MethodTable {
     return calls;
   }
 
-  #unknown(path: string): HeadFailure {
+  #unknownText(path: string): string {
     const parts = splitPath(path);
-    if (parts === undefined) {
-      return grpcFailure(Status.UNIMPLEMENTED, `malformed method name: ${JSON.stringify(path)}`);
-    }
-    const text = this.services.has(parts.service)
+    if (parts === undefined) return `malformed method name: ${JSON.stringify(path)}`;
+    return this.services.has(parts.service)
       ? `unknown method ${parts.method} for service ${parts.service}`
       : `unknown service ${parts.service}`;
-    return grpcFailure(Status.UNIMPLEMENTED, text);
   }
 }
 
@@ -221,8 +223,8 @@ function splitPath(path: string): { service: string; method: string } | undefine
   return { service: path.slice(1, slash), method: path.slice(slash + 1) };
 }
 
-function grpcFailure(code: StatusCode, message: string): HeadFailure {
-  return { httpStatus: 200, code, message };
+function grpcFailure(code: StatusCode, message: string, reason: FailureReason): HeadFailure {
+  return { httpStatus: 200, code, message, reason };
 }
 
 function checkTransport(httpMethod: string, contentType: string): HeadFailure | undefined {

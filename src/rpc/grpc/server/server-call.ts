@@ -18,6 +18,7 @@ import {
   parseEncoding,
 } from "../compression.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
+import { deadlineExceeded, type Failure, failureOf } from "../failure.ts";
 import { causeTrailer } from "../failure-cause.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import { peerOf } from "../peer.ts";
@@ -53,7 +54,7 @@ export interface ServerCore {
   /** Called with handler exceptions other than StatusError. */
   readonly onHandlerError: (error: unknown, method: MethodInfo) => void;
   readonly causeOfFailure: ((message: string) => string | undefined) | undefined;
-  readonly rewordFailure: ((message: string, path: string) => string) | undefined;
+  readonly rewordFailure: ((failure: Failure, path: string) => string) | undefined;
   /** If true, calls do not get their own async context. */
   readonly sharesContext: boolean;
 }
@@ -218,7 +219,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const limitBytes = this.#limitFor(list);
     if (bytes <= limitBytes || !this.isOpen) return this.stream.sendHeaders(list, false);
     this.headersSent = false;
-    this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchMetadataText(bytes, limitBytes));
+    this.failCall(failureOf(Status.RESOURCE_EXHAUSTED, tooMuchMetadataText(bytes, limitBytes)));
   }
 
   protected countSent(messages: number, bytes: number): void {
@@ -312,7 +313,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       this.core.maxReceiveMessageBytes,
     );
     if (Buffer.isBuffer(decompressed)) return decompressed;
-    this.failCall(decompressed.code, decompressed.message);
+    this.failCall(decompressed);
     return undefined;
   }
 
@@ -326,15 +327,19 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const account = session.account as CallAccount;
     const refusal = account.enter();
     if (refusal === undefined) this.account = account;
-    else this.failCall(Status.RESOURCE_EXHAUSTED, refusal);
+    else this.failCall(failureOf(Status.RESOURCE_EXHAUSTED, refusal));
     return refusal === undefined;
   }
 
   /** Fails the call on the server's initiative. The handler sees this as a cancellation. */
-  failCall(code: StatusCode, message: string, trailers?: Metadata): void {
+  failCall(failure: Failure, trailers?: Metadata): void {
     if (!this.isOpen) return;
-    const text = this.core.rewordFailure?.(message, this.method.path) ?? message;
-    this.sendStatus(code, text, trailers);
+    const { code, message } = failure;
+    this.sendStatus(
+      code,
+      this.core.rewordFailure?.(failure, this.method.path) ?? message,
+      trailers,
+    );
     this.#cancel(code, message);
   }
 
@@ -366,7 +371,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     } catch (error) {
       // Fail only this call, so that the other calls on the connection continue.
       this.failUnexpected(error);
-      this.failCall(Status.INTERNAL, unexpectedErrorMessage);
+      this.failCall(failureOf(Status.INTERNAL, unexpectedErrorMessage));
     } finally {
       // Since Node 24, an AsyncResource does not retain stores entered in its scope, so capture the
       // context again.
@@ -381,7 +386,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     // reported.
     const isAborted = this.cancelled && error instanceof Error && error.name === "AbortError";
     if (status.unexpected && !isAborted) this.failUnexpected(error);
-    this.failCall(status.code, status.message, status.metadata);
+    this.failCall(status, status.metadata);
   }
 
   /**
@@ -404,7 +409,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   }
 
   #onDeadline(): void {
-    this.failCall(Status.DEADLINE_EXCEEDED, "context deadline exceeded");
+    this.failCall(deadlineExceeded);
   }
 
   /**
@@ -419,7 +424,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const bytes = Math.min(length, budget.limitBytes);
     if (!budget.tryAcquire(bytes)) {
       const text = `grpc: unfinished requests exceed the memory limit (${budget.limitBytes} bytes)`;
-      return this.failCall(Status.RESOURCE_EXHAUSTED, text);
+      return this.failCall(failureOf(Status.RESOURCE_EXHAUSTED, text));
     }
     this.#waitingBytes = bytes;
   }

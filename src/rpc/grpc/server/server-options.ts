@@ -5,6 +5,7 @@ import type { Network, NetworkListenOptions } from "../../../io/net/network.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { ListenOptions } from "../../http2/listener.ts";
 import { http2OptionRules, streamLimit } from "../../http2/options.ts";
+import type { Failure } from "../failure.ts";
 import { keepaliveRules, type PingPolicy } from "../keepalive.ts";
 import { byteLimitKind, grpcJsAdvice, grpcOptionRules, tlsAdvice } from "../option-kinds.ts";
 import type { CallAdmission, MethodInfo, ServerInterceptor } from "../types.ts";
@@ -55,7 +56,7 @@ export interface GrpcServerDependencies {
   /** @internal */
   readonly network?: Network;
   /** @internal Rewords the status of a call that the server itself refuses or fails. */
-  readonly rewordFailure?: (message: string, path: string) => string;
+  readonly rewordFailure?: (failure: Failure, path: string) => string;
   /** @internal Accepts every content subtype, such as "application/grpc+json". */
   readonly acceptsAnyCodec?: boolean;
   /** The source of randomness for the jitter of `maxConnectionAgeMs`. */

@@ -3,9 +3,9 @@
 // so the client can send at most one receive window ahead.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { HeaderList, Http2Stream } from "../../http2/types.ts";
-import { ErrorCode } from "../../http2/types.ts";
-import { MessageReader, tooLongToSendText, writeFrameHeader } from "../message-reader.ts";
+import { ErrorCode, type HeaderList, type Http2Stream } from "../../http2/types.ts";
+import { failureOf, tooLargeToSend } from "../failure.ts";
+import { MessageReader, writeFrameHeader } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import type { RawStreamCall, RawStreamHandler, RawStreamOpener } from "../types.ts";
 import type { CallHead, RegisteredMethod } from "./method-table.ts";
@@ -200,19 +200,20 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       this.#single = Buffer.from(message.subarray(start, end));
       if (!this.#inputEnded) this.beginWaiting(this.#single);
     } else {
-      this.failCall(Status.UNIMPLEMENTED, "received more than one request message");
+      const text = "received more than one request message";
+      this.failCall(failureOf(Status.UNIMPLEMENTED, text, { kind: "second-request" }));
     }
   }
 
   #afterRead(): void {
     const reader = this.#reader;
     if (reader.failure !== undefined) {
-      this.failCall(reader.failure.code, reader.failure.message);
+      this.failCall(reader.failure);
       return;
     }
     if (!this.#inputEnded || this.#paused || this.#halfCloseDelivered) return;
     if (reader.isMidMessage) {
-      this.failCall(Status.INTERNAL, "unexpected EOF in a request message");
+      this.failCall(failureOf(Status.INTERNAL, "unexpected EOF in a request message"));
       return;
     }
     this.#halfCloseDelivered = true;
@@ -224,7 +225,8 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     const message = this.#single;
     this.#single = undefined;
     if (message === undefined) {
-      this.failCall(Status.UNIMPLEMENTED, "received no request message");
+      const text = "received no request message";
+      this.failCall(failureOf(Status.UNIMPLEMENTED, text, { kind: "no-request" }));
       return;
     }
     this.endWaiting();
@@ -235,7 +237,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   #checkLength(length: number): boolean {
     const limit = this.core.maxSendMessageBytes;
     if (length <= limit) return true;
-    this.failCall(Status.RESOURCE_EXHAUSTED, tooLongToSendText(length, limit));
+    this.failCall(tooLargeToSend(length, limit));
     return false;
   }
 

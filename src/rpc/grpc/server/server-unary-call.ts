@@ -3,7 +3,8 @@
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
-import { MessageReader, readLength, tooLongToSendText } from "../message-reader.ts";
+import { failureOf, tooLargeToSend } from "../failure.ts";
+import { MessageReader, readLength } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import { statusOfError } from "../rpc-error.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../types.ts";
@@ -41,11 +42,9 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 
   reply(source: Uint8Array, start: number, end: number): void {
     if (end - start > this.core.maxSendMessageBytes) {
-      const text = tooLongToSendText(end - start, this.core.maxSendMessageBytes);
-      this.fail(
-        Status.RESOURCE_EXHAUSTED,
-        this.core.rewordFailure?.(text, this.method.path) ?? text,
-      );
+      const failure = tooLargeToSend(end - start, this.core.maxSendMessageBytes);
+      const text = this.core.rewordFailure?.(failure, this.method.path) ?? failure.message;
+      this.fail(failure.code, text);
       return;
     }
     const isPlain = this.isPlainReply;
@@ -86,7 +85,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
   beginReply(length: number): boolean {
     const limit = this.core.maxSendMessageBytes;
     if (length > limit) {
-      this.fail(Status.RESOURCE_EXHAUSTED, tooLongToSendText(length, limit));
+      this.fail(Status.RESOURCE_EXHAUSTED, tooLargeToSend(length, limit).message);
     } else if (this.stream.session.overLimit) {
       this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText);
     }
@@ -152,7 +151,8 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     reader.push(source, start, end);
     while (reader.next()) {
       if (this.#message !== undefined) {
-        this.failCall(Status.UNIMPLEMENTED, "received more than one message for a unary call");
+        const text = "received more than one message for a unary call";
+        this.failCall(failureOf(Status.UNIMPLEMENTED, text, { kind: "second-request" }));
         return;
       }
       this.#message = this.#takeMessage(reader);
@@ -160,7 +160,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       if (!this.isOpen) return;
     }
     if (reader.failure !== undefined) {
-      this.failCall(reader.failure.code, reader.failure.message);
+      this.failCall(reader.failure);
       return;
     }
     if (!endStream) {
@@ -169,9 +169,11 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       this.stream.consume(reader.takeCredit());
       return;
     }
-    if (reader.isMidMessage) this.failCall(Status.INTERNAL, "unexpected EOF in a request message");
+    if (reader.isMidMessage)
+      this.failCall(failureOf(Status.INTERNAL, "unexpected EOF in a request message"));
     else if (this.#message === undefined) {
-      this.failCall(Status.UNIMPLEMENTED, "received no message for a unary call");
+      const text = "received no message for a unary call";
+      this.failCall(failureOf(Status.UNIMPLEMENTED, text, { kind: "no-request" }));
     } else {
       const message = this.#message;
       this.#message = undefined;
@@ -197,12 +199,13 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     // Check the output limit again here, because all requests from one socket read are admitted
     // before the first is answered.
     if (this.stream.session.overLimit) {
-      this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText);
+      this.failCall(failureOf(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText));
       return;
     }
     if (this.account !== undefined) {
       const refusal = this.account.receive(end - start);
-      if (refusal !== undefined) return this.failCall(Status.RESOURCE_EXHAUSTED, refusal);
+      if (refusal !== undefined)
+        return this.failCall(failureOf(Status.RESOURCE_EXHAUSTED, refusal));
       this.countedBytes = end - start;
     }
     if (this.core.slow !== undefined) this.startedMs = this.core.slow.now();

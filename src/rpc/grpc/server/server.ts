@@ -446,7 +446,7 @@ const refuseHttp: HttpHandler = (_request, reply) => {
 function refuse(stream: Http2Stream, head: CallHead, core: ServerCore): StreamReceiver {
   const failure = head.failure as NonNullable<CallHead["failure"]>;
   const { httpStatus, code } = failure;
-  const message = core.rewordFailure?.(failure.message, head.path) ?? failure.message;
+  const message = core.rewordFailure?.(failure, head.path) ?? failure.message;
   const before = [":status", String(httpStatus), "content-type", "application/grpc"];
   const more = code === Status.UNIMPLEMENTED ? ["grpc-accept-encoding", acceptEncoding] : [];
   const limitBytes = stream.session.peerHeaderListBytesMax;

@@ -52,7 +52,7 @@ export class AuthGuard implements ServerInterceptor {
     const open: RawStreamOpener = (call) => {
       this.#check(rule, call, noBytes, 0, 0);
       if (rule !== "handler" && call instanceof ServerCallBase) {
-        const end = ({ code, message }: EtcdError) => call.failCall(code, message);
+        const end = (error: EtcdError) => call.failCall(error);
         call.observe({ onEnd: this.#callers.monitor(call, rule !== "user", end) });
       }
       return opener(call);
