@@ -2,11 +2,11 @@
 // with the pod's service account. Four requests do not justify the official client's dependencies.
 
 import { readFile } from "node:fs/promises";
-import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { type HttpReply, httpExchange } from "../../io/net/http-exchange.ts";
 
 /** The ConfigMap that outlives the volumes and names the StatefulSet's only cluster. */
 export interface ClusterRecord {
@@ -46,6 +46,7 @@ interface ApiObject {
 
 /** A ConfigMap holds at most 1 MiB. */
 const maxReplyBytes = 2 * 1024 * 1024;
+const tooLargeText = `the reply exceeds ${maxReplyBytes} bytes`;
 
 export class KubernetesApi implements ControlPlane {
   readonly #options: KubernetesApiOptions;
@@ -110,12 +111,9 @@ export class KubernetesApi implements ControlPlane {
         ...(patch && { "content-type": "application/merge-patch+json" }),
       };
       const method = patch ? "PATCH" : "GET";
-      const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        request({ host, port, path, method, headers, ca, signal }, resolve)
-          .on("error", reject)
-          .end(patch && JSON.stringify(patch));
-      });
-      return await parseReply(response);
+      const opened = request({ host, port, path, method, headers, ca, signal });
+      const body = patch && JSON.stringify(patch);
+      return parseReply(await httpExchange(opened, { body, maxReplyBytes, tooLargeText }));
     } catch (error) {
       const cause = signal.aborted ? `no reply from ${host} in ${timeoutMs} ms` : errorText(error);
       const text = `Cannot ${patch ? "update" : "read"} ${resource} in the Kubernetes API: ${cause}`;
@@ -126,17 +124,10 @@ export class KubernetesApi implements ControlPlane {
 
 class NotFoundError extends Error {}
 
-async function parseReply(response: IncomingMessage): Promise<ApiObject> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxReplyBytes) throw new Error(`the reply exceeds ${maxReplyBytes} bytes`);
-    chunks.push(chunk);
-  }
-  const text = Buffer.concat(chunks).toString();
-  if (response.statusCode === 200) return JSON.parse(text) as ApiObject;
+function parseReply({ status, body }: HttpReply): ApiObject {
+  const text = body.toString();
+  if (status === 200) return JSON.parse(text) as ApiObject;
   const message = text.startsWith("{") ? (JSON.parse(text) as ApiObject).message : undefined;
-  const cause = `status ${response.statusCode}: ${message ?? text.slice(0, 200).trim()}`;
-  throw response.statusCode === 404 ? new NotFoundError(cause) : new Error(cause);
+  const cause = `status ${status}: ${message ?? text.slice(0, 200).trim()}`;
+  throw status === 404 ? new NotFoundError(cause) : new Error(cause);
 }

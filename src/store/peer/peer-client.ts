@@ -4,6 +4,7 @@
 
 import { FieldReader } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import type { HttpReply } from "../../io/net/http-exchange.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import { LeaseInternalRequest } from "../../wire/generated/lease.ts";
 import {
@@ -13,7 +14,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { parseMembers } from "../../wire/member-json.ts";
 import type { PeerDialer } from "./peer-dialer.ts";
-import { type PeerReply, requestPeer } from "./peer-request.ts";
+import { requestPeer } from "./peer-request.ts";
 
 /** The cluster as another member reports it. */
 export interface RemoteCluster {
@@ -188,7 +189,7 @@ export class HttpPeerClient implements PeerClient {
     };
   }
 
-  async #get(url: string, path: string, timeoutMs: number): Promise<PeerReply> {
+  async #get(url: string, path: string, timeoutMs: number): Promise<HttpReply> {
     const reply = await requestPeer(this.#dialer, url, { method: "GET", path, timeoutMs });
     if (reply.status !== 200) throw unexpectedReply(reply, path);
     return reply;
@@ -252,7 +253,7 @@ function readLeaseTimes(body: Buffer): RemoteLeaseTimes & { readonly leaseId: bi
   return { leaseId, ttl, grantedTtl, keys };
 }
 
-function unexpectedReply(reply: PeerReply, context: string): StatusError {
+function unexpectedReply(reply: HttpReply, context: string): StatusError {
   const excerpt = reply.body.toString("utf8", 0, 200).trim();
   return new StatusError(Status.UNAVAILABLE, `${context}: status ${reply.status} (${excerpt})`);
 }

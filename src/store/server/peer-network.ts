@@ -7,6 +7,7 @@ import { Random } from "../../base/random.ts";
 import { serverVersion } from "../../base/versions.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
+import type { HttpReply } from "../../io/net/http-exchange.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PeerEndpoints, type PeerEndpointsSource } from "../api/http/peer-endpoints.ts";
 import { FileReloader } from "../config/file-reloader.ts";
@@ -27,7 +28,7 @@ import {
   PeerTransport,
 } from "../peer/index.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
-import { type PeerReply, requestPeer } from "../peer/peer-request.ts";
+import { requestPeer } from "../peer/peer-request.ts";
 import { bindTarget } from "./bind-target.ts";
 import { kindOfPeerPath, type MemberGate } from "./member-gate.ts";
 
@@ -153,7 +154,7 @@ export class PeerNetwork {
   }
 
   /** Sends a GET request to a peer URL. Rejects if there is no reply in time. */
-  get(url: string, path: string, timeoutMs: number): Promise<PeerReply> {
+  get(url: string, path: string, timeoutMs: number): Promise<HttpReply> {
     return requestPeer(this.#dialer, url, { method: "GET", path, timeoutMs });
   }
 
