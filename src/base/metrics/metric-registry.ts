@@ -79,43 +79,43 @@ export class MetricRegistry {
   }
 }
 
-function exposeFamily(family: Family): string {
-  const lines: string[] = [];
-  if (family.type === "histogram") {
-    for (const [labels, histogram] of family.read()) {
-      exposeHistogram(family.name, labels, histogram, lines);
-    }
-  } else if (family.type === "summary") {
-    const { quantiles, sum, count } = family.read();
-    for (const [share, value] of quantiles) {
-      lines.push(`${family.name}{quantile="${share}"} ${formatNumber(value)}`);
-    }
-    lines.push(`${family.name}_sum ${formatNumber(sum)}`, `${family.name}_count ${count}`);
-  } else {
-    for (const [labels, value] of family.read()) {
-      lines.push(`${family.name}${formatLabels(labels)} ${formatNumber(value)}`);
-    }
-  }
-  if (lines.length === 0) return "";
-  const head = `# HELP ${family.name} ${family.help}\n# TYPE ${family.name} ${family.type}\n`;
-  return `${head}${lines.join("\n")}\n`;
+/** Returns the comment lines that precede a family's samples. */
+export function formatHead(name: string, help: string, type: Family["type"]): string {
+  return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
 }
 
-function exposeHistogram(
-  name: string,
-  labels: Labels,
-  histogram: Histogram,
-  lines: string[],
-): void {
+export function formatSample(name: string, labels: Labels, value: number): string {
+  return `${name}${formatLabels(labels)} ${formatNumber(value)}\n`;
+}
+
+function exposeFamily({ name, help, type, read }: Family): string {
+  let text = "";
+  if (type === "histogram") {
+    for (const [labels, histogram] of read()) text += formatHistogram(name, labels, histogram);
+  } else if (type === "summary") {
+    const summary = read();
+    for (const [share, value] of summary.quantiles)
+      text += formatSample(name, { quantile: String(share) }, value);
+    text += formatTotals(name, noLabels, summary);
+  } else {
+    for (const [labels, value] of read()) text += formatSample(name, labels, value);
+  }
+  return text === "" ? "" : formatHead(name, help, type) + text;
+}
+
+function formatHistogram(name: string, labels: Labels, histogram: Histogram): string {
+  let text = "";
   let below = 0;
   for (const [bucket, bound] of histogram.bounds.entries()) {
     below += histogram.counts[bucket]!;
-    const le = formatLabels({ ...labels, le: formatNumber(bound) });
-    lines.push(`${name}_bucket${le} ${formatNumber(below)}`);
+    text += formatSample(`${name}_bucket`, { ...labels, le: formatNumber(bound) }, below);
   }
-  lines.push(`${name}_bucket${formatLabels({ ...labels, le: "+Inf" })} ${histogram.count}`);
-  lines.push(`${name}_sum${formatLabels(labels)} ${formatNumber(histogram.sum)}`);
-  lines.push(`${name}_count${formatLabels(labels)} ${histogram.count}`);
+  text += formatSample(`${name}_bucket`, { ...labels, le: "+Inf" }, histogram.count);
+  return text + formatTotals(name, labels, histogram);
+}
+
+function formatTotals(name: string, labels: Labels, { sum, count }: Histogram | Summary): string {
+  return formatSample(`${name}_sum`, labels, sum) + formatSample(`${name}_count`, labels, count);
 }
 
 function formatLabels(labels: Labels): string {

@@ -1,7 +1,7 @@
 // Formats the scheduler's state as Prometheus metrics. Every value is computed from one read of the
 // store, so all Transfers report the same, and the series of a deleted worker disappear with it.
-// Label values are validated names, which need no escaping.
 
+import { formatHead, formatSample, type Labels } from "../../base/metrics/metric-registry.ts";
 import { plannerElection } from "../model/keys.ts";
 import { clusterStateOf, clusterStatePrefixes } from "../planner/cluster-state.ts";
 import type { Store } from "../store/store.ts";
@@ -25,7 +25,7 @@ type Value = number | boolean | undefined;
 type Family<Subject> = readonly [
   name: string,
   help: string,
-  read: (subject: Subject) => Value | (readonly [label: string, value: Value])[],
+  read: (subject: Subject) => Value | (readonly [labels: Labels, value: Value])[],
 ];
 
 interface Job {
@@ -64,7 +64,7 @@ const workerFamilies: readonly Family<WorkerView>[] = [
     "portal_worker_restarts_total",
     "Restarts of an instance after it exited. Scheduled runs are omitted.",
     ({ spec, instances }) =>
-      spec.schedule ? [] : instances.map(({ slot, restarts }) => [`slot="${slot}"`, restarts]),
+      spec.schedule ? [] : instances.map(({ slot, restarts }) => [{ slot: `${slot}` }, restarts]),
   ],
   [
     "portal_worker_cpu_cores",
@@ -204,26 +204,26 @@ export async function readMetrics(store: Store, now: number): Promise<string> {
     webhook: webhookView(entries),
   };
   return [
-    format(workerFamilies, workers, ({ name }) => `worker="${name}"`),
-    format(jobFamilies, jobs, ({ view }) => `worker="${view.name}"`),
-    format(agentFamilies, agentViews(cluster), ({ name }) => `agent="${name}"`),
-    format(schedulerFamilies, [scheduler], () => ""),
+    format(workerFamilies, workers, ({ name }) => ({ worker: name })),
+    format(jobFamilies, jobs, ({ view }) => ({ worker: view.name })),
+    format(agentFamilies, agentViews(cluster), ({ name }) => ({ agent: name })),
+    format(schedulerFamilies, [scheduler], () => ({})),
   ].join("");
 }
 
 function format<Subject>(
   families: readonly Family<Subject>[],
   subjects: readonly Subject[],
-  labelOf: (subject: Subject) => string,
+  labelsOf: (subject: Subject) => Labels,
 ): string {
   let text = "";
   for (const [name, help, read] of families) {
-    text += `# HELP ${name} ${help}\n# TYPE ${name} ${name.endsWith("_total") ? "counter" : "gauge"}\n`;
+    text += formatHead(name, help, name.endsWith("_total") ? "counter" : "gauge");
     for (const subject of subjects) {
       const found = read(subject);
-      for (const [label, value] of Array.isArray(found) ? found : [["", found] as const]) {
-        const labels = [labelOf(subject), label].filter(Boolean).join();
-        if (value !== undefined) text += `${name}${labels && `{${labels}}`} ${Number(value)}\n`;
+      for (const [labels, value] of Array.isArray(found) ? found : [[{}, found] as const]) {
+        if (value === undefined) continue;
+        text += formatSample(name, { ...labelsOf(subject), ...labels }, Number(value));
       }
     }
   }
@@ -231,7 +231,7 @@ function format<Subject>(
 }
 
 function oneOf(label: string, options: readonly string[], present: string) {
-  return options.map((option) => [`${label}="${option}"`, option === present] as const);
+  return options.map((option) => [{ [label]: option }, option === present] as const);
 }
 
 function sum(instances: WorkerView["instances"], field: "cpuUsed" | "memoryBytes"): number {
