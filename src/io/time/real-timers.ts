@@ -7,14 +7,15 @@
 //
 // - Jest replaces only the globals of its sandbox, so node:timers is intact.
 // - Sinon and Vitest also replace node:timers, but each fake links to a clock that has the original.
-// - node:test replaces node:timers and hides the originals, so they are rebuilt from other parts.
+// - node:test replaces node:timers and hides the originals, so socket-timers.ts stands in.
 //
 // `Date` is left alone, because programs pass deadlines to Portal that they compute from it.
 
-import { Socket } from "node:net";
 import { performance as nodePerformance } from "node:perf_hooks";
 import timers from "node:timers";
 import promises from "node:timers/promises";
+import { promisify } from "node:util";
+import { socketTimers } from "./socket-timers.ts";
 
 type Callback = (...args: unknown[]) => void;
 
@@ -26,7 +27,7 @@ interface FakeClock {
 }
 
 const host = globalThis.process;
-const real = timers.setTimeout.name.startsWith("bound #") ? rebuildTimeouts() : timers;
+const real = hidesOriginal(timers.setTimeout) ? socketTimers() : timers;
 const realSetTimeout = originalOf(real, "setTimeout");
 const realNextTick = originalOf(host, "nextTick");
 /** The last `process.nextTick` that `keepNodeRunning` has dealt with. */
@@ -38,7 +39,7 @@ export const clearInterval = originalOf(real, "clearInterval");
 export const queueMicrotask = originalOf(globalThis, "queueMicrotask");
 export const hrtime = originalOf(host, "hrtime");
 export const performance = { now: nodePerformance.now.bind(nodePerformance) };
-export const setImmediate = timers.setImmediate.name.startsWith("bound #")
+export const setImmediate = hidesOriginal(timers.setImmediate)
   ? yieldThen
   : originalOf(timers, "setImmediate");
 
@@ -55,6 +56,9 @@ export function nextTick(callback: Callback, ...args: unknown[]): void {
 /**
  * Sinon fakes `process.nextTick` by default, which also stops Node's own sockets and streams. This
  * sends the callbacks that Node schedules to the real queue. Those of the test stay in the fake one.
+ *
+ * Only the call site tells the two apart. Node and the test call the same function, often from the
+ * same async context, so restoring that function or draining the queue would also run the test's.
  */
 export function keepNodeRunning(): void {
   if (host.nextTick === seen.nextTick) return;
@@ -80,6 +84,11 @@ function originalOf<Owner, Name extends keyof Owner & string>(
   return (clockOf(owner[name])?.[`_${name}`] as Owner[Name] | undefined) ?? owner[name];
 }
 
+/** Node's timer functions have a variant for `util.promisify`, which the fakes of node:test lack. */
+function hidesOriginal(timer: object): boolean {
+  return !(promisify.custom in timer) && clockOf(timer) === undefined;
+}
+
 function clockOf(fake: unknown): FakeClock | undefined {
   return (fake as { clock?: FakeClock } | undefined)?.clock;
 }
@@ -87,25 +96,4 @@ function clockOf(fake: unknown): FakeClock | undefined {
 /** Replaces `setImmediate`. `scheduler.yield` is the one timer that node:test does not fake. */
 function yieldThen(callback: Callback, ...args: unknown[]): void {
   void promises.scheduler.yield().then(() => callback(...args));
-}
-
-/** Builds the timeout functions from Node's Timeout class, of which a socket has an instance. */
-function rebuildTimeouts(): typeof timers {
-  const socket = new Socket().setTimeout(1);
-  const sample = Object.getOwnPropertySymbols(socket)
-    .map((key) => Reflect.get(socket, key))
-    .find((value) => typeof value?.refresh === "function");
-  socket.setTimeout(0);
-  if (sample === undefined) return timers;
-  const starter =
-    (repeats: boolean) =>
-    (callback: Callback, delayMs = 1, ...args: unknown[]) =>
-      new sample.constructor(callback, delayMs, args, repeats, true).refresh();
-  const clear = (timer: NodeJS.Timeout | undefined) => void timer?.close();
-  return Object.assign({}, timers, {
-    setTimeout: starter(false),
-    setInterval: starter(true),
-    clearTimeout: clear,
-    clearInterval: clear,
-  });
 }
