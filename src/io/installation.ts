@@ -18,7 +18,7 @@ export type OwnProgram =
 export type OwnThread =
   | "io/net/threads/io-thread"
   | "scheduler/worker/thread-entry"
-  | "store/api/auth/bcrypt-thread"
+  | "io/bcrypt/bcrypt-thread"
   | "store/storage/lsm/compaction/compaction-thread";
 
 /** Access to the installed files. Paths are relative to the directory of package.json. */

@@ -22,13 +22,11 @@ export const entries = Object.values(manifest.exports).flatMap(
  * runs share one `worker` object.
  */
 export const threads = [
-  "src/store/api/auth/bcrypt-thread",
+  "src/io/bcrypt/bcrypt-thread",
   "src/io/net/threads/io-thread",
   "src/scheduler/worker/thread-entry",
   "src/store/storage/lsm/compaction/compaction-thread",
 ];
-/** This thread exists only as source text inside the library. */
-export const secretThread = "src/micro/auth/secret-thread";
 export const agentPrograms = [
   "src/scheduler/agent/guard-process",
   "src/scheduler/agent/wrapper-process",
@@ -63,7 +61,7 @@ export async function libraryOptions() {
   const memberThreads = threads.filter((name) => !name.startsWith("src/scheduler/"));
   const sources = {};
   for (const name of memberThreads) sources[name.slice("src/".length)] = await bundleThread(name);
-  const secretSource = asTemplate(await bundleThread(secretThread));
+  const secretSource = asTemplate(sources["io/bcrypt/bcrypt-thread"]);
   const withSecretThread = {
     name: "with-secret-thread",
     load: {

@@ -7,8 +7,8 @@ vi.mock("../../src/base/optional-addon.ts", () => ({
   warnOfMissingAddon: () => {},
 }));
 vi.mock("../../src/micro/auth/secret-thread-source.ts", async () => {
-  const { bundleThread, secretThread } = await import("./bundles.mjs");
-  return { secretThreadSource: await bundleThread(secretThread) };
+  const { bundleThread } = await import("./bundles.mjs");
+  return { secretThreadSource: await bundleThread("src/io/bcrypt/bcrypt-thread") };
 });
 vi.mock("bcryptjs", () => {
   throw new Error("bcrypt must not run on the main thread");

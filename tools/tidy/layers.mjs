@@ -167,7 +167,7 @@ export const packageOwners = {
   // Only their types are imported. See src/base/optional-addon.ts.
   "@node-rs/bcrypt": ["base"],
   "@node-rs/crc32": ["base"],
-  bcryptjs: ["store/api", "micro"],
+  bcryptjs: ["io"],
   "@peculiar/x509": ["store/config"],
   "reflect-metadata": ["store/config"],
   yaml: ["store/config", "scheduler/import", "cli", "micro", "dashboard"],

@@ -3,11 +3,11 @@
 // run one at a time, from a bounded queue. Without the native addon, each gets its own thread.
 
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { optionalAddon, warnOfMissingAddon } from "../../base/optional-addon.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { SecretJob } from "./secret-job.ts";
+import type { BcryptJob } from "../../io/bcrypt/bcrypt-job.ts";
+import { BcryptWorker } from "../../io/bcrypt/bcrypt-worker.ts";
 
 const cost = 10;
 const maxWaiting = 100;
@@ -18,7 +18,7 @@ interface Bcrypt {
 }
 
 export class SecretHasher {
-  #bcrypt: Promise<Bcrypt> | undefined;
+  #bcrypt: Bcrypt | undefined;
   readonly #queue = new SerialQueue();
   #waiting = 0;
   /**
@@ -53,37 +53,39 @@ export class SecretHasher {
     this.#bcrypt ??= loadBcrypt();
     const bcrypt = this.#bcrypt;
     return this.#queue
-      .run(async () => work(await bcrypt))
+      .run(() => work(bcrypt))
       .finally(() => {
         this.#waiting--;
       });
   }
 }
 
-async function loadBcrypt(): Promise<Bcrypt> {
+function loadBcrypt(): Bcrypt {
   const native = optionalAddon("@node-rs/bcrypt");
   if (native !== undefined) return native;
   warnOfMissingAddon("@node-rs/bcrypt");
   return {
-    hash: async (secret, cost) => String(await runWithoutAddon({ secret, cost })),
-    verify: async (secret, hashed) => (await runWithoutAddon({ secret, hashed })) === true,
+    hash: async (password, cost) => String(await runWithoutAddon({ kind: "hash", password, cost })),
+    verify: async (password, hash) =>
+      (await runWithoutAddon({ kind: "compare", password, hash })) === true,
   };
 }
 
 /** Uses the main thread only if no other can start, as under `node --permission`. */
-function runWithoutAddon(job: SecretJob): Promise<string | boolean> {
-  return runInThread(job).catch(async () => (await import("./secret-job.ts")).runInJavaScript(job));
+function runWithoutAddon(job: BcryptJob): Promise<string | boolean> {
+  return runInThread(job).catch(async () =>
+    (await import("../../io/bcrypt/bcrypt-job.ts")).runInJavaScript(job),
+  );
 }
 
-async function runInThread(job: SecretJob): Promise<string | boolean> {
+async function runInThread(job: BcryptJob): Promise<string | boolean> {
   const { secretThreadSource: source } = await import("./secret-thread-source.ts");
   if (source === undefined) throw new Error("this build does not contain the thread");
   const { Worker } = await import("node:worker_threads");
   const entry = new URL(`data:text/javascript;base64,${Buffer.from(source).toString("base64")}`);
-  const worker = new Worker(entry, { execArgv: [], env: {}, workerData: job });
-  try {
-    return (await once(worker, "message"))[0];
-  } finally {
-    await worker.terminate();
-  }
+  const worker = new BcryptWorker(new Worker(entry, { execArgv: [], env: {}, workerData: {} }));
+  const { result, error } = await worker.run(job);
+  await worker.stop();
+  if (result === undefined) throw error;
+  return result;
 }

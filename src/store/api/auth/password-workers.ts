@@ -6,6 +6,8 @@ import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 import { optionalAddon } from "../../../base/optional-addon.ts";
 import { Status, StatusError } from "../../../base/status.ts";
+import type { BcryptJob } from "../../../io/bcrypt/bcrypt-job.ts";
+import { BcryptWorker } from "../../../io/bcrypt/bcrypt-worker.ts";
 import { installation } from "../../../io/installation.ts";
 import { platform } from "../../../io/platform/platform.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
@@ -19,16 +21,6 @@ const maxSentBytes = maxPasswordBytes + 3;
 const maxWaitingPerSender = 256;
 const maxWaiting = 4096;
 const maxWorkers = 4;
-
-export type BcryptJob =
-  | { readonly kind: "hash"; readonly password: Uint8Array; readonly cost: number }
-  | { readonly kind: "compare"; readonly password: Uint8Array; readonly hash: string };
-
-interface BcryptResult {
-  readonly result?: string | boolean;
-  /** The error with which the worker thread failed. */
-  readonly error?: unknown;
-}
 
 export interface Requester {
   /** The key under which the job is queued. See `senderOf`. */
@@ -114,7 +106,7 @@ export class PasswordWorkers {
       if (!this.#hasAddon) this.#onMissingAddon();
     }
     try {
-      const worker = new BcryptWorker(this.#hasAddon);
+      const worker = new BcryptWorker(startThread(this.#hasAddon));
       this.#all.add(worker);
       return worker;
     } catch (cause) {
@@ -124,56 +116,13 @@ export class PasswordWorkers {
   }
 }
 
-/** A worker thread that runs one bcrypt job at a time. */
-class BcryptWorker {
-  isAlive = true;
-  readonly #worker: Worker;
-  #onAnswer: ((answer: BcryptResult) => void) | undefined;
-
-  constructor(hasAddon: boolean) {
-    this.#worker = startThread(hasAddon);
-    this.#worker.unref();
-    this.#worker.on("message", (answer: BcryptResult) => this.#answer(answer));
-    this.#worker.on("error", (error) => this.#end(error));
-    this.#worker.on("exit", () => this.#end());
-  }
-
-  run(job: BcryptJob): Promise<BcryptResult> {
-    return new Promise((resolve) => {
-      if (!this.isAlive) {
-        resolve({});
-        return;
-      }
-      this.#onAnswer = resolve;
-      this.#worker.ref();
-      this.#worker.postMessage(job);
-    });
-  }
-
-  async stop(): Promise<void> {
-    await this.#worker.terminate();
-  }
-
-  #answer(answer: BcryptResult): void {
-    const onAnswer = this.#onAnswer;
-    this.#onAnswer = undefined;
-    this.#worker.unref();
-    onAnswer?.(answer);
-  }
-
-  #end(error?: unknown): void {
-    this.isAlive = false;
-    this.#answer({ error });
-  }
-}
-
 function startThread(hasAddon: boolean): Worker {
   // Where a priority applies to one thread, the worker yields to the threads that serve requests.
   // With more than one core the niceness stays small. Otherwise logins would starve on a machine
   // that other programs keep busy.
   const niceness = !platform.hasThreadPriority ? 0 : availableParallelism() > 1 ? 1 : 5;
   if (!hasAddon) {
-    const entry = installation.threadEntry("store/api/auth/bcrypt-thread");
+    const entry = installation.threadEntry("io/bcrypt/bcrypt-thread");
     return new Worker(entry, { execArgv: [], env: {}, workerData: { niceness } });
   }
   const library = installation.acquireAddon("@node-rs/bcrypt");
