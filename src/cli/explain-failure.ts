@@ -7,7 +7,7 @@ import type { Client } from "../client/client.ts";
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/connection/endpoint.ts";
 import { PortalError } from "../client/errors.ts";
 import { systemNetwork } from "../io/net/network.ts";
-import { causeOf } from "../rpc/grpc/failure-cause.ts";
+import { causeOf } from "../rpc/grpc/rpc-error.ts";
 import { type FlagNames, type GlobalOptions, globalFlagNames } from "./commands/global-options.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
 import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";

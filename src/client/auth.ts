@@ -6,8 +6,7 @@ import {
   type Permission as WirePermission,
   Permission_Type as WireType,
 } from "../wire/generated/auth.ts";
-import { type CallOptions, clientOptionRules } from "./call-options.ts";
-import { lookUpChoice } from "./choices.ts";
+import { type CallOptions, clientOptionRules, lookUpChoice } from "./call-options.ts";
 import type { Caller } from "./connection/caller.ts";
 import { type KeySelector, toWireRange, type WireRange } from "./kv/key-range.ts";
 import { headerOf, type ResponseHeader } from "./kv/results.ts";
@@ -70,29 +69,27 @@ const newUserRules = clientOptionRules(
   { pass: insteadOf("password") },
 );
 
-type AuthCalls = Caller["transport"]["auth"];
-type RpcOptions = Parameters<AuthCalls["authStatus"]>[1];
-type WithHeader = Parameters<typeof headerOf>[0];
-
 export class Auth {
   readonly #caller: Caller;
+  readonly #stubs: Caller["transport"]["auth"];
 
   /** @internal */
   constructor(caller: Caller) {
     this.#caller = caller;
+    this.#stubs = caller.transport.auth;
   }
 
   /** Enables authentication. A user "root" with the role "root" must already exist. */
   enable(options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.authEnable({}, rpc), options);
+    return this.#caller.write(this.#stubs.authEnable, {}, options).then(headerOf);
   }
 
   disable(options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.authDisable({}, rpc), options);
+    return this.#caller.write(this.#stubs.authDisable, {}, options).then(headerOf);
   }
 
   async status(options: CallOptions = {}): Promise<AuthStatus> {
-    const response = await this.#read((auth, rpc) => auth.authStatus({}, rpc), options);
+    const response = await this.#caller.read(this.#stubs.authStatus, {}, options);
     const { enabled, authRevision } = response;
     return { header: headerOf(response), enabled, authRevision };
   }
@@ -102,10 +99,9 @@ export class Auth {
    * logs in automatically.
    */
   async authenticate(name: string, password: string, options: CallOptions = {}): Promise<string> {
-    const { auth } = this.#caller.transport;
-    const response = await this.#caller.unary(
-      (rpc) => auth.authenticate({ name, password }, rpc),
-      "read",
+    const response = await this.#caller.read(
+      this.#stubs.authenticate,
+      { name, password },
       { ...options, token: options.token ?? "" },
     );
     return response.token;
@@ -116,20 +112,20 @@ export class Auth {
     const noPassword = "noPassword" in user && Boolean(user.noPassword);
     const password = "password" in user ? user.password : "";
     const request = { name, password, options: { noPassword } };
-    return this.#change((auth, rpc) => auth.userAdd(request, rpc), options);
+    return this.#caller.write(this.#stubs.userAdd, request, options).then(headerOf);
   }
 
   userDelete(name: string, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.userDelete({ name }, rpc), options);
+    return this.#caller.write(this.#stubs.userDelete, { name }, options).then(headerOf);
   }
 
   async userGet(name: string, options: CallOptions = {}): Promise<UserRoles> {
-    const response = await this.#read((auth, rpc) => auth.userGet({ name }, rpc), options);
+    const response = await this.#caller.read(this.#stubs.userGet, { name }, options);
     return { header: headerOf(response), roles: response.roles };
   }
 
   async userList(options: CallOptions = {}): Promise<UserList> {
-    const response = await this.#read((auth, rpc) => auth.userList({}, rpc), options);
+    const response = await this.#caller.read(this.#stubs.userList, {}, options);
     return { header: headerOf(response), users: response.users };
   }
 
@@ -140,32 +136,32 @@ export class Auth {
     options: CallOptions = {},
   ): Promise<ResponseHeader> {
     const request = { name, password };
-    return this.#change((auth, rpc) => auth.userChangePassword(request, rpc), options);
+    return this.#caller.write(this.#stubs.userChangePassword, request, options).then(headerOf);
   }
 
   userGrantRole(user: string, role: string, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.userGrantRole({ user, role }, rpc), options);
+    return this.#caller.write(this.#stubs.userGrantRole, { user, role }, options).then(headerOf);
   }
 
   userRevokeRole(name: string, role: string, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.userRevokeRole({ name, role }, rpc), options);
+    return this.#caller.write(this.#stubs.userRevokeRole, { name, role }, options).then(headerOf);
   }
 
   roleAdd(name: string, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.roleAdd({ name }, rpc), options);
+    return this.#caller.write(this.#stubs.roleAdd, { name }, options).then(headerOf);
   }
 
   roleDelete(role: string, options: CallOptions = {}): Promise<ResponseHeader> {
-    return this.#change((auth, rpc) => auth.roleDelete({ role }, rpc), options);
+    return this.#caller.write(this.#stubs.roleDelete, { role }, options).then(headerOf);
   }
 
   async roleGet(role: string, options: CallOptions = {}): Promise<RolePermissions> {
-    const response = await this.#read((auth, rpc) => auth.roleGet({ role }, rpc), options);
+    const response = await this.#caller.read(this.#stubs.roleGet, { role }, options);
     return { header: headerOf(response), permissions: response.perm.map(permission) };
   }
 
   async roleList(options: CallOptions = {}): Promise<RoleList> {
-    const response = await this.#read((auth, rpc) => auth.roleList({}, rpc), options);
+    const response = await this.#caller.read(this.#stubs.roleList, {}, options);
     return { header: headerOf(response), roles: response.roles };
   }
 
@@ -179,7 +175,7 @@ export class Auth {
     options: CallOptions = {},
   ): Promise<ResponseHeader> {
     const request = { name, perm: { permType: lookUpChoice(wireTypes, type), ...wireRange(keys) } };
-    return this.#change((auth, rpc) => auth.roleGrantPermission(request, rpc), options);
+    return this.#caller.write(this.#stubs.roleGrantPermission, request, options).then(headerOf);
   }
 
   /** Revokes the permission that was granted for exactly this key or range. */
@@ -189,23 +185,7 @@ export class Auth {
     options: CallOptions = {},
   ): Promise<ResponseHeader> {
     const request = { role, ...wireRange(keys) };
-    return this.#change((auth, rpc) => auth.roleRevokePermission(request, rpc), options);
-  }
-
-  async #change(
-    call: (auth: AuthCalls, rpc: RpcOptions) => Promise<WithHeader>,
-    options: CallOptions,
-  ): Promise<ResponseHeader> {
-    const { auth } = this.#caller.transport;
-    return headerOf(await this.#caller.unary((rpc) => call(auth, rpc), "write", options));
-  }
-
-  #read<Response>(
-    call: (auth: AuthCalls, rpc: RpcOptions) => Promise<Response>,
-    options: CallOptions,
-  ): Promise<Response> {
-    const { auth } = this.#caller.transport;
-    return this.#caller.unary((rpc) => call(auth, rpc), "read", options);
+    return this.#caller.write(this.#stubs.roleRevokePermission, request, options).then(headerOf);
   }
 }
 

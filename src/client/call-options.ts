@@ -86,3 +86,16 @@ export const wholeNumber: OptionKind = {
 export function toTimeLimitMs(timeoutMs = 0): number {
   return timeoutMs > 0 ? timeoutMs : Number.POSITIVE_INFINITY;
 }
+
+/**
+ * Returns `choices[name]`. Throws for an unknown name, because an unset protobuf enum field would
+ * silently select the first value.
+ */
+export function lookUpChoice<Name extends string, Choice>(
+  choices: Readonly<Record<Name, Choice>>,
+  name: Name,
+): Choice {
+  if (Object.hasOwn(choices, name)) return choices[name];
+  const text = `Unknown value ${JSON.stringify(name)}; expected one of ${Object.keys(choices).join(", ")}`;
+  throw invalidArgument(text);
+}

@@ -33,22 +33,19 @@ const addRules = clientOptionRules(
 
 export class Cluster {
   readonly #caller: Caller;
+  readonly #stubs: Caller["transport"]["cluster"];
 
   /** @internal */
   constructor(caller: Caller) {
     this.#caller = caller;
+    this.#stubs = caller.transport.cluster;
   }
 
   async memberList(
     options: CallOptions & { readonly serializable?: boolean } = {},
   ): Promise<MemberList> {
     const request = { linearizable: !(options.serializable ?? false) };
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.cluster.memberList(request, rpc),
-      "read",
-      options,
-      listRules,
-    );
+    const response = await this.#caller.read(this.#stubs.memberList, request, options, listRules);
     return memberList(response);
   }
 
@@ -57,22 +54,13 @@ export class Cluster {
     options: CallOptions & { readonly learner?: boolean } = {},
   ): Promise<MemberAdded> {
     const request = { peerURLs: [...peerUrls], isLearner: options.learner ?? false };
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.cluster.memberAdd(request, rpc),
-      "write",
-      options,
-      addRules,
-    );
+    const response = await this.#caller.write(this.#stubs.memberAdd, request, options, addRules);
     const added = response.member ?? { ID: 0n, name: "", ...request, clientURLs: [] };
     return { ...memberList(response), member: member(added) };
   }
 
   async memberRemove(id: bigint, options: CallOptions = {}): Promise<MemberList> {
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.cluster.memberRemove({ ID: id }, rpc),
-      "write",
-      options,
-    );
+    const response = await this.#caller.write(this.#stubs.memberRemove, { ID: id }, options);
     return memberList(response);
   }
 
@@ -82,20 +70,12 @@ export class Cluster {
     options: CallOptions = {},
   ): Promise<MemberList> {
     const request = { ID: id, peerURLs: [...peerUrls] };
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.cluster.memberUpdate(request, rpc),
-      "write",
-      options,
-    );
+    const response = await this.#caller.write(this.#stubs.memberUpdate, request, options);
     return memberList(response);
   }
 
   async memberPromote(id: bigint, options: CallOptions = {}): Promise<MemberList> {
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.cluster.memberPromote({ ID: id }, rpc),
-      "write",
-      options,
-    );
+    const response = await this.#caller.write(this.#stubs.memberPromote, { ID: id }, options);
     return memberList(response);
   }
 }

@@ -3,7 +3,7 @@
 // and otherwise the name of the status code.
 
 import { Status, type StatusCode, StatusError, type StatusErrorOptions } from "../base/status.ts";
-import { causeOf } from "../rpc/grpc/failure-cause.ts";
+import { causeOf } from "../rpc/grpc/rpc-error.ts";
 import { type EtcdErrorName, EtcdErrors } from "../wire/errors.ts";
 
 const reasonsByCode = {

@@ -32,15 +32,14 @@ export {
 } from "./errors.ts";
 export type { KeyspaceClient } from "./keyspace-client.ts";
 export { type Comparison, compare, type Relation } from "./kv/compare.ts";
-export type { DeleteOptions } from "./kv/delete-options.ts";
 export { allKeys, type KeyRange, type KeySelector, prefix, range } from "./kv/key-range.ts";
 export type { KeyValue } from "./kv/key-value.ts";
 export type { Kv, ScanOptions } from "./kv/kv.ts";
 export { type Operation, type OperationResults, op } from "./kv/operation.ts";
-export type { PutOptions } from "./kv/put-request.ts";
 export type { RangeOptions, ReadOptions, SortOrder, SortTarget } from "./kv/range-request.ts";
 export type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "./kv/results.ts";
 export type { Txn, TxnResult } from "./kv/txn.ts";
+export type { DeleteOptions, PutOptions } from "./kv/write-requests.ts";
 export { KeptKeys, type KeptKeysDependencies, type KeptKeysOptions } from "./lease/kept-keys.ts";
 export type { Lease, LeaseRenewal, LeaseTimeToLive } from "./lease/lease.ts";
 export type { GrantOptions, LeaseList, LeaseOptions, Leases } from "./lease/leases.ts";
@@ -55,7 +54,8 @@ export type {
   SnapshotOptions,
   SnapshotPart,
 } from "./maintenance.ts";
-export { channelResolvers, registerEndpoint, type ServiceEndpoint } from "./naming/index.ts";
+export { registerEndpoint, type ServiceEndpoint } from "./naming/endpoint-record.ts";
+export { channelResolvers } from "./naming/service-resolver.ts";
 export type { CampaignOptions, Election, Leadership } from "./recipes/election.ts";
 export type { Lock } from "./recipes/lock.ts";
 export type { LockOptions } from "./recipes/queues.ts";

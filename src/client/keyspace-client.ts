@@ -2,15 +2,14 @@
 // one namespace. The namespace's prefix is added to and stripped from keys transparently.
 
 import type { Bytes } from "./bytes.ts";
-import type { DeleteOptions } from "./kv/delete-options.ts";
 import type { KeySelector } from "./kv/key-range.ts";
 import type { KeyValue } from "./kv/key-value.ts";
 import type { Keyspace } from "./kv/keyspace.ts";
 import { Kv } from "./kv/kv.ts";
-import type { PutOptions } from "./kv/put-request.ts";
 import type { RangeOptions, ReadOptions } from "./kv/range-request.ts";
 import type { DeleteResult, PutResult, RangeResult } from "./kv/results.ts";
 import type { Txn } from "./kv/txn.ts";
+import type { DeleteOptions, PutOptions } from "./kv/write-requests.ts";
 import type { Lease } from "./lease/lease.ts";
 import type { GrantOptions, LeaseOptions, Leases } from "./lease/leases.ts";
 import { Election } from "./recipes/election.ts";

@@ -12,9 +12,7 @@ import {
   type StatusResponse,
 } from "../wire/generated/rpc.ts";
 import { archiveMetadata } from "../wire/snapshot-format.ts";
-import type { CallOptions } from "./call-options.ts";
-import { callKinds, clientOptionRules } from "./call-options.ts";
-import { lookUpChoice } from "./choices.ts";
+import { type CallOptions, callKinds, clientOptionRules, lookUpChoice } from "./call-options.ts";
 import type { Caller } from "./connection/caller.ts";
 import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
@@ -105,26 +103,22 @@ const downgradeActions = {
 
 export class Maintenance {
   readonly #caller: Caller;
+  readonly #stubs: Caller["transport"]["maintenance"];
 
   /** @internal */
   constructor(caller: Caller) {
     this.#caller = caller;
+    this.#stubs = caller.transport.maintenance;
   }
 
   async status(options: CallOptions = {}): Promise<MemberStatus> {
-    const { maintenance } = this.#caller.transport;
-    const response = await this.#caller.unary(
-      (rpc) => maintenance.status({}, rpc),
-      "read",
-      options,
-    );
+    const response = await this.#caller.read(this.#stubs.status, {}, options);
     return memberStatus(response);
   }
 
   /** Returns a hash of the whole database file. It is useful only for comparing identical files. */
   async hash(options: CallOptions = {}): Promise<Hash> {
-    const { maintenance } = this.#caller.transport;
-    const response = await this.#caller.unary((rpc) => maintenance.hash({}, rpc), "read", options);
+    const response = await this.#caller.read(this.#stubs.hash, {}, options);
     return { header: headerOf(response), hash: response.hash };
   }
 
@@ -133,12 +127,7 @@ export class Maintenance {
    * Consistent members return the same hash.
    */
   async hashKv(revision = 0, options: CallOptions = {}): Promise<KvHash> {
-    const { maintenance } = this.#caller.transport;
-    const response = await this.#caller.unary(
-      (rpc) => maintenance.hashKV({ revision }, rpc),
-      "read",
-      options,
-    );
+    const response = await this.#caller.read(this.#stubs.hashKV, { revision }, options);
     return {
       header: headerOf(response),
       hash: response.hash,
@@ -153,9 +142,8 @@ export class Maintenance {
    */
   async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotPart, void> {
     const checked = snapshotRules.read(options);
-    const { maintenance } = this.#caller.transport;
     const parts = this.#caller.stream(
-      (rpc) => maintenance.snapshot({}, rpc),
+      (rpc) => this.#stubs.snapshot({}, rpc),
       checked,
       checked.archive ? { [archiveMetadata.name]: archiveMetadata.value } : undefined,
     );
@@ -166,39 +154,24 @@ export class Maintenance {
 
   /** Transfers leadership to another voting member. The call must be sent to the current leader. */
   async moveLeader(to: bigint, options: CallOptions = {}): Promise<void> {
-    const { maintenance } = this.#caller.transport;
-    await this.#caller.unary(
-      (rpc) => maintenance.moveLeader({ targetID: to }, rpc),
-      "write",
-      options,
-    );
+    await this.#caller.write(this.#stubs.moveLeader, { targetID: to }, options);
   }
 
   /** Lists the cluster's active alarms. */
   async alarms(options: CallOptions = {}): Promise<AlarmList> {
-    const { maintenance } = this.#caller.transport;
     const request = { action: AlarmAction.GET, memberID: 0n, alarm: AlarmType.NONE };
-    const response = await this.#caller.unary(
-      (rpc) => maintenance.alarm(request, rpc),
-      "read",
-      options,
-    );
+    const response = await this.#caller.read(this.#stubs.alarm, request, options);
     return alarmList(response);
   }
 
   /** Clears an alarm that `alarms` returned. The alarm is raised again if its cause persists. */
   async disarm(alarm: Alarm, options: CallOptions = {}): Promise<AlarmList> {
-    const { maintenance } = this.#caller.transport;
     const request = {
       action: AlarmAction.DEACTIVATE,
       memberID: alarm.memberId,
       alarm: lookUpChoice(alarmTypes, alarm.alarm),
     };
-    const response = await this.#caller.unary(
-      (rpc) => maintenance.alarm(request, rpc),
-      "write",
-      options,
-    );
+    const response = await this.#caller.write(this.#stubs.alarm, request, options);
     return alarmList(response);
   }
 
@@ -207,12 +180,7 @@ export class Maintenance {
    * a time.
    */
   async defragment(options: CallOptions = {}): Promise<ResponseHeader> {
-    const { maintenance } = this.#caller.transport;
-    const response = await this.#caller.unary(
-      (rpc) => maintenance.defragment({}, rpc),
-      "write",
-      options,
-    );
+    const response = await this.#caller.write(this.#stubs.defragment, {}, options);
     return headerOf(response);
   }
 
@@ -225,10 +193,9 @@ export class Maintenance {
     targetVersion = "",
     options: CallOptions = {},
   ): Promise<{ readonly header: ResponseHeader; readonly version: string }> {
-    const { maintenance } = this.#caller.transport;
     const request = { action: lookUpChoice(downgradeActions, action), version: targetVersion };
     const response = await this.#caller.unary(
-      (rpc) => maintenance.downgrade(request, rpc),
+      (rpc) => this.#stubs.downgrade(request, rpc),
       action === "validate" ? "read" : "write",
       options,
     );

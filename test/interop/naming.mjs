@@ -7,8 +7,12 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Client, KeptKeys } from "../../dist/src/client/index.js";
-import { channelResolvers, registerEndpoint } from "../../dist/src/client/naming/index.js";
+import {
+  Client,
+  channelResolvers,
+  KeptKeys,
+  registerEndpoint,
+} from "../../dist/src/client/index.js";
 import { Channel } from "../../dist/src/rpc/grpc/client/channel.js";
 import { createClient } from "../../dist/src/rpc/grpc/client/client.js";
 import { HealthService } from "../../dist/src/rpc/grpc/server/health.js";

@@ -1,7 +1,7 @@
 // An auto-reset event for one waiter. Unlike Wakeup, it remembers signals that are sent while the
 // waiter is busy, and coalesces them into one.
 
-import type { Timers } from "./timers.ts";
+import type { Timers } from "./repeat.ts";
 import { Wakeup } from "./wakeup.ts";
 
 export class AutoResetEvent {

@@ -1,7 +1,5 @@
 // A repeating timer, like setInterval, on an injected clock.
 
-import type { Cancellable, Timers } from "./timers.ts";
-
 /**
  * Calls `callback` every `ms` milliseconds until it is cancelled. The timer does not keep the
  * process alive.
@@ -20,4 +18,13 @@ export function repeat(timers: Timers, ms: number, callback: () => void): Cancel
   };
   schedule();
   return { cancel: () => timer.cancel() };
+}
+
+export interface Cancellable {
+  cancel(): void;
+}
+
+/** The part of `Clock` (src/io/time/clock.ts) that base needs, because it cannot import io. */
+export interface Timers {
+  setTimer(ms: number, callback: () => void, options?: { readonly unref?: boolean }): Cancellable;
 }

@@ -2,7 +2,8 @@
 // no waiter is lost, so callers check their condition in a loop before they wait. Use
 // AutoResetEvent when an early signal must be remembered.
 
-import type { Cancellable, Timers } from "./timers.ts";
+import { listenForAbort } from "./listen-for-abort.ts";
+import type { Cancellable, Timers } from "./repeat.ts";
 
 export interface WaitOptions {
   /** Ends the wait early. The promise still resolves. */
@@ -50,7 +51,7 @@ export class Wakeup {
         resolve();
       };
       waiters.add(done);
-      signal?.addEventListener("abort", done);
+      if (signal) listenForAbort(signal, done);
       if (timeoutMs !== undefined) timer = timers.setTimer(timeoutMs, done, { unref });
     });
   }

@@ -17,7 +17,7 @@ import { EtcdErrors } from "../../wire/errors.ts";
 import { type CallOptions, callRules, toTimeLimitMs } from "../call-options.ts";
 import { ClosedError, cancelled, timedOut, toPortalError } from "../errors.ts";
 import type { TokenSource } from "./credentials.ts";
-import type { Transport } from "./transport.ts";
+import type { Transport } from "./grpc-transport.ts";
 
 export interface RetryOptions {
   /** Maximum number of attempts, including the first. A value of 1 disables retries. */
@@ -27,6 +27,9 @@ export interface RetryOptions {
 }
 
 export type CallKind = "read" | "write";
+
+type Stub<Request, Response> = (request: Request, options: RpcCallOptions) => Promise<Response>;
+type CallRules = { read(options: CallOptions): CallOptions };
 
 export interface CallerOptions {
   readonly timeoutMs: number;
@@ -86,6 +89,26 @@ export class Caller {
     this.#closing.abort();
   }
 
+  /** Sends a request that is always safe to repeat. See `unary`. */
+  read<Request, Response>(
+    stub: Stub<Request, Response>,
+    request: NoInfer<Request>,
+    options: CallOptions,
+    rules?: CallRules,
+  ): Promise<Response> {
+    return this.unary((rpc) => stub(request, rpc), "read", options, rules);
+  }
+
+  /** Sends a request that changes the store. See `unary`. */
+  write<Request, Response>(
+    stub: Stub<Request, Response>,
+    request: NoInfer<Request>,
+    options: CallOptions,
+    rules?: CallRules,
+  ): Promise<Response> {
+    return this.unary((rpc) => stub(request, rpc), "write", options, rules);
+  }
+
   /**
    * Runs `call` and retries it when that is safe and may succeed. Rejects with a `PortalError`.
    * Calls that accept more than `CallOptions` pass their own `rules`.
@@ -94,7 +117,7 @@ export class Caller {
     call: (options: RpcCallOptions) => Promise<Response>,
     kind: CallKind,
     rawOptions: CallOptions = {},
-    rules: { read(options: CallOptions): CallOptions } = callRules,
+    rules: CallRules = callRules,
   ): Promise<Response> {
     const options = rules.read(rawOptions);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);

@@ -18,14 +18,13 @@ import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
+import { delay, settlesWithin } from "../../io/time/delay.ts";
 import {
   maxCheckMs,
   maxPatienceMs,
   minPatienceMs,
   quietMs,
 } from "../../io/time/failover-timing.ts";
-import { settlesWithin } from "../../io/time/settles-within.ts";
 import type { Channel } from "../../rpc/grpc/client/channel.ts";
 import type { SubchannelStatistics } from "../../rpc/grpc/client/subchannels.ts";
 import type { ClientCallHandle } from "../../rpc/grpc/types.ts";

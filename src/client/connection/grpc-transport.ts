@@ -8,6 +8,7 @@ import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
+import type { Client as RpcClient } from "../../rpc/grpc/types.ts";
 import {
   AuthDefinition,
   ClusterDefinition,
@@ -18,7 +19,6 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { Failover } from "./failover.ts";
-import type { Transport } from "./transport.ts";
 
 /** The options of node:tls, such as `ca`, `cert`, `key`, `rejectUnauthorized` and `servername`. */
 export type TlsOptions = NonNullable<ChannelOptions["tls"]>;
@@ -91,4 +91,21 @@ export function transportOver(channel: Channel): Transport {
 function channelTarget(endpoint: ReturnType<typeof parseEndpoint>): string {
   if (endpoint.kind === "unix") return `unix:${endpoint.path}`;
   return formatAddress(endpoint.host, endpoint.port);
+}
+
+/**
+ * The interface between the client and its RPC layer, with one stub per service. Production uses a
+ * gRPC channel, and tests use a fake.
+ */
+export interface Transport {
+  readonly kv: RpcClient<KVDefinition>;
+  readonly watch: RpcClient<WatchDefinition>;
+  readonly lease: RpcClient<LeaseDefinition>;
+  readonly cluster: RpcClient<ClusterDefinition>;
+  readonly maintenance: RpcClient<MaintenanceDefinition>;
+  readonly auth: RpcClient<AuthDefinition>;
+  /** Present if the transport has several endpoints. */
+  readonly failover?: Failover;
+  /** Fails the calls in flight with CANCELLED and closes the connections. */
+  close(): Promise<void>;
 }

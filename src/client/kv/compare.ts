@@ -7,7 +7,7 @@ import {
   type Compare as WireCompare,
 } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
-import { lookUpChoice } from "../choices.ts";
+import { lookUpChoice } from "../call-options.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 

@@ -2,16 +2,13 @@
 
 import { Kind } from "../../base/options/option-rules.ts";
 import type { Bytes } from "../bytes.ts";
-import type { CallOptions } from "../call-options.ts";
-import { callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
+import { type CallOptions, callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
-import { type DeleteOptions, deleteRules } from "./delete-options.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { PageSize } from "./page-size.ts";
-import { type PutOptions, putRequest, putRules } from "./put-request.ts";
 import { type RangeOptions, type ReadOptions, rangeRequest, rangeRules } from "./range-request.ts";
 import {
   type DeleteResult,
@@ -24,6 +21,13 @@ import {
   rangeResult,
 } from "./results.ts";
 import { Txn } from "./txn.ts";
+import {
+  type DeleteOptions,
+  deleteRules,
+  type PutOptions,
+  putRequest,
+  putRules,
+} from "./write-requests.ts";
 
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
 
@@ -31,11 +35,13 @@ const compactRules = clientOptionRules("compact", { ...callKinds, physical: Kind
 
 export class Kv {
   readonly #caller: Caller;
+  readonly #stubs: Caller["transport"]["kv"];
   readonly #keyspace: Keyspace;
 
   /** @internal */
   constructor(caller: Caller, keyspace: Keyspace) {
     this.#caller = caller;
+    this.#stubs = caller.transport.kv;
     this.#keyspace = keyspace;
   }
 
@@ -55,25 +61,18 @@ export class Kv {
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutResult> {
-    const { transport } = this.#caller;
     const given = putRequest(key, value, options);
     const request = { ...given, key: this.#keyspace.key(given.key) };
-    const response = await this.#caller.unary(
-      (rpc) => transport.kv.put(request, rpc),
-      "write",
-      options,
-      putRules,
-    );
+    const response = await this.#caller.write(this.#stubs.put, request, options, putRules);
     return putResult(response, this.#keyspace);
   }
 
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
-    const { transport } = this.#caller;
     const range = this.#keyspace.range(toWireRange(selector));
     const request = { ...range, prevKv: options.prevKv ?? false };
-    const response = await this.#caller.unary(
-      (rpc) => transport.kv.deleteRange(request, rpc),
-      "write",
+    const response = await this.#caller.write(
+      this.#stubs.deleteRange,
+      request,
       options,
       deleteRules,
     );
@@ -99,7 +98,7 @@ export class Kv {
       const pageOptions = revision === undefined ? options : { ...options, revision };
       const request = rangeRequest({ key, rangeEnd }, { ...pageOptions, limit: pageSize.limit });
       const response = await this.#caller
-        .unary((rpc) => this.#caller.transport.kv.range(request, rpc), "read", options, rangeRules)
+        .read(this.#stubs.range, request, options, rangeRules)
         .catch((error: unknown) => {
           // The size of the values is unknown in advance, so a page can exceed the message limit.
           if (hasReason(error, "resourceExhausted") && pageSize.shrink()) return undefined;
@@ -126,9 +125,8 @@ export class Kv {
    */
   async *stream(selector: KeySelector, options: RangeOptions = {}): AsyncGenerator<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    const { kv } = this.#caller.transport;
     const replies = this.#caller.stream(
-      (rpc) => kv.rangeStream(request, rpc),
+      (rpc) => this.#stubs.rangeStream(request, rpc),
       rangeRules.read(options),
     );
     for await (const { rangeResponse } of replies) {
@@ -147,12 +145,7 @@ export class Kv {
     if (!wholeNumber.accepts(revision))
       throw invalidArgument("Cannot compact: the revision must be a whole number");
     const request = { revision, physical: options.physical ?? false };
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.kv.compact(request, rpc),
-      "write",
-      options,
-      compactRules,
-    );
+    const response = await this.#caller.write(this.#stubs.compact, request, options, compactRules);
     return headerOf(response);
   }
 
@@ -160,14 +153,8 @@ export class Kv {
     selector: KeySelector,
     options: RangeOptions & { readonly countOnly?: boolean },
   ): Promise<RangeResult> {
-    const { transport } = this.#caller;
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    const response = await this.#caller.unary(
-      (rpc) => transport.kv.range(request, rpc),
-      "read",
-      options,
-      rangeRules,
-    );
+    const response = await this.#caller.read(this.#stubs.range, request, options, rangeRules);
     return rangeResult(response, this.#keyspace);
   }
 }

@@ -2,11 +2,9 @@
 
 import type { DeepPartial, RequestOp, ResponseOp } from "../../wire/generated/rpc.ts";
 import type { Bytes } from "../bytes.ts";
-import { deleteRules } from "./delete-options.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { type PutOptions, putRequest, putRules } from "./put-request.ts";
 import { type RangeOptions, rangeRequest, rangeRules } from "./range-request.ts";
 import {
   type DeleteResult,
@@ -16,6 +14,7 @@ import {
   type RangeResult,
   rangeResult,
 } from "./results.ts";
+import { deleteRules, type PutOptions, putRequest, putRules } from "./write-requests.ts";
 
 /** An operation in a transaction, created with `op`. */
 export interface Operation<Result> {

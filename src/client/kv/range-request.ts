@@ -2,11 +2,14 @@
 
 import { Kind } from "../../base/options/option-rules.ts";
 import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
-import type { CallOptions } from "../call-options.ts";
-import { callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
-import { lookUpChoice } from "../choices.ts";
-import type { WireRange } from "./key-range.ts";
-import { rangeAdvice } from "./key-range.ts";
+import {
+  type CallOptions,
+  callKinds,
+  clientOptionRules,
+  lookUpChoice,
+  wholeNumber,
+} from "../call-options.ts";
+import { rangeAdvice, type WireRange } from "./key-range.ts";
 
 export interface ReadOptions extends CallOptions {
   /** Reads at this revision instead of the current one. */

@@ -5,8 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Portal } from "../../portal.ts";
 import { NativeClient } from "../../rpc/native/native-client.ts";
 import type { RangeRequest } from "../../wire/generated/rpc.ts";
-import { connectTransport } from "../connection/grpc-transport.ts";
-import type { Transport } from "../connection/transport.ts";
+import { connectTransport, type Transport } from "../connection/grpc-transport.ts";
 
 type Found = { readonly key: Uint8Array; readonly value?: Uint8Array; readonly lease?: bigint };
 type Request = Partial<RangeRequest> & Pick<RangeRequest, "key" | "rangeEnd">;

@@ -20,7 +20,7 @@ import { type CallOptions, clientOptionRules } from "../call-options.ts";
 import { ClosedError, cleanUpQuietly, hasReason, invalidArgument } from "../errors.ts";
 import type { KeyspaceClient } from "../keyspace-client.ts";
 import { compare } from "../kv/compare.ts";
-import { op } from "../kv/operation.ts";
+import { type Operation, op } from "../kv/operation.ts";
 import type { Lease } from "./lease.ts";
 
 export interface KeptKeysOptions {
@@ -195,10 +195,7 @@ export class KeptKeys implements AsyncDisposable {
       const values = keys.map((key) => this.#desired.get(key) as Uint8Array);
       const puts = keys.map((key, i) => op.put(key, values[i] as Uint8Array, { lease }));
       try {
-        await this.#client
-          .txn()
-          .do(...puts)
-          .commit(this.#writeOptions);
+        await this.#commit(puts);
       } catch (error) {
         if (!hasReason(error, "leaseNotFound")) throw error;
         this.#discardLease(lease);
@@ -238,10 +235,7 @@ export class KeptKeys implements AsyncDisposable {
         const isOurs = compare.lease(key, "=", id);
         return this.#client.txn().when(isOurs).do(op.delete(key));
       });
-      await this.#client
-        .txn()
-        .do(...deletions)
-        .commit(this.#writeOptions);
+      await this.#commit(deletions);
       for (const key of keys) this.#pendingDeletes.delete(key);
     }
   }
@@ -282,10 +276,7 @@ export class KeptKeys implements AsyncDisposable {
             const repair = this.#client.txn().when(compare.missing(key));
             return [repair.do(op.put(key, value, { lease }))];
           });
-          await this.#client
-            .txn()
-            .do(...repairs)
-            .commit(this.#writeOptions);
+          await this.#commit(repairs);
         }
       })
       .catch((error: unknown) =>
@@ -304,6 +295,11 @@ export class KeptKeys implements AsyncDisposable {
     // `#write` logs its own failures and schedules the retry.
     const run = () => void work().catch(() => undefined);
     this.#timer = this.#clock.setTimer(delayMs, run, options);
+  }
+
+  #commit(steps: readonly Operation<unknown>[]): Promise<unknown> {
+    const txn = this.#client.txn().do(...steps);
+    return txn.commit(this.#writeOptions);
   }
 }
 

@@ -40,6 +40,22 @@ interface LeaseCalls {
   revoke(id: bigint, options?: CallOptions): Promise<unknown>;
 }
 
+interface LeaseDependencies {
+  readonly leases: LeaseCalls;
+  /** True if the application chose the ID, and may therefore grant it again. */
+  readonly isIdReusable: boolean;
+  /** Gates to share with another `Lease` object that has the same ID. */
+  readonly gates?: ContenderGates | undefined;
+  readonly stopRenewing: () => void;
+  /** Reports whether automatic renewal is enabled and has missed this expiry time. */
+  readonly isOver: (expiresAtMs: number) => boolean;
+  /**
+   * Returns the total time that the machine was suspended, which is how far the lease clock is
+   * ahead of the client's clock.
+   */
+  readonly sleptMs: () => number;
+}
+
 export class Lease implements AsyncDisposable {
   readonly id: bigint;
   /** The TTL that the server granted, which may be longer than the requested one. */
@@ -53,12 +69,8 @@ export class Lease implements AsyncDisposable {
    */
   readonly lost: Promise<LeaseLostError>;
 
-  readonly #leases: LeaseCalls;
-  readonly #isIdReusable: boolean;
+  readonly #dependencies: LeaseDependencies;
   readonly #abort = callAbortController();
-  readonly #stopRenewing: () => void;
-  readonly #hasExpired: (expiresAtMs: number) => boolean;
-  readonly #suspendedMs: () => number;
   #resolveLost!: (error: LeaseLostError) => void;
   #held = true;
   #gates: ContenderGates | undefined;
@@ -72,33 +84,15 @@ export class Lease implements AsyncDisposable {
       readonly header: ResponseHeader;
       readonly expiresAtMs: number;
     },
-    dependencies: {
-      readonly leases: LeaseCalls;
-      /** True if the application chose the ID, and may therefore grant it again. */
-      readonly isIdReusable: boolean;
-      /** Gates to share with another `Lease` object that has the same ID. */
-      readonly gates?: ContenderGates | undefined;
-      readonly stopRenewing: () => void;
-      /** Reports whether automatic renewal is enabled and has missed this expiry time. */
-      readonly isOver: (expiresAtMs: number) => boolean;
-      /**
-       * Returns the total time that the machine was suspended, which is how far the lease clock is
-       * ahead of the client's clock.
-       */
-      readonly sleptMs: () => number;
-    },
+    dependencies: LeaseDependencies,
   ) {
     this.id = grant.id;
     this.grantedTtlSeconds = grant.grantedTtlSeconds;
     this.grantedTtlMs = grant.grantedTtlSeconds * 1000;
     this.header = grant.header;
     this.#expiresAtMs = grant.expiresAtMs;
-    this.#leases = dependencies.leases;
-    this.#isIdReusable = dependencies.isIdReusable;
+    this.#dependencies = dependencies;
     this.#gates = dependencies.gates;
-    this.#stopRenewing = dependencies.stopRenewing;
-    this.#hasExpired = dependencies.isOver;
-    this.#suspendedMs = dependencies.sleptMs;
     this.lost = new Promise((resolve) => {
       this.#resolveLost = resolve;
     });
@@ -117,7 +111,7 @@ export class Lease implements AsyncDisposable {
    * it becomes false even before `signal` aborts.
    */
   get held(): boolean {
-    return this.#held && !this.#hasExpired(this.#expiresAtMs);
+    return this.#held && !this.#dependencies.isOver(this.#expiresAtMs);
   }
 
   /**
@@ -127,7 +121,7 @@ export class Lease implements AsyncDisposable {
    * The client's clock stops while the machine is suspended, so a suspend moves this value earlier.
    */
   get expiresAtMs(): number {
-    return this.#expiresAtMs - this.#suspendedMs();
+    return this.#expiresAtMs - this.#dependencies.sleptMs();
   }
 
   /** @internal Orders the tasks that use this lease for the same lock or election. */
@@ -141,12 +135,12 @@ export class Lease implements AsyncDisposable {
   }
 
   timeToLive(options?: CallOptions & { readonly keys?: boolean }): Promise<LeaseTimeToLive> {
-    return this.#leases.timeToLive(this.id, options);
+    return this.#dependencies.leases.timeToLive(this.id, options);
   }
 
   /** Renews the lease immediately, in addition to the background renewals. */
   renew(options?: CallOptions): Promise<LeaseRenewal> {
-    return markHandled(this.#leases.keepAliveOnce(this.id, options));
+    return markHandled(this.#dependencies.leases.keepAliveOnce(this.id, options));
   }
 
   /** Revokes the lease, which deletes the keys attached to it. */
@@ -156,8 +150,9 @@ export class Lease implements AsyncDisposable {
   }
 
   async #revoke(options: CallOptions | undefined): Promise<void> {
+    const { leases, isIdReusable } = this.#dependencies;
     try {
-      await this.#leases.revoke(this.id, { repeatable: !this.#isIdReusable, ...options });
+      await leases.revoke(this.id, { repeatable: !isIdReusable, ...options });
     } catch (error) {
       if (!hasReason(error, "leaseNotFound")) throw error; // The lease has already ended.
     }
@@ -166,7 +161,7 @@ export class Lease implements AsyncDisposable {
   /** Stops renewing the lease. The lease and its keys remain until the TTL expires. */
   release(): void {
     this.#held = false;
-    this.#stopRenewing();
+    this.#dependencies.stopRenewing();
     this.#gates?.rejectWaiters();
   }
 

@@ -47,12 +47,14 @@ const timeToLiveRules = clientOptionRules("timeToLive", { ...callKinds, keys: Ki
 
 export class Leases {
   readonly #caller: Caller;
+  readonly #stubs: Caller["transport"]["lease"];
   readonly #keyspace: Keyspace;
   readonly #keepAlive: KeepAlive;
 
   /** @internal */
   constructor(caller: Caller, keyspace: Keyspace, keepAlive: KeepAlive) {
     this.#caller = caller;
+    this.#stubs = caller.transport.lease;
     this.#keyspace = keyspace;
     this.#keepAlive = keepAlive;
   }
@@ -76,13 +78,12 @@ export class Leases {
   }
 
   async #grant(TTL: number, options: GrantOptions): Promise<Lease> {
-    const { transport } = this.#caller;
     let startedMs = 0;
     const response = await this.#caller.unary(
       (rpc) => {
         // The TTL counts from the attempt that succeeds, however long the earlier ones took.
         startedMs = this.#keepAlive.clock.now();
-        return transport.lease.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc);
+        return this.#stubs.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc);
       },
       // If the server chooses the ID, a repeated grant only leaves an unused lease, which expires.
       options.id ? "write" : "read",
@@ -131,7 +132,7 @@ export class Leases {
     const response = await this.#caller.unary(
       async (rpc) => {
         onAttempt?.();
-        const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
+        const stream = this.#stubs.leaseKeepAlive(rpc);
         stream.write({ ID }).catch(() => {}); // The loop below sees the same error.
         for await (const answer of stream) return answer;
         throw new PortalError(Status.UNAVAILABLE, "The keep-alive stream ended without a response");
@@ -152,11 +153,7 @@ export class Leases {
 
   async #revoke(id: bigint, options: CallOptions): Promise<ResponseHeader> {
     const ID = checkedId(id);
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.lease.leaseRevoke({ ID }, rpc),
-      "write",
-      options,
-    );
+    const response = await this.#caller.write(this.#stubs.leaseRevoke, { ID }, options);
     return headerOf(response);
   }
 
@@ -165,9 +162,9 @@ export class Leases {
     options: CallOptions & { readonly keys?: boolean } = {},
   ): Promise<LeaseTimeToLive> {
     const request = { ID: checkedId(id), keys: options.keys ?? false };
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.lease.leaseTimeToLive(request, rpc),
-      "read",
+    const response = await this.#caller.read(
+      this.#stubs.leaseTimeToLive,
+      request,
       options,
       timeToLiveRules,
     );
@@ -183,11 +180,7 @@ export class Leases {
   }
 
   async list(options: CallOptions = {}): Promise<LeaseList> {
-    const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.lease.leaseLeases({}, rpc),
-      "read",
-      options,
-    );
+    const response = await this.#caller.read(this.#stubs.leaseLeases, {}, options);
     return { header: headerOf(response), ids: response.leases.map((lease) => lease.ID) };
   }
 

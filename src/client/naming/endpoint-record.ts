@@ -1,5 +1,5 @@
-// Encodes service endpoints exactly as etcd's Go package naming/endpoints does, so that Go and Node
-// programs can discover each other.
+// Registers and encodes service endpoints exactly as etcd's Go package naming/endpoints does, so
+// that Go and Node programs can discover each other.
 //
 // A record is stored under `<service>/<any suffix>`. It is a JSON object with the fields Op (0
 // means "add"), Addr and Metadata.
@@ -8,6 +8,7 @@ import { toJson } from "../../base/encoding/strict-json.ts";
 import { hostOf, isWildcardHost, parseRemoteAddress } from "../../base/text/address.ts";
 import { parseJson } from "../bytes.ts";
 import { invalidArgument } from "../errors.ts";
+import type { KeptKeys } from "../lease/kept-keys.ts";
 
 export interface ServiceEndpoint {
   /** The `host:port` address at which clients reach the endpoint. */
@@ -67,4 +68,27 @@ export function decodeEndpoint(value: Uint8Array): ServiceEndpoint | undefined {
 export function weightOf({ metadata }: ServiceEndpoint): number {
   const weight = (metadata as { readonly weight?: unknown } | null | undefined)?.weight;
   return typeof weight === "number" && weight > 0 ? weight : 1;
+}
+
+/**
+ * Registers an endpoint and resolves, once clients can discover it, to a function that deregisters
+ * it. `KeptKeys.put` describes the behaviour while the store is unreachable.
+ *
+ * The key ends with the address, so a restarted server overwrites its previous record.
+ *
+ * ```ts
+ * const keys = new KeptKeys(client);
+ * const leave = await registerEndpoint(keys, "shop/orders", { address: "10.0.0.5:9000" });
+ * ...
+ * await leave(); // Then wait for the calls in flight and close the server.
+ * ```
+ */
+export async function registerEndpoint(
+  keys: KeptKeys,
+  service: string,
+  endpoint: ServiceEndpoint,
+): Promise<() => Promise<void>> {
+  const key = endpointPrefix(service) + endpoint.address;
+  await keys.put(key, encodeEndpoint(endpoint));
+  return () => keys.delete(key);
 }

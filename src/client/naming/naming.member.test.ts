@@ -3,9 +3,9 @@ import { patience } from "../../base/testing/patience.ts";
 import { Portal } from "../../portal.ts";
 import { Channel } from "../../rpc/grpc/client/channel.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import { channelResolvers, registerEndpoint } from "../index.ts";
 import { KeptKeys } from "../lease/kept-keys.ts";
 import { decodeEndpoint, encodeEndpoint } from "./endpoint-record.ts";
-import { channelResolvers, registerEndpoint } from "./index.ts";
 
 let portal: Portal;
 

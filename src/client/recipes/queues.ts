@@ -234,9 +234,8 @@ export class Queues {
     const { kv } = caller.transport;
     const { signal } = options;
     return {
-      range: (request) => caller.unary((rpc) => kv.range(request, rpc), "read", options),
-      txn: (request) =>
-        caller.unary((rpc) => kv.txn(request, rpc), "write", { ...options, repeatable: true }),
+      range: (request) => caller.read(kv.range, request, options),
+      txn: (request) => caller.write(kv.txn, request, { ...options, repeatable: true }),
       async *changes({ key, rangeEnd }, startRevision) {
         const watcher = new Watcher(
           rangeEnd ? { from: key, to: rangeEnd } : key,

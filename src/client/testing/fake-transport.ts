@@ -4,7 +4,7 @@
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { BidiStream, CallOptions } from "../../rpc/grpc/types.ts";
-import type { Transport } from "../connection/transport.ts";
+import type { Transport } from "../connection/grpc-transport.ts";
 
 /** The server side of a bidirectional stream, controlled by the test. */
 export class FakeStream<Request, Response> {

@@ -3,7 +3,7 @@
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Caller, type CallerOptions } from "../connection/caller.ts";
 import { TokenSource } from "../connection/credentials.ts";
-import type { Transport } from "../connection/transport.ts";
+import type { Transport } from "../connection/grpc-transport.ts";
 import { KeyspaceClient } from "../keyspace-client.ts";
 import { Keyspace } from "../kv/keyspace.ts";
 import { KeepAlive } from "../lease/keep-alive.ts";

@@ -64,7 +64,7 @@ export class StoreHistory {
   ): Promise<RolledBackError | undefined> {
     const [reached, witness] = [this.#revision, this.#witness];
     const read = (request: Parameters<typeof caller.transport.kv.range>[0]) =>
-      caller.unary((rpc) => caller.transport.kv.range(request, rpc), "read", { signal });
+      caller.read(caller.transport.kv.range, request, { signal });
     const { header } = await read({ key: watchedKey, countOnly: true });
     if (header === undefined) return undefined;
     const rolledBack = (why: string) => new RolledBackError(header.revision, why);

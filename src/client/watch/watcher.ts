@@ -17,8 +17,7 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "../../wire/generated/rpc.ts";
-import { clientOptionRules, wholeNumber } from "../call-options.ts";
-import { lookUpChoice } from "../choices.ts";
+import { clientOptionRules, lookUpChoice, wholeNumber } from "../call-options.ts";
 import { ClosedError, PortalError } from "../errors.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "../kv/key-range.ts";
 import type { Keyspace } from "../kv/keyspace.ts";

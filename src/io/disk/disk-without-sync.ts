@@ -17,42 +17,20 @@ export function diskWithoutSync(disk: Disk): Disk {
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     async open(path, mode) {
-      return new UnsyncedFile(await disk.open(path, plainModes[mode] ?? mode));
+      return unsyncedFile(await disk.open(path, plainModes[mode] ?? mode));
     },
     async syncFolder() {},
   };
 }
 
-class UnsyncedFile implements DiskFile {
-  readonly #file: DiskFile;
-
-  constructor(file: DiskFile) {
-    this.#file = file;
-  }
-
-  read(buffer: Uint8Array, position: number): Promise<number> {
-    return this.#file.read(buffer, position);
-  }
-
-  readNow(buffer: Uint8Array, length: number, position: number): number {
-    return this.#file.readNow(buffer, length, position);
-  }
-
-  write(source: Uint8Array, start: number, end: number, position: number): Promise<void> {
-    return this.#file.write(source, start, end, position);
-  }
-
-  async datasync(): Promise<void> {}
-
-  truncate(sizeBytes: number): Promise<void> {
-    return this.#file.truncate(sizeBytes);
-  }
-
-  size(): Promise<number> {
-    return this.#file.size();
-  }
-
-  close(): Promise<void> {
-    return this.#file.close();
-  }
+function unsyncedFile(file: DiskFile): DiskFile {
+  return {
+    read: (buffer, position) => file.read(buffer, position),
+    readNow: (buffer, length, position) => file.readNow(buffer, length, position),
+    write: (source, start, end, position) => file.write(source, start, end, position),
+    async datasync() {},
+    truncate: (sizeBytes) => file.truncate(sizeBytes),
+    size: () => file.size(),
+    close: () => file.close(),
+  };
 }

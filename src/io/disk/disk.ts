@@ -9,7 +9,6 @@ import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
 import { GradualRemover } from "./gradual-remover.ts";
 import { withSharingRetries } from "./sharing-retries.ts";
-import { watchOnce } from "./watch-once.ts";
 
 /**
  * In a "durable" mode, a write resolves only when it has reached the disk, as if `datasync`
@@ -101,23 +100,8 @@ const plainDisk: Disk = {
     const descriptor = await settle<number>((done) => fs.open(path, flags, 0o600, done));
     return new SystemFile(descriptor, durable && durableFlag === 0);
   },
-  async list(folder) {
-    try {
-      return (await readdir(folder)).sort();
-    } catch (error) {
-      if (isMissing(error)) return [];
-      throw error;
-    }
-  },
-  async exists(path) {
-    try {
-      await stat(path);
-      return true;
-    } catch (error) {
-      if (isMissing(error)) return false;
-      throw error;
-    }
-  },
+  list: (folder) => readdir(folder).then((names) => names.sort(), ifMissing([])),
+  exists: (path) => stat(path).then(() => true, ifMissing(false)),
   async makeFolder(folder) {
     try {
       await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -130,14 +114,7 @@ const plainDisk: Disk = {
       await mkdir(folder, { mode: 0o700 });
     }
   },
-  async modifiedAt(path) {
-    try {
-      return (await stat(path)).mtimeMs;
-    } catch (error) {
-      if (isMissing(error)) return undefined;
-      throw error;
-    }
-  },
+  modifiedAt: (path) => stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(undefined)),
   watchOnce,
   rename: (from, to) => rename(from, to),
   remove: (path) => rm(path, { recursive: true, force: true }),
@@ -153,7 +130,7 @@ const plainDisk: Disk = {
     let descriptor: number | undefined;
     try {
       descriptor = await settle<number>((done) => fs.open(folder, flags, done));
-      await settleVoid((done) => fs.fsync(descriptor as number, done));
+      await settle<void>((done) => fs.fsync(descriptor as number, done));
     } catch (error) {
       if (!unsupported.includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
     } finally {
@@ -212,30 +189,21 @@ class SystemFile implements DiskFile {
           return;
         }
         from += count;
-        if (from < end) this.#writeOnce(source, from, end, position + from - start, step);
+        if (from < end)
+          fs.write(this.#descriptor, source, from, end - from, position + from - start, step);
         else if (!this.#syncsAfterWrite) resolve();
         else fs.fdatasync(this.#descriptor, (failure) => (failure ? reject(failure) : resolve()));
       };
-      this.#writeOnce(source, from, end, position, step);
+      fs.write(this.#descriptor, source, from, end - from, position, step);
     });
   }
 
-  #writeOnce(
-    source: Uint8Array,
-    from: number,
-    end: number,
-    position: number,
-    done: (error: Error | null, count: number) => void,
-  ): void {
-    fs.write(this.#descriptor, source, from, end - from, position, done);
-  }
-
   datasync(): Promise<void> {
-    return settleVoid((done) => fs.fdatasync(this.#descriptor, done));
+    return settle<void>((done) => fs.fdatasync(this.#descriptor, done));
   }
 
   truncate(sizeBytes: number): Promise<void> {
-    return settleVoid((done) => fs.ftruncate(this.#descriptor, sizeBytes, done));
+    return settle<void>((done) => fs.ftruncate(this.#descriptor, sizeBytes, done));
   }
 
   async size(): Promise<number> {
@@ -243,7 +211,7 @@ class SystemFile implements DiskFile {
   }
 
   close(): Promise<void> {
-    return settleVoid((done) => fs.close(this.#descriptor, done));
+    return settle<void>((done) => fs.close(this.#descriptor, done));
   }
 }
 
@@ -272,18 +240,33 @@ function settle<T>(
   start: (done: (error: NodeJS.ErrnoException | null, value: T) => void) => void,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    start((error, value) => (error === null ? resolve(value) : reject(error)));
+    start((error, value) => (error ? reject(error) : resolve(value)));
   });
 }
 
-function settleVoid(
-  start: (done: (error?: NodeJS.ErrnoException | null) => void) => void,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    start((error) => (error === null || error === undefined ? resolve() : reject(error)));
-  });
+/** Returns a rejection handler that turns ENOENT into `fallback`. */
+function ifMissing<T>(fallback: T): (error: unknown) => T | Promise<never> {
+  return (error) => (isMissing(error) ? fallback : Promise.reject(error));
 }
 
 function isMissing(error: unknown): boolean {
   return (error as NodeJS.ErrnoException).code === "ENOENT";
+}
+
+/**
+ * See `Disk.watchOnce`. The watch ends with the first change, so that a file that is written
+ * continuously does not flood the event loop.
+ */
+function watchOnce(path: string, onChange: () => void): (() => void) | undefined {
+  if (!platform.reportsWritesToOpenFiles) return undefined;
+  try {
+    const notify = (): void => {
+      watcher.close();
+      onChange();
+    };
+    const watcher = fs.watch(path, { persistent: false }, notify).on("error", notify);
+    return () => watcher.close();
+  } catch {
+    return undefined;
+  }
 }

@@ -7,8 +7,8 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { macos } from "../platform/macos.ts";
 import type { Platform } from "../platform/types.ts";
+import { macos } from "../platform/unix.ts";
 import { windows as onWindows } from "../platform/windows.ts";
 import { lockByOpening, type OpenLockSystem } from "./open-lock.ts";
 

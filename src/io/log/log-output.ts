@@ -24,11 +24,11 @@ export interface LogSink {
 
 export interface LogOutputDependencies {
   readonly clock: Clock;
-  readonly onStall: (output: LogOutput) => void;
+  readonly onStall: () => void;
   /** Called at the first successful write after a reported stall or a loss of lines. */
-  readonly onRecovery: (output: LogOutput, droppedLines: number) => void;
+  readonly onRecovery: (droppedLines: number) => void;
   /** Called for the first of a series of failed writes. */
-  readonly onFailure: (output: LogOutput, error: unknown) => void;
+  readonly onFailure: (error: unknown) => void;
 }
 
 /** An output is stalled when one write has taken this long. */
@@ -153,14 +153,14 @@ export class LogOutput {
     const lines = this.#unreportedLines;
     this.#isStallReported = false;
     this.#unreportedLines = 0;
-    this.#dependencies.onRecovery(this, lines);
+    this.#dependencies.onRecovery(lines);
   }
 
   #noteFailure(error: unknown, lines: number): void {
     this.#drop(lines);
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    this.#dependencies.onFailure(this, error);
+    this.#dependencies.onFailure(error);
   }
 
   #drop(lines: number): void {
@@ -186,6 +186,6 @@ export class LogOutput {
     if (quietMs > 0) return this.#checkLater(Math.min(quietMs, stallMs));
     this.#isStallReported = true;
     this.#reportedAtMs = nowMs;
-    this.#dependencies.onStall(this);
+    this.#dependencies.onStall();
   }
 }

@@ -8,6 +8,7 @@ import {
   silentLogger,
 } from "../../base/log/logger.ts";
 import type { Clock } from "../time/clock.ts";
+import { waitAtMost } from "../time/delay.ts";
 import { LogOutput, type LogSink, stallMs } from "./log-output.ts";
 
 /** Longest wait for an output that is slow but still makes progress. */
@@ -37,12 +38,12 @@ export class LogOutputs {
           this.log.error(`the log output ${name} is stalled; check its disk or its reader`, {
             output: name,
           }),
-        onRecovery: (_, lines) =>
+        onRecovery: (lines) =>
           this.log.warn(`the log output ${name} has recovered; ${lines} lines were dropped`, {
             output: name,
             "dropped-lines": lines,
           }),
-        onFailure: (_, error) =>
+        onFailure: (error) =>
           this.#stderr.write(`cannot write to the log file ${name}: ${String(error)}\n`),
       },
     );
@@ -63,13 +64,7 @@ export class LogOutputs {
         (one) => one.isBusy && one.state.stalledMs < stallMs + flushPollMs,
       );
       if (busy === undefined) return;
-      await new Promise<void>((resolve) => {
-        const timer = this.#clock.setTimer(flushPollMs, resolve);
-        void busy.whenIdle().then(() => {
-          timer.cancel();
-          resolve();
-        });
-      });
+      await waitAtMost(this.#clock, flushPollMs, busy.whenIdle());
     }
   }
 }

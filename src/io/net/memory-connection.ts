@@ -3,14 +3,7 @@
 // over its capacity.
 
 import { Duplex } from "node:stream";
-import type { Connection, ConnectionHandler } from "./network.ts";
-
-const noopHandler: ConnectionHandler = {
-  onData() {},
-  onWritable() {},
-  onEnd() {},
-  onClose() {},
-};
+import { type Connection, type ConnectionHandler, noopHandler } from "./network.ts";
 
 /**
  * One end of a pipe. `capacityBytes` is how much unread data it buffers before the peer's `write`

@@ -324,7 +324,7 @@ class SocketListener implements NetworkListener {
   }
 }
 
-const noopHandler: ConnectionHandler = {
+export const noopHandler: ConnectionHandler = {
   onData() {},
   onWritable() {},
   onEnd() {},

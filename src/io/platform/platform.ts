@@ -5,9 +5,8 @@
 // The client imports this module, so the implementations stay small. Where a system needs a whole
 // mechanism of its own, such as a process table or a lock, a field names that mechanism.
 
-import { linux } from "./linux.ts";
-import { macos } from "./macos.ts";
 import type { Platform } from "./types.ts";
+import { linux, macos } from "./unix.ts";
 import { windows } from "./windows.ts";
 
 const platforms: Readonly<Record<string, Platform>> = { linux, win32: windows };

@@ -2,19 +2,19 @@
 // a line on descriptor 3, and then execs the program. If this process dies first, the descriptor
 // closes and the shell exits without running the program.
 
-import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
+import { type ChildProcess, execFile, type StdioOptions, spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, constants, fchownSync, openSync, writeSync } from "node:fs";
+import { closeSync, constants, fchownSync, openSync, rmSync, writeSync } from "node:fs";
 import { constants as systemConstants } from "node:os";
 import { dirname, join } from "node:path";
 import type { Writable } from "node:stream";
+import { promisify } from "node:util";
 import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../disk/no-space.ts";
 import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
 import { markVariable, randomMark, setMarkScript } from "./marks.ts";
-import { openEndlessInput } from "./open-input.ts";
 import { commandAs, type RunsAs } from "./run-as.ts";
 
 /**
@@ -232,4 +232,23 @@ export function toStartError(error: unknown): StatusError {
       ? Status.RESOURCE_EXHAUSTED
       : Status.FAILED_PRECONDITION;
   return new StatusError(status, `Cannot start: ${message}`, { cause: error });
+}
+
+/**
+ * Creates a standard input that never ends and never has data. Returns the descriptor, which the
+ * caller must close. `path` is used only during the call.
+ *
+ * An ordinary pipe would end when the agent, which holds its other end, exits. A FIFO that is open
+ * for both reading and writing counts as its own writer, so it stays open for as long as the
+ * program keeps the descriptor.
+ */
+async function openEndlessInput(path: string): Promise<number> {
+  rmSync(path, { force: true });
+  try {
+    // Node has no call that creates a FIFO. `command -p` finds the utility regardless of PATH.
+    await promisify(execFile)("/bin/sh", ["-c", 'command -p mkfifo -m 600 -- "$0"', path]);
+    return openSync(path, constants.O_RDWR);
+  } finally {
+    rmSync(path, { force: true });
+  }
 }

@@ -4,7 +4,7 @@
 
 import { systemNetwork } from "../../io/net/network.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { NotHttp2Error } from "../../rpc/http2/not-http2-error.ts";
+import { NotHttp2Error } from "../../rpc/http2/session-lifecycle.ts";
 import { endpointOf, networkAddressOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { SharedConnection } from "./calls/shared-connection.ts";

@@ -9,9 +9,14 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { toBytes } from "../../base/encoding/to-bytes.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { Connection } from "../../io/net/network.ts";
-import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./frame-link.ts";
+import {
+  FrameLink,
+  type FrameLinkDependencies,
+  type FrameLinkOwner,
+  hasCapacity,
+  maxOutputBytes,
+} from "./frame-link.ts";
 import { frameHeaderBytes } from "./frame-reader.ts";
-import { hasCapacity, maxOutputBytes } from "./output-limit.ts";
 
 /** A received frame. */
 export interface Frame {

@@ -2,6 +2,7 @@
 // and other types shared by client and server.
 
 import type { Readable, Writable } from "node:stream";
+import { messageOf } from "./statuses.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: where grpc-js has `any`, programs compile only with `any`
 export type Untyped = any;
@@ -58,3 +59,19 @@ export type WritableOf<Message> = {
 
 /** An interceptor hook. It calls `next` with the value or a replacement, immediately or later. */
 export type Hook<Value> = (value: Value, next: (value: Value) => void) => void;
+
+/**
+ * Returns the serialized bytes, or an error message if serialization failed. The result is checked
+ * because only bytes may reach a connection that other calls share.
+ */
+export function trySerialize<Message>(
+  serialize: Serialize<Message>,
+  message: Message,
+): Buffer | string {
+  try {
+    const bytes = serialize(message);
+    return ArrayBuffer.isView(bytes) ? bytes : "the serializer returned no Buffer";
+  } catch (error) {
+    return String(messageOf(error));
+  }
+}

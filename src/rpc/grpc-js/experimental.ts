@@ -10,6 +10,7 @@ import { Metadata } from "./metadata.ts";
 import type { PartialStatusObject } from "./statuses.ts";
 
 export { BackoffTimeout } from "./backoff-timeout.ts";
+export * from "./balancers/policies.ts";
 export * from "./certificates/certificate-provider.ts";
 export * from "./certificates/provider-credentials.ts";
 export { registerAdminService } from "./channelz.ts";
@@ -24,7 +25,6 @@ export {
   type SubchannelAddress,
   subchannelAddressToString,
 } from "./client/targets.ts";
-export * from "./duration.ts";
 export { log, trace } from "./logging.ts";
 export { type GrpcUri, type HostPort, splitHostPort, uriToString } from "./target-uri.ts";
 

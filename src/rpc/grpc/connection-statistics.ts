@@ -1,8 +1,9 @@
-// Statistics of one connection, on either the client or the server.
+// The peer and the statistics of one connection, on either the client or the server.
 
 import type { Clock } from "../../io/time/clock.ts";
 import type { Http2Session } from "../http2/types.ts";
 import type { Keepalive } from "./keepalive.ts";
+import type { Peer } from "./types.ts";
 
 export interface ConnectionStatistics {
   /** Identifies the connection within its server or subchannel, starting from 1. */
@@ -57,5 +58,15 @@ export function connectionStatistics(
     lastStreamAt: streamsStarted === 0 ? undefined : new Date(bootMs + session.lastStreamMs),
     openedAt: new Date(bootMs + openedMs),
     lastReceivedAt: new Date(bootMs + session.lastReceivedMs),
+  };
+}
+
+/** Describes the remote end of a connection, for both client and server calls. */
+export function peerOf(session: Http2Session): Peer {
+  return {
+    address: session.remoteAddress,
+    localAddress: session.localAddress,
+    secure: session.secure,
+    certificate: session.peerCertificate(),
   };
 }

@@ -7,7 +7,6 @@ export { Status, type StatusCode, StatusError } from "../../base/status.ts";
 export type { Listener } from "../http2/listener.ts";
 export type { BalancerChoice, BuiltInBalancer } from "./balancer/choose-balancer.ts";
 export { ChannelzService } from "./channelz/channelz-service.ts";
-export type { BackoffOptions } from "./client/backoff.ts";
 export {
   Channel,
   type ChannelOptions,
@@ -23,6 +22,7 @@ export type {
   StatusName,
 } from "./client/service-config.ts";
 export type { StateChange, StateHistoryStatistics } from "./client/state-history.ts";
+export type { BackoffOptions } from "./client/subchannel.ts";
 export type { SubchannelStatistics } from "./client/subchannels.ts";
 export type { ConnectionStatistics } from "./connection-statistics.ts";
 export type { KeepaliveOptions, PingPolicy } from "./keepalive.ts";

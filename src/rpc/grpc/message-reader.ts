@@ -3,6 +3,7 @@
 // message is assembled in its own buffer, which grows with the bytes received and not with the
 // announced length. Assembly buffers count against a budget that many streams share.
 
+import { readUint32, writeUint32 } from "../../base/bytes.ts";
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
 import type { Failure, FailureReason } from "./failure.ts";
@@ -132,7 +133,7 @@ export class MessageReader {
     let length: number;
     if (this.#headerBytes === 0 && this.#chunkEnd - this.#offset >= frameHeaderBytes) {
       flag = chunk[this.#offset] as number;
-      length = readLength(chunk, this.#offset + 1);
+      length = readUint32(chunk, this.#offset + 1);
       this.#advance(frameHeaderBytes);
     } else {
       this.#header ??= Buffer.alloc(frameHeaderBytes);
@@ -144,7 +145,7 @@ export class MessageReader {
       if (this.#headerBytes < frameHeaderBytes) return false;
       this.#headerBytes = 0;
       flag = this.#header[0] as number;
-      length = readLength(this.#header, 1);
+      length = readUint32(this.#header, 1);
     }
     return this.#begin(flag, length);
   }
@@ -239,22 +240,8 @@ export class MessageReader {
 
 const emptyBuffer = Buffer.alloc(0);
 
-/** Reads the 32-bit big-endian length at `offset`. */
-export function readLength(source: Uint8Array, offset: number): number {
-  return (
-    ((source[offset] as number) * 0x1000000 +
-      (((source[offset + 1] as number) << 16) |
-        ((source[offset + 2] as number) << 8) |
-        (source[offset + 3] as number))) >>>
-    0
-  );
-}
-
 /** Writes the 5-byte message prefix at the start of `target`. */
 export function writeFrameHeader(target: Uint8Array, compressed: boolean, length: number): void {
   target[0] = compressed ? 1 : 0;
-  target[1] = length >>> 24;
-  target[2] = length >>> 16;
-  target[3] = length >>> 8;
-  target[4] = length;
+  writeUint32(target, 1, length);
 }

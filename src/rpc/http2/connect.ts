@@ -1,21 +1,12 @@
 // Opens a client session: connects, negotiates "h2" by ALPN if TLS is used, and starts HTTP/2.
 
-import type { ConnectionOptions } from "node:tls";
-import { type Network, systemNetwork } from "../../io/net/network.ts";
+import { type Network, type NetworkConnectOptions, systemNetwork } from "../../io/net/network.ts";
 import { ClientSession } from "./client-session.ts";
 import type { SessionHost } from "./session-host.ts";
 import type { ClientHandler, Http2Options } from "./types.ts";
 
-export interface ConnectOptions {
-  readonly host?: string;
-  readonly port?: number;
-  /** The path of a Unix socket, used instead of host and port. */
-  readonly path?: string;
-  readonly tls?: ConnectionOptions | undefined;
-  readonly signal?: AbortSignal | undefined;
+export interface ConnectOptions extends NetworkConnectOptions {
   readonly http2Options?: Http2Options;
-  /** If true, the connection does not keep the process alive. */
-  readonly unref?: boolean;
 }
 
 export interface ConnectDependencies {

@@ -3,44 +3,39 @@
 // its limit.
 
 import type { Clock } from "../../io/time/clock.ts";
+import type { Http2Options } from "./types.ts";
 
-export type FloodKind =
-  | "settings"
-  | "ping"
-  | "emptyData"
-  | "reset"
-  | "priority"
-  | "windowUpdate"
-  | "unknown";
+/** The option that limits each kind of frame. */
+const limitNames = {
+  settings: "settingsPerSecondMax",
+  ping: "pingsPerSecondMax",
+  emptyData: "emptyDataPerSecondMax",
+  reset: "resetsPerSecondMax",
+  priority: "prioritiesPerSecondMax",
+  windowUpdate: "windowUpdatesPerSecondMax",
+  unknown: "unknownFramesPerSecondMax",
+} as const;
 
-class Counter {
+export type FloodKind = keyof typeof limitNames;
+
+interface Counter {
   readonly maxPerSecond: number;
-  count = 0;
+  count: number;
   sinceMs: number;
-  creditBase = 0;
-
-  constructor(maxPerSecond: number, nowMs: number) {
-    this.maxPerSecond = maxPerSecond;
-    this.sinceMs = nowMs;
-  }
+  creditBase: number;
 }
 
 export class FloodGuard {
   readonly #clock: Clock;
-  readonly #counters: Readonly<Record<FloodKind, Counter>>;
+  readonly #counters = {} as Record<FloodKind, Counter>;
 
-  constructor(limits: Readonly<Record<FloodKind, number>>, clock: Clock) {
+  constructor(options: Required<Http2Options>, clock: Clock) {
     this.#clock = clock;
-    const now = clock.now();
-    this.#counters = {
-      settings: new Counter(limits.settings, now),
-      ping: new Counter(limits.ping, now),
-      emptyData: new Counter(limits.emptyData, now),
-      reset: new Counter(limits.reset, now),
-      priority: new Counter(limits.priority, now),
-      windowUpdate: new Counter(limits.windowUpdate, now),
-      unknown: new Counter(limits.unknown, now),
-    };
+    const sinceMs = clock.now();
+    for (const kind of Object.keys(limitNames) as FloodKind[]) {
+      const maxPerSecond = options[limitNames[kind]];
+      this.#counters[kind] = { maxPerSecond, count: 0, sinceMs, creditBase: 0 };
+    }
   }
 
   /**

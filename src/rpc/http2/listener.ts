@@ -10,10 +10,10 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { Status } from "../../base/status.ts";
 import {
   type Connection,
-  type ConnectionHandler,
   connectionOver,
   type Network,
   type NetworkListener,
+  noopHandler,
   systemNetwork,
 } from "../../io/net/network.ts";
 import type { TlsRules } from "../../io/net/tls-accept.ts";
@@ -189,30 +189,32 @@ class HttpListener implements Listener, ServerHandler {
     if (connection.protocol === "http/1.1") return this.#startHttp1(connection, Buffer.alloc(0));
     this.#sniffing.add(connection);
     const timer = this.#host.clock.setTimer(10_000, () => connection.destroy(), { unref: true });
-    const decide = (seen: Buffer, protocol: DetectedProtocol): void => {
+    const stopSniffing = (): void => {
       timer.cancel();
       this.#sniffing.delete(connection);
-      if (protocol === "http/2") this.#startHttp2(connection)?.onData(seen);
-      else if (protocol === "http/1.1") this.#startHttp1(connection, seen);
+    };
+    const onClose = (): void => {
+      stopSniffing();
+      connection.destroy();
+    };
+    let seen: Buffer | undefined;
+    const onData = (chunk: Buffer): void => {
+      seen = seen === undefined ? chunk : Buffer.concat([seen, chunk]);
+      if (seen.length < prefixBytes) return;
+      stopSniffing();
+      const prefix = seen.toString("latin1", 0, prefixBytes);
+      if (prefix === "PRI ") this.#startHttp2(connection)?.onData(seen);
+      else if (http1Prefixes.includes(prefix)) this.#startHttp1(connection, seen);
       else this.#closeUnknown(connection);
     };
-    connection.handler = new Sniffer(decide, () => {
-      timer.cancel();
-      this.#sniffing.delete(connection);
-      connection.destroy();
-    });
+    connection.handler = { onData, onWritable() {}, onEnd: onClose, onClose };
   }
 
   /** Closes a connection with an unknown protocol, without a response. */
   #closeUnknown(connection: Connection): void {
     const destroy = (): void => connection.destroy();
     const timer = this.#host.clock.setTimer(1_000, destroy, { unref: true });
-    connection.handler = {
-      onData() {},
-      onWritable() {},
-      onEnd: destroy,
-      onClose: () => timer.cancel(),
-    };
+    connection.handler = { ...noopHandler, onEnd: destroy, onClose: () => timer.cancel() };
     connection.end();
   }
 
@@ -290,42 +292,6 @@ function isGrpc(headers: HeaderList): boolean {
   return findHeader(headers, "content-type")?.startsWith("application/grpc") ?? false;
 }
 
-type DetectedProtocol = "http/2" | "http/1.1" | "unknown";
-
-/** Maps the first four bytes of a connection to its protocol. */
-const protocolsByPrefix: ReadonlyMap<string, DetectedProtocol> = new Map([
-  ["PRI ", "http/2"],
-  ...["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC"].map(
-    (method): [string, DetectedProtocol] => [method, "http/1.1"],
-  ),
-]);
+/** Without ALPN, the first bytes of a connection identify its protocol. */
 const prefixBytes = 4;
-
-/** Buffers the first bytes of a connection until they identify the protocol. */
-class Sniffer implements ConnectionHandler {
-  readonly #decide: (seen: Buffer, protocol: DetectedProtocol) => void;
-  readonly #onClosed: () => void;
-  #seen: Buffer = Buffer.alloc(0);
-
-  constructor(decide: (seen: Buffer, protocol: DetectedProtocol) => void, onClosed: () => void) {
-    this.#decide = decide;
-    this.#onClosed = onClosed;
-  }
-
-  onData(chunk: Buffer): void {
-    this.#seen = this.#seen.length === 0 ? chunk : Buffer.concat([this.#seen, chunk]);
-    if (this.#seen.length < prefixBytes) return;
-    const prefix = this.#seen.toString("latin1", 0, prefixBytes);
-    this.#decide(this.#seen, protocolsByPrefix.get(prefix) ?? "unknown");
-  }
-
-  onWritable(): void {}
-
-  onEnd(): void {
-    this.#onClosed();
-  }
-
-  onClose(): void {
-    this.#onClosed();
-  }
-}
+const http1Prefixes = ["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC"];

@@ -133,8 +133,11 @@ export class Sender implements StreamSender {
   ): void {
     const length = grpcPrefixBytes + end - start;
     const output = this.output;
-    if (!this.#fits(stream, length))
-      return this.#slowUnary(stream, headers, source, start, end, trailers);
+    if (!this.#fits(stream, length)) {
+      this.headers(stream, headers, false);
+      this.message(stream, source, start, end, false);
+      return this.trailers(stream, trailers);
+    }
     const head = this.encoder.encodePrepared(headers);
     if (head.length > smallBlockBytes) {
       this.#block(stream.id, head, false);
@@ -162,19 +165,6 @@ export class Sender implements StreamSender {
     output.length = at;
     this.framesSent++;
     this.#end(stream);
-  }
-
-  #slowUnary(
-    stream: Stream,
-    headers: PreparedHeaders,
-    source: Uint8Array,
-    start: number,
-    end: number,
-    trailers: PreparedHeaders,
-  ): void {
-    this.headers(stream, headers, false);
-    this.message(stream, source, start, end, false);
-    this.trailers(stream, trailers);
   }
 
   /** Sends the data that was queued before a client stream got its id and wrote its HEADERS. */
@@ -302,20 +292,7 @@ export class Sender implements StreamSender {
   #finishQueue(stream: Stream): void {
     const trailers = stream.queue?.trailers;
     if (trailers !== undefined) this.headers(stream, trailers, true);
-    else {
-      const at = this.output.reserve(frameHeaderBytes);
-      const flags = Flag.END_STREAM;
-      this.output.length = writeFrameHeader(
-        this.output.bytes,
-        at,
-        0,
-        FrameType.DATA,
-        flags,
-        stream.id,
-      );
-      this.framesSent++;
-      this.#end(stream);
-    }
+    else this.data(stream, noBytes, 0, 0, true);
   }
 
   /**

@@ -1,6 +1,7 @@
 // State shared by the sessions of one listener or client: the clock, output buffers, the total of
 // buffered bytes, and a timer that checks all sessions for timeouts once a second.
 
+import { repeat } from "../../base/async/repeat.ts";
 import { OutputHost } from "../../io/net/output.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 
@@ -27,13 +28,12 @@ export class SessionHost extends OutputHost {
     super(clock);
   }
 
-  get sessions(): number {
-    return this.#sessions.size;
-  }
-
   add(session: SweptSession): void {
     this.#sessions.add(session);
-    this.#arm();
+    this.#timer ??= repeat(this.clock, sweepIntervalMs, () => {
+      const now = this.clock.now();
+      for (const one of this.#sessions) one.sweep(now);
+    });
   }
 
   remove(session: SweptSession): void {
@@ -41,16 +41,5 @@ export class SessionHost extends OutputHost {
     if (this.#sessions.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
-  }
-
-  #arm(): void {
-    this.#timer ??= this.clock.setTimer(sweepIntervalMs, () => this.#sweep(), { unref: true });
-  }
-
-  #sweep(): void {
-    this.#timer = undefined;
-    const now = this.clock.now();
-    for (const session of this.#sessions) session.sweep(now);
-    if (this.#sessions.size > 0) this.#arm();
   }
 }

@@ -10,7 +10,6 @@ import type { Connection, ConnectionHandler } from "../../io/net/network.ts";
 import { Output } from "../../io/net/output.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import { FrameType, maxStreamId, writeUint32 } from "./frames.ts";
-import { NotHttp2Error } from "./not-http2-error.ts";
 import { OpenStreams } from "./open-streams.ts";
 import { completeOptions } from "./options.ts";
 import { PingTracker } from "./ping-tracker.ts";
@@ -341,5 +340,12 @@ export abstract class SessionLifecycle
       }
     }
     this.#account();
+  }
+}
+
+/** The error that a client reports when the server's first bytes are not valid HTTP/2. */
+export class NotHttp2Error extends Error {
+  constructor(detail: string) {
+    super(`the server does not speak HTTP/2 (${detail})`);
   }
 }

@@ -44,7 +44,7 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
       maxContinuations: continuationsMax,
     };
     this.reader = new FrameReader(this, limits, expectPreface);
-    this.#guard = new FloodGuard(floodLimits(this.options), host.clock);
+    this.#guard = new FloodGuard(this.options, host.clock);
     this.#receiveWindow = Math.max(this.options.connectionWindowBytes, defaultWindowBytes);
   }
 
@@ -59,14 +59,7 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
 
   // ---- Implemented by subclasses ----
 
-  abstract onHeaderBlock(
-    source: Buffer,
-    start: number,
-    end: number,
-    streamId: number,
-    endStream: boolean,
-    selfDependent: boolean,
-  ): void;
+  abstract onHeaderBlock(...block: Parameters<FrameSink["onHeaderBlock"]>): void;
   abstract onGoAwayFrame(source: Buffer, start: number, end: number): void;
   /** Returns whether the stream is idle, which means that neither side has opened it. */
   protected abstract isIdle(streamId: number): boolean;
@@ -358,16 +351,4 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
     }
     return undefined;
   }
-}
-
-function floodLimits(options: Required<Http2Options>): Readonly<Record<FloodKind, number>> {
-  return {
-    settings: options.settingsPerSecondMax,
-    ping: options.pingsPerSecondMax,
-    emptyData: options.emptyDataPerSecondMax,
-    reset: options.resetsPerSecondMax,
-    priority: options.prioritiesPerSecondMax,
-    windowUpdate: options.windowUpdatesPerSecondMax,
-    unknown: options.unknownFramesPerSecondMax,
-  };
 }

@@ -11,8 +11,9 @@ import {
   FrameLink,
   type FrameLinkDependencies,
   type FrameLinkOwner,
+  hasCapacity,
+  maxOutputBytes,
 } from "../frames/frame-link.ts";
-import { hasCapacity, maxOutputBytes } from "../frames/output-limit.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
 import { BufferedFrame, type CallOwner, NativeCall } from "./native-call.ts";
 import type { NativeSession, OpenSession } from "./native-session.ts";

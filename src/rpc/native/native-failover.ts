@@ -7,9 +7,8 @@ import { inRootContext } from "../../base/async/call-context.ts";
 import { orAborted } from "../../base/async/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
+import { delay, settlesWithin } from "../../io/time/delay.ts";
 import { maxCheckMs, quietMs } from "../../io/time/failover-timing.ts";
-import { settlesWithin } from "../../io/time/settles-within.ts";
 import type { ClientConnection } from "./client-connection.ts";
 import { exchanges } from "./exchanges.ts";
 

@@ -3,6 +3,7 @@
 
 import type { SecureContextOptions } from "node:tls";
 import { repeat } from "../../base/async/repeat.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
 import {
@@ -41,7 +42,7 @@ export class NativeListener {
   readonly #budget = new ByteBudget(maxUnfinishedBytes);
   readonly #timer: Timer;
   #listener: NetworkListener | undefined;
-  #whenEmpty: (() => void) | undefined;
+  readonly #emptied = new Wakeup();
   #isClosing = false;
 
   private constructor(options: NativeListenOptions, clock: Clock) {
@@ -87,11 +88,7 @@ export class NativeListener {
     const graceTimer = this.#host.clock.setTimer(graceMs, () => {
       for (const connection of this.connections) connection.link.destroy();
     });
-    if (this.connections.size > 0) {
-      await new Promise<void>((resolve) => {
-        this.#whenEmpty = resolve;
-      });
-    }
+    if (this.connections.size > 0) await this.#emptied.wait();
     graceTimer.cancel();
     this.#timer.cancel();
   }
@@ -106,7 +103,7 @@ export class NativeListener {
       open,
       onClose: (closed) => {
         this.connections.delete(closed);
-        if (this.connections.size === 0) this.#whenEmpty?.();
+        if (this.connections.size === 0) this.#emptied.wake();
       },
     });
     this.connections.add(accepted);

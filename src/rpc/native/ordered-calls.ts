@@ -12,7 +12,7 @@
 import { assert } from "../../base/assert.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
-import { maxOutputBytes } from "../frames/output-limit.ts";
+import { maxOutputBytes } from "../frames/frame-link.ts";
 import type { NativeCall } from "./native-call.ts";
 
 export interface OrderedCallsDependencies {

@@ -8,7 +8,7 @@ import type { Disk } from "../../io/disk/disk.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { withFile } from "../../io/disk/with-file.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { settlesWithin } from "../../io/time/settles-within.ts";
+import { settlesWithin } from "../../io/time/delay.ts";
 
 export interface DiskProbeDependencies {
   readonly clock: Clock;

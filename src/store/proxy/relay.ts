@@ -2,7 +2,7 @@
 // The status, cancellation and backpressure are propagated between the two.
 
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { causeOf, causeTrailer } from "../../rpc/grpc/failure-cause.ts";
+import { causeOf, causeTrailer } from "../../rpc/grpc/rpc-error.ts";
 import type {
   ClientCallHandle,
   ClientCallListener,

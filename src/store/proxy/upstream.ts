@@ -4,8 +4,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status } from "../../base/status.ts";
-import { transportOver } from "../../client/connection/grpc-transport.ts";
-import type { Transport } from "../../client/connection/transport.ts";
+import { type Transport, transportOver } from "../../client/connection/grpc-transport.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";

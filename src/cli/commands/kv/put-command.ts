@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import type { Bytes } from "../../../client/bytes.ts";
-import type { PutOptions } from "../../../client/kv/put-request.ts";
+import type { PutOptions } from "../../../client/kv/write-requests.ts";
 import { readAll } from "../../cli-io.ts";
 import { badArguments } from "../../exit-code.ts";
 import { parseHexId } from "../../text/parse-number.ts";

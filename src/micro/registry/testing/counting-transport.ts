@@ -1,7 +1,6 @@
 // A real client transport that counts calls, for tests that measure the load on the store.
 
-import { connectTransport } from "../../../client/connection/grpc-transport.ts";
-import type { Transport } from "../../../client/connection/transport.ts";
+import { connectTransport, type Transport } from "../../../client/connection/grpc-transport.ts";
 
 export interface CountingTransport {
   readonly transport: Transport;

@@ -8,7 +8,6 @@ import type { Picker } from "../../grpc/balancer/spread-balancer.ts";
 import { ConfigReader } from "../../grpc/client/config-reader.ts";
 import type { LoadBalancingConfig } from "../../grpc/client/service-config.ts";
 import { LogVerbosity } from "../constants.ts";
-import { type Duration, durationToMs } from "../duration.ts";
 import { log } from "../logging.ts";
 import { messageOf } from "../statuses.ts";
 import { LoadWeights } from "./load-weights.ts";
@@ -114,4 +113,21 @@ function durationMsOf(reader: ConfigReader, name: string, fallback: number): num
   return durationMs >= 0
     ? durationMs
     : reader.fail(name, "must be a duration that is not negative");
+}
+
+/** A duration in the form that grpc-js uses in service configs. */
+export interface Duration {
+  seconds: number;
+  nanos: number;
+}
+
+export function durationToMs({ seconds, nanos }: Duration): number {
+  return Math.trunc(seconds * 1000 + nanos / 1e6);
+}
+
+/** Parses text such as "1.5s". Returns null for any other text. */
+export function parseDuration(text: string): Duration | null {
+  const [, seconds, fraction = ""] = /^(\d+)(?:\.(\d+))?s$/.exec(text) ?? [];
+  if (seconds === undefined) return null;
+  return { seconds: Number(seconds), nanos: Number(fraction.padEnd(9, "0").slice(0, 9)) };
 }

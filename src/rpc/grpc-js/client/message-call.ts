@@ -3,10 +3,9 @@
 
 import type { AuthContext } from "../auth-context.ts";
 import { Status } from "../constants.ts";
-import type { ClientMethodDefinition } from "../definitions.ts";
+import { type ClientMethodDefinition, trySerialize } from "../definitions.ts";
 import type { Metadata } from "../metadata.ts";
 import { messageOf, type StatusObject } from "../statuses.ts";
-import { trySerialize } from "../try-serialize.ts";
 import { type BytesCall, lastMessage } from "./channel-call.ts";
 import type {
   InterceptingCallInterface,

@@ -16,13 +16,13 @@ import type {
   RawUnaryCall,
   ServerCall,
 } from "../../grpc/types.ts";
+import { findHeader } from "../../http2/header-rules.ts";
 import { type AuthContext, authContextOf } from "../auth-context.ts";
 import { LogVerbosity, Status } from "../constants.ts";
-import type { ServerMethodDefinition } from "../definitions.ts";
+import { type ServerMethodDefinition, trySerialize } from "../definitions.ts";
 import { log } from "../logging.ts";
 import { type Metadata, receivedMetadata, sentMetadata } from "../metadata.ts";
 import { messageOf, type PartialStatusObject } from "../statuses.ts";
-import { trySerialize } from "../try-serialize.ts";
 import { CallMetricRecorder, loadTrailer } from "./call-metric-recorder.ts";
 import type {
   ConnectionInfo,
@@ -134,8 +134,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   }
 
   getHost(): string {
-    const { headers } = this.raw;
-    return headers.find((_, at) => at % 2 === 1 && headers[at - 1] === ":authority") ?? "";
+    return findHeader(this.raw.headers, ":authority") ?? "";
   }
 
   getAuthContext(): AuthContext {

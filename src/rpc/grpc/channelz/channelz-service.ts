@@ -19,7 +19,6 @@ import {
   socketRef,
   subchannelMessage,
 } from "./channelz-messages.ts";
-import { EntityIds } from "./entity-ids.ts";
 
 /** Maximum number of entries in one response. */
 const maxPageEntries = 100;
@@ -190,4 +189,29 @@ function pageOf<Entry>(
 
 function notFound(kind: string, id: number): never {
   throw new StatusError(Status.NOT_FOUND, `No ${kind} has the id ${id}`);
+}
+
+/**
+ * Assigns channelz ids. Channelz requires ids that are unique across all entities, but each server
+ * and channel numbers its own subchannels and sockets. An id is assigned when a query first sees
+ * the entity and dropped once the entity is gone, so calls do no work for it.
+ */
+class EntityIds {
+  readonly #byOwner = new WeakMap<object, ReadonlyMap<string, number>>();
+  #lastId = 0;
+
+  next(): number {
+    return ++this.#lastId;
+  }
+
+  /**
+   * Returns an id for each name, in order. `names` must list all current entities of `owner`,
+   * without duplicates.
+   */
+  idsOf(owner: object, names: readonly string[]): number[] {
+    const known = this.#byOwner.get(owner);
+    const ids = new Map(names.map((name) => [name, known?.get(name) ?? this.next()]));
+    this.#byOwner.set(owner, ids);
+    return [...ids.values()];
+  }
 }

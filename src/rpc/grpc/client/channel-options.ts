@@ -19,12 +19,11 @@ import {
 import type { DnsResolverOptions } from "../resolver/dns-resolver.ts";
 import type { Resolvers } from "../resolver/resolver.ts";
 import type { CallCredentials, ChannelState, ClientInterceptor } from "../types.ts";
-import type { BackoffOptions } from "./backoff.ts";
 import type { ConnectorOptions } from "./connector.ts";
 import type { ResponseRules } from "./outcome.ts";
 import type { Environment } from "./proxy-choice.ts";
 import type { ServiceConfig } from "./service-config.ts";
-import type { Connector } from "./subchannel.ts";
+import type { BackoffOptions, Connector } from "./subchannel.ts";
 
 export interface ChannelOptions extends ConnectorOptions {
   /** The load-balancing policy. Defaults to the service config's choice, or else pick_first. */

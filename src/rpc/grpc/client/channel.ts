@@ -4,8 +4,8 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
-import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
 import { markHandled } from "../../../base/async/mark-handled.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Kind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
@@ -26,7 +26,6 @@ import type {
   MethodInfo,
   StartCall,
 } from "../types.ts";
-import { connectionBackoff } from "./backoff.ts";
 import { deadlineKind, deadlineOf, optionsOf, timeoutKind } from "./call-options.ts";
 import { ChannelCalls } from "./channel-calls.ts";
 import { type ChannelDependencies, type ChannelOptions, channelRules } from "./channel-options.ts";
@@ -36,6 +35,7 @@ import { intercepted } from "./interceptors.ts";
 import { standardResponseRules } from "./outcome.ts";
 import { ProxyChoice } from "./proxy-choice.ts";
 import type { StateHistoryStatistics } from "./state-history.ts";
+import { connectionBackoff } from "./subchannel.ts";
 import type { SubchannelStatistics } from "./subchannels.ts";
 import { UnaryListener } from "./unary-listener.ts";
 
@@ -87,8 +87,8 @@ export class Channel {
   readonly #calls: ChannelCalls;
   readonly #start: StartCall;
   readonly #notifyStateChange: (state: ChannelState) => void;
-  /** Callbacks that are waiting for the next state change. */
-  readonly #watchers = new Set<() => void>();
+  /** Wakes its waiters at every state change. */
+  readonly #changed = new Wakeup();
 
   /**
    * Creates a channel, which connects on its first call.
@@ -189,7 +189,9 @@ export class Channel {
       if (this.#clock.now() >= deadlineMs) {
         throw new RpcError(Status.DEADLINE_EXCEEDED, `the channel is still ${known}${detail}`);
       }
-      const change = this.#nextChange(deadlineMs, signal);
+      const leftMs = Math.max(1, deadlineMs - this.#clock.now());
+      const timeoutMs = Number.isFinite(leftMs) ? leftMs : undefined;
+      const change = this.#changed.waitAtMost(this.#clock, timeoutMs, { signal });
       // Only the program itself can move a channel out of IDLE, and SHUTDOWN is final, so those
       // waits do not keep the process alive.
       await (isConnecting || known === "READY" ? this.#connections.hold.during(change) : change);
@@ -293,26 +295,8 @@ export class Channel {
   }
 
   #onStateChange(state: ChannelState): void {
-    for (const watcher of [...this.#watchers]) watcher();
+    this.#changed.wake();
     this.#notifyStateChange(state);
-  }
-
-  /** Resolves on the next state change, at the deadline, or when `signal` aborts. */
-  #nextChange(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const done = () => {
-        timer?.cancel();
-        signal?.removeEventListener("abort", done);
-        this.#watchers.delete(done);
-        resolve();
-      };
-      const timer =
-        deadlineMs === Number.POSITIVE_INFINITY
-          ? undefined
-          : this.#clock.setTimer(Math.max(1, deadlineMs - this.#clock.now()), done);
-      if (signal !== undefined) listenForAbort(signal, done);
-      this.#watchers.add(done);
-    });
   }
 }
 

@@ -14,6 +14,7 @@ import {
   type StreamReceiver,
 } from "../../http2/types.ts";
 import { compressedFrame, decompressMessage, parseEncoding } from "../compression.ts";
+import { peerOf } from "../connection-statistics.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
 import {
   cancelled,
@@ -26,7 +27,6 @@ import {
 } from "../failure.ts";
 import { frameHeaderBytes, MessageReader } from "../message-reader.ts";
 import type { Metadata } from "../metadata.ts";
-import { peerOf } from "../peer.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
 import type {
   CallOptions,

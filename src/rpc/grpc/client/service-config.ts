@@ -5,8 +5,8 @@
 import { errorText } from "../../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { MethodInfo } from "../types.ts";
-import type { BackoffOptions } from "./backoff.ts";
 import { ConfigReader } from "./config-reader.ts";
+import type { BackoffOptions } from "./subchannel.ts";
 
 /** A duration in seconds with an "s" suffix, such as "0.25s". */
 export type ConfigDuration = `${number}s`;

@@ -18,7 +18,6 @@ import { Keepalive, type KeepaliveOptions } from "../keepalive.ts";
 import { textOf } from "../rpc-error.ts";
 import { type Endpoint, endpointText } from "../target.ts";
 import type { ChannelState } from "../types.ts";
-import type { BackoffOptions } from "./backoff.ts";
 import { StateHistory } from "./state-history.ts";
 
 /** Opens a connection and starts an HTTP/2 session on it. Rejects if either step fails. */
@@ -326,3 +325,19 @@ export class Subchannel {
     this.history.add(state, state === "TRANSIENT_FAILURE" ? this.lastError : "");
   }
 }
+
+export interface BackoffOptions {
+  readonly initialMs: number;
+  readonly factor: number;
+  readonly maxMs: number;
+  /** Maximum fraction of the delay that is randomly added or subtracted. */
+  readonly jitter: number;
+}
+
+/** The defaults from gRPC's connection backoff specification. */
+export const connectionBackoff: BackoffOptions = {
+  initialMs: 1_000,
+  factor: 1.6,
+  maxMs: 120_000,
+  jitter: 0.2,
+};

@@ -7,7 +7,7 @@ import { errorText } from "../../../base/error-text.ts";
 import type { HostNames } from "../../../io/dns/host-names.ts";
 import type { TextRecords } from "../../../io/dns/txt-records.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { connectionBackoff } from "../client/backoff.ts";
+import { connectionBackoff } from "../client/subchannel.ts";
 import { type Endpoint, targetText } from "../target.ts";
 import { DnsServiceConfig } from "./dns-service-config.ts";
 import type { Resolver, ResolverListener } from "./resolver.ts";

@@ -28,7 +28,7 @@ export class HealthService {
   /** Adds the health service to a server, or to any object with a compatible `addService`. */
   register(server: Pick<GrpcServer, "addService">): void {
     const handlers: ServiceHandlers<typeof HealthDefinition> = {
-      check: (request) => ({ status: toWire(this.#check(request.service)) }),
+      check: (request) => ({ status: wireStatus[this.#check(request.service)] }),
       list: () => this.#list(),
       watch: (request, context) => this.#watch(request.service, context),
     };
@@ -70,7 +70,8 @@ export class HealthService {
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     const statuses: Record<string, { status: 0 | 1 | 2 | 3 }> = {};
-    for (const [service, status] of this.#statuses) statuses[service] = { status: toWire(status) };
+    for (const [service, status] of this.#statuses)
+      statuses[service] = { status: wireStatus[status] };
     return { statuses };
   }
 
@@ -81,7 +82,7 @@ export class HealthService {
       const status = this.#statuses.get(service) ?? "SERVICE_UNKNOWN";
       if (status !== lastSent) {
         lastSent = status;
-        yield { status: toWire(status) };
+        yield { status: wireStatus[status] };
       } else if (this.#shutDown) {
         throw new StatusError(Status.UNAVAILABLE, "the server is shutting down");
       } else {
@@ -113,7 +114,3 @@ export class HealthService {
 }
 
 const wireStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } as const;
-
-function toWire(status: ServingStatus): 0 | 1 | 2 | 3 {
-  return wireStatus[status];
-}

@@ -17,12 +17,11 @@ import {
   decompressMessage,
   parseEncoding,
 } from "../compression.ts";
+import { peerOf } from "../connection-statistics.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { deadlineExceeded, type Failure, failureOf } from "../failure.ts";
-import { causeTrailer } from "../failure-cause.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
-import { peerOf } from "../peer.ts";
-import { statusOfError, unexpectedErrorMessage } from "../rpc-error.ts";
+import { causeTrailer, statusOfError, unexpectedErrorMessage } from "../rpc-error.ts";
 import type {
   CallAccount,
   CallAdmission,
@@ -102,7 +101,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     if (head.timeoutMs !== Number.POSITIVE_INFINITY) {
       this.deadlineMs = core.clock.now() + head.timeoutMs;
       this.#ensureExtras().deadlineEntry = core.deadlines.add(this.deadlineMs, () =>
-        this.#onDeadline(),
+        this.failCall(deadlineExceeded),
       );
     }
   }
@@ -335,11 +334,8 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   failCall(failure: Failure, trailers?: Metadata): void {
     if (!this.isOpen) return;
     const { code, message } = failure;
-    this.sendStatus(
-      code,
-      this.core.rewordFailure?.(failure, this.method.path) ?? message,
-      trailers,
-    );
+    const text = this.core.rewordFailure?.(failure, this.method.path) ?? message;
+    this.sendStatus(code, text, trailers);
     this.#cancel(code, message);
   }
 
@@ -406,10 +402,6 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
 
   #limitFor(metadata: HeaderList): number {
     return clientHeaderLimit(this.stream.session.peerHeaderListBytesMax, this.headers, metadata);
-  }
-
-  #onDeadline(): void {
-    this.failCall(deadlineExceeded);
   }
 
   /**

@@ -1,10 +1,11 @@
 // One unary call on the server. The typical request is one uncompressed message in a single DATA
 // chunk that ends the stream. It reaches the handler without a copy or a further allocation.
 
+import { readUint32 } from "../../../base/bytes.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { failureOf, tooLargeToSend } from "../failure.ts";
-import { MessageReader, readLength } from "../message-reader.ts";
+import { MessageReader } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import { statusOfError } from "../rpc-error.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../types.ts";
@@ -140,7 +141,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       length >= 0 &&
       source[start] === 0 &&
       length <= this.core.maxReceiveMessageBytes &&
-      readLength(source, start + 1) === length
+      readUint32(source, start + 1) === length
     );
   }
 

@@ -63,12 +63,7 @@ import { ServerStreamCall } from "./server-stream-call.ts";
 import { ServerUnaryCall } from "./server-unary-call.ts";
 import { SlowCalls } from "./slow-calls.ts";
 import { statusHeaders } from "./status-headers.ts";
-import {
-  type EndWithError,
-  typedStream,
-  typedUnary,
-  unimplementedHandler,
-} from "./typed-service.ts";
+import { typedStream, typedUnary, unimplementedHandler } from "./typed-service.ts";
 
 export type { GrpcListenOptions, GrpcServerDependencies, GrpcServerOptions };
 
@@ -149,9 +144,9 @@ export class GrpcServer {
         handler = interceptor.wrap?.(info, handler) ?? handler;
       }
       if (kind === "unary") {
-        this.#add(path, kind, typedUnary(method, handler, endWithError), undefined);
+        this.#add(path, kind, typedUnary(method, handler), undefined);
       } else {
-        this.#add(path, kind, undefined, typedStream(method, handler, endWithError));
+        this.#add(path, kind, undefined, typedStream(method, handler));
       }
     }
   }
@@ -433,9 +428,6 @@ function guarded<Argument, Result>(
 
 /** The handlers may also be a class with static methods, which is a function. */
 const handlersKind = Kind.either(Kind.object, Kind.function);
-
-const endWithError: EndWithError = (call, error) =>
-  (call as ServerUnaryCall | ServerStreamCall).failWith(error);
 
 /** The default handler for non-gRPC requests. */
 const refuseHttp: HttpHandler = (_request, reply) => {

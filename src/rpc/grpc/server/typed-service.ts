@@ -14,14 +14,10 @@ import type {
   RawStreamHandler,
   RawStreamOpener,
   RawUnaryHandler,
+  ServerCall,
 } from "../types.ts";
 import { abandon, repliesOf } from "./replies.ts";
-
-/** Ends a call because of an exception. The server decides which status is sent. */
-export type EndWithError = (
-  call: RawStreamCall | Parameters<RawUnaryHandler>[0],
-  error: unknown,
-) => void;
+import type { ServerCallBase } from "./server-call.ts";
 
 export function unimplementedHandler(info: MethodInfo): AnyHandler {
   return () => {
@@ -30,11 +26,7 @@ export function unimplementedHandler(info: MethodInfo): AnyHandler {
 }
 
 /** Adapts a typed unary handler to a raw handler. */
-export function typedUnary(
-  definition: MethodDefinition,
-  handler: AnyHandler,
-  endWithError: EndWithError,
-): RawUnaryHandler {
+export function typedUnary(definition: MethodDefinition, handler: AnyHandler): RawUnaryHandler {
   const encoder = new MessageEncoder(definition.responseType);
   return (call, message, start, end) => {
     const request = decodeMessage(definition.requestType, message, start, end);
@@ -53,13 +45,9 @@ export function typedUnary(
 }
 
 /** Adapts a typed handler of any streaming kind to a raw stream opener. */
-export function typedStream(
-  definition: MethodDefinition,
-  handler: AnyHandler,
-  endWithError: EndWithError,
-): RawStreamOpener {
+export function typedStream(definition: MethodDefinition, handler: AnyHandler): RawStreamOpener {
   const encoder = new MessageEncoder(definition.responseType);
-  return (call) => new TypedStream(call, definition, encoder, handler, endWithError);
+  return (call) => new TypedStream(call, definition, encoder, handler);
 }
 
 class TypedStream implements RawStreamHandler {
@@ -67,7 +55,6 @@ class TypedStream implements RawStreamHandler {
   readonly #definition: MethodDefinition;
   readonly #encoder: MessageEncoder;
   readonly #handler: AnyHandler;
-  readonly #endWithError: EndWithError;
   /** The queue of incoming requests. Undefined for a method that takes a single request. */
   readonly #requests: MessageQueue<unknown> | undefined;
   #onDrained: (() => void) | undefined;
@@ -80,13 +67,11 @@ class TypedStream implements RawStreamHandler {
     definition: MethodDefinition,
     encoder: MessageEncoder,
     handler: AnyHandler,
-    endWithError: EndWithError,
   ) {
     this.#call = call;
     this.#definition = definition;
     this.#encoder = encoder;
     this.#handler = handler;
-    this.#endWithError = endWithError;
     if (!definition.requestStream) return;
     // If the handler stops reading requests, it can still respond. The remaining requests are read
     // and discarded.
@@ -140,7 +125,7 @@ class TypedStream implements RawStreamHandler {
       if (!this.#cancelled) call.end(Status.OK, "");
     } catch (error) {
       this.#closeReplies();
-      this.#endWithError(call, error);
+      endWithError(call, error);
     }
   }
 
@@ -176,4 +161,9 @@ class TypedStream implements RawStreamHandler {
     const bytes = this.#encoder.encode(response);
     return this.#call.write(bytes, 0, bytes.length);
   }
+}
+
+/** Ends a call because of an exception. The call decides which status is sent. */
+function endWithError(call: ServerCall, error: unknown): void {
+  (call as ServerCallBase).failWith(error);
 }

@@ -6,12 +6,12 @@ import type { PeerCertificate } from "node:tls";
 import { asBuffer } from "../../../base/bytes.ts";
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { causeTrailer } from "../../../rpc/grpc/failure-cause.ts";
 import {
   frameHeaderBytes,
   MessageReader,
   writeFrameHeader,
 } from "../../../rpc/grpc/message-reader.ts";
+import { causeTrailer } from "../../../rpc/grpc/rpc-error.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import { decodeStatusMessage, parseStatusCode } from "../../../rpc/grpc/status-text.ts";
 import { ignoringReceiver } from "../../../rpc/http2/stream.ts";

@@ -4,7 +4,7 @@
 
 import { Status } from "../../../base/status.ts";
 import type { Output } from "../../../io/net/output.ts";
-import { hasCapacity } from "../../../rpc/frames/output-limit.ts";
+import { hasCapacity } from "../../../rpc/frames/frame-link.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 
 export class GetQueue {

@@ -1,4 +1,4 @@
-// Defines the options of a put and builds its `PutRequest`.
+// Defines the options of puts and deletes, and builds put requests. Transactions use them too.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { insteadOf, Kind } from "../../base/options/option-rules.ts";
@@ -6,6 +6,7 @@ import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
+import { rangeAdvice } from "./key-range.ts";
 
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
@@ -60,3 +61,14 @@ function leaseId(lease: PutOptions["lease"] = 0n): bigint {
   const text = `Cannot attach a key to ${typeName(lease)}: pass a lease, or its id as a bigint`;
   throw invalidArgument(text);
 }
+
+export interface DeleteOptions extends CallOptions {
+  /** Returns the deleted key-value pairs in the result. */
+  readonly prevKv?: boolean;
+}
+
+export const deleteRules = clientOptionRules<DeleteOptions>(
+  "delete",
+  { ...callKinds, prevKv: Kind.boolean },
+  rangeAdvice,
+);

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../testing/manual-clock.ts";
 import type { Clock } from "./clock.ts";
-import { settlesWithin } from "./settles-within.ts";
+import { settlesWithin } from "./delay.ts";
 
 test("gives up after the limit", async () => {
   const clock = new ManualClock();
