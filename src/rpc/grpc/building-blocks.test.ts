@@ -91,6 +91,7 @@ describe("MessageReader", () => {
     expect(fail(3, 100, framed(Buffer.alloc(4)))).toEqual({
       code: Status.RESOURCE_EXHAUSTED,
       message: "grpc: received message larger than max (4 vs. 3)",
+      reason: { kind: "receive-limit", bytes: 4, max: 3 },
     });
     expect(fail(300, 100, framed(Buffer.alloc(200)).subarray(0, 100))?.code).toBe(8);
     const strange = framed(Buffer.alloc(1));
