@@ -13,6 +13,11 @@ export class OperationError extends Error {
 }
 
 /** The task cannot start, because one of its arguments is invalid. */
-export class ArgumentError extends OperationError {
-  override readonly name = "ArgumentError";
+export class UsageError extends OperationError {
+  override readonly name = "UsageError";
+}
+
+/** The task stopped before it was complete. */
+export class InterruptedError extends OperationError {
+  override readonly name = "InterruptedError";
 }

@@ -2,13 +2,13 @@
 
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
+import { UsageError } from "../base/operation-error.ts";
 import type { CliIo } from "./cli-io.ts";
-import { badArguments } from "./exit-code.ts";
 
 /** Prompts for the password of the user that the command authenticates as. */
 export async function askPassword(io: CliIo): Promise<string> {
   if (!io.stdin.isTTY) {
-    throw badArguments("--user has no password", "use --user=name:password, or pass --password");
+    throw new UsageError("--user has no password", "use --user=name:password, or pass --password");
   }
   return ask(io, "Password: ");
 }
@@ -16,15 +16,15 @@ export async function askPassword(io: CliIo): Promise<string> {
 /** Prompts for a new password and its confirmation. */
 export async function askNewPassword(io: CliIo, user: string): Promise<string> {
   if (!io.stdin.isTTY) {
-    throw badArguments(
+    throw new UsageError(
       "failed to ask password: standard input is not a terminal",
       "pass --interactive=false to read the password from standard input",
     );
   }
   const password = await ask(io, `Password of ${user}: `);
-  if (password === "") throw badArguments("empty password");
+  if (password === "") throw new UsageError("empty password");
   const again = await ask(io, `Type password of ${user} again for confirmation: `);
-  if (again !== password) throw badArguments("given passwords are different");
+  if (again !== password) throw new UsageError("given passwords are different");
   return password;
 }
 

@@ -2,12 +2,12 @@
 // ...", followed by "Hint: ..." if there is a remedy.
 
 import { CommanderError } from "commander";
-import { ArgumentError, OperationError } from "../base/operation-error.ts";
+import { OperationError } from "../base/operation-error.ts";
 import type { LogOutputs } from "../io/log/log-outputs.ts";
 import { normalizeArguments } from "./arguments.ts";
 import type { CliIo } from "./cli-io.ts";
 import { Cli } from "./commands/command-run.ts";
-import { CommandError, ExitCode } from "./exit-code.ts";
+import { ExitCode, exitCodeFor } from "./exit-code.ts";
 import { mainCommand } from "./main-command.ts";
 import { spellQuotedCommands } from "./tool-name.ts";
 
@@ -104,8 +104,7 @@ function report(cli: Cli, error: unknown): number {
   };
   if (error instanceof OperationError) {
     printError(error.message, error.hint);
-    if (error instanceof CommandError) return error.exitCode;
-    return error instanceof ArgumentError ? ExitCode.badArguments : ExitCode.error;
+    return exitCodeFor(error);
   }
   if (error instanceof CommanderError) {
     const isHelp = error.exitCode === 0 || error.code === "commander.help";

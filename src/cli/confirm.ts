@@ -1,10 +1,10 @@
 // Asks for confirmation on a terminal. Scripts are not prompted.
 
+import { OperationError } from "../base/operation-error.ts";
 import { readLines } from "./cli-io.ts";
 import type { Cli } from "./commands/command-run.ts";
-import { CommandError, ExitCode } from "./exit-code.ts";
 
-/** Throws a CommandError unless the user agrees. The command must have a --yes flag. */
+/** Throws an OperationError unless the user agrees. The command must have a --yes flag. */
 export async function confirm(cli: Cli): Promise<void> {
   const { stdin, stderr } = cli.io;
   if (!stdin.isTTY || !stderr.isTTY) return;
@@ -13,9 +13,5 @@ export async function confirm(cli: Cli): Promise<void> {
     if (/^y(es)?$/i.test(answer.trim())) return;
     break;
   }
-  throw new CommandError(
-    ExitCode.error,
-    "nothing was changed",
-    "pass --yes to skip the confirmation",
-  );
+  throw new OperationError("nothing was changed", "pass --yes to skip the confirmation");
 }

@@ -1,10 +1,10 @@
 // Translates the command lines of etcdctl and etcdutl, whose names the executable answers to, into
 // those of `portal`. Most of them are the same already.
 
+import { OperationError } from "../base/operation-error.ts";
 import { serverVersion } from "../base/versions.ts";
 import type { CliIo } from "./cli-io.ts";
 import { commandNameOf } from "./commands/global-options.ts";
-import { CommandError, ExitCode } from "./exit-code.ts";
 import { apiVersion } from "./versions.ts";
 
 /** Either the `portal` command to run, or the whole output. */
@@ -28,7 +28,7 @@ const unsupported: ReadonlyMap<string, string> = new Map([
   ["migrate", "a member converts its data directory when it starts"],
 ]);
 
-/** Throws a CommandError for a command that has no equivalent. */
+/** Throws an OperationError for a command that has no equivalent. */
 export function translateEtcdTool(
   tool: "etcdctl" | "etcdutl",
   words: readonly string[],
@@ -47,8 +47,7 @@ export function translateEtcdTool(
   if (["", "help", "--help", "-h"].includes(command)) return { argv: ["snapshot", "--help"], env };
   // Passing `defrag` on would act on a running member instead of a directory.
   const hint = unsupported.get(command);
-  throw new CommandError(
-    ExitCode.error,
+  throw new OperationError(
     hint ? `Portal's etcdutl does not support ${command}` : `unknown command '${command}'`,
     hint ?? "Portal's etcdutl has the commands `snapshot` and `version`",
   );

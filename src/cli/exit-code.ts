@@ -1,6 +1,6 @@
 // Exit codes and command errors. The codes match etcdctl's, because scripts depend on them.
 
-import { OperationError } from "../base/operation-error.ts";
+import { InterruptedError, OperationError, UsageError } from "../base/operation-error.ts";
 
 export const ExitCode = {
   success: 0,
@@ -14,9 +14,7 @@ export const ExitCode = {
   badArguments: 128,
 } as const;
 
-export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
-
-/** A failure that ends the command, with a message, an optional hint and the exit code. */
+/** A failure whose exit code does not follow from the class of the error. */
 export class CommandError extends OperationError {
   override readonly name = "CommandError";
   /** An `ExitCode`, or the exit code of a child process. */
@@ -28,6 +26,8 @@ export class CommandError extends OperationError {
   }
 }
 
-export function badArguments(message: string, hint?: string): CommandError {
-  return new CommandError(ExitCode.badArguments, message, hint);
+export function exitCodeFor(error: OperationError): number {
+  if (error instanceof CommandError) return error.exitCode;
+  if (error instanceof InterruptedError) return ExitCode.interrupted;
+  return error instanceof UsageError ? ExitCode.badArguments : ExitCode.error;
 }

@@ -2,6 +2,7 @@
 // endpoints to distinguish a refused connection, a timeout, an unknown host and a TLS mismatch.
 
 import type { ConnectionOptions } from "node:tls";
+import { OperationError } from "../base/operation-error.ts";
 import { Status } from "../base/status.ts";
 import type { Client } from "../client/client.ts";
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/connection/endpoint.ts";
@@ -32,9 +33,9 @@ export async function explainFailure(
 ): Promise<unknown> {
   if (!(error instanceof PortalError)) return error;
   if (error.reason === "noSpace") {
-    if (causeOf(error.cause)) return new CommandError(ExitCode.error, error.message, fullDiskHint);
+    if (causeOf(error.cause)) return new OperationError(error.message, fullDiskHint);
     const status = await client?.maintenance.status().catch(() => undefined);
-    return new CommandError(ExitCode.error, error.message, noSpaceHint(status));
+    return new OperationError(error.message, noSpaceHint(status));
   }
   const flags = globals.flagNames ?? globalFlagNames;
   const isConnection =
@@ -60,7 +61,7 @@ export async function explainFailure(
   const first = isAnyReachable ? undefined : found[0];
   const mayBeRefused = globals.certFile && closedImmediately.test(error.message);
   const hint = mayBeRefused ? aboutTls : hintFor(error, flags);
-  return first ?? new CommandError(ExitCode.error, error.message, hint);
+  return first ?? new OperationError(error.message, hint);
 }
 
 function describe(
@@ -69,35 +70,31 @@ function describe(
   error: PortalError,
   aboutTls: string,
   flags: FlagNames,
-): CommandError | undefined {
+): OperationError | undefined {
   switch (finding) {
     case "refused":
-      return new CommandError(
-        ExitCode.error,
+      return new OperationError(
         `nothing is listening on ${where}`,
         `start a server with \`portal server\`, or pass its address with ${flags.endpoints}`,
       );
     case "silent":
-      return new CommandError(
-        ExitCode.error,
+      return new OperationError(
         `no response from ${where}`,
         "check the address and any firewall in between",
       );
     case "unknown-host":
-      return new CommandError(
-        ExitCode.error,
+      return new OperationError(
         `no such host: ${where}`,
         `check the spelling of ${flags.endpoints}`,
       );
     case "speaks-tls":
-      return new CommandError(
-        ExitCode.error,
+      return new OperationError(
         `${where} expects TLS`,
         `use ${flags.endpoints}${flags.endpoints.startsWith("--") ? "=" : " "}https://${where} ${flags.tls[0]}=<file>`,
       );
     case "reachable":
       return isTlsError(error)
-        ? new CommandError(ExitCode.error, `TLS with ${where} failed: ${error.message}`, aboutTls)
+        ? new OperationError(`TLS with ${where} failed: ${error.message}`, aboutTls)
         : undefined;
   }
 }

@@ -1,12 +1,12 @@
 // Loads the TLS files named by --cacert, --cert and --key, or by the equivalent flags for a second
 // cluster.
 
+import { UsageError } from "../base/operation-error.ts";
 import type { TlsOptions } from "../client/connection/grpc-transport.ts";
 import { nodeTls } from "../io/node-modules.ts";
 import { ConfigError } from "../store/config/config-error.ts";
 import type { TlsFiles, TlsFlags } from "../store/config/tls/pem-files.ts";
 import type { GlobalOptions } from "./commands/global-options.ts";
-import { badArguments } from "./exit-code.ts";
 
 /** Returns the client's TLS options, or undefined if no flag or endpoint requires TLS. */
 export async function loadTls(
@@ -37,12 +37,12 @@ async function systemAuthorities(): Promise<Pick<TlsOptions, "ca">> {
   return own ? { ca: [...nodeTls().rootCertificates, own].join("\n") } : {};
 }
 
-/** Calls `readTlsFiles`, and converts a ConfigError into a CommandError. */
+/** Calls `readTlsFiles`, and converts a ConfigError into an OperationError. */
 export async function loadTlsFiles(files: TlsFiles, flags?: TlsFlags) {
   const { readTlsFiles } = await import("../store/config/tls/pem-files.ts");
   try {
     return readTlsFiles(files, flags);
   } catch (error) {
-    throw error instanceof ConfigError ? badArguments(error.message, error.hint) : error;
+    throw error instanceof ConfigError ? new UsageError(error.message, error.hint) : error;
   }
 }

@@ -3,19 +3,18 @@
 import { OperationError } from "../../base/operation-error.ts";
 import { StatusError } from "../../base/status.ts";
 import { BackupError } from "../../operations/backup/increment-reader.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 
-/** Runs `act`, and converts a BackupError or a system error into a CommandError. */
+/** Runs `act`, and converts a BackupError or a system error into an OperationError. */
 export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
   } catch (error) {
     if (error instanceof BackupError) {
-      throw new CommandError(ExitCode.error, error.message, error.hint);
+      throw new OperationError(error.message, error.hint);
     }
     const isExpected = error instanceof OperationError || error instanceof StatusError;
     if (!isExpected && error instanceof Error && "code" in error) {
-      throw new CommandError(ExitCode.error, `cannot write the backup: ${error.message}`);
+      throw new OperationError(`cannot write the backup: ${error.message}`);
     }
     throw error;
   }

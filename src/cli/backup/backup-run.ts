@@ -2,7 +2,7 @@
 // keeps taking them.
 
 import { orAborted } from "../../base/async/or-aborted.ts";
-import { OperationError } from "../../base/operation-error.ts";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { type HostPort, parseAddress } from "../../base/text/address.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
@@ -15,7 +15,7 @@ import { localStorage } from "../../operations/backup/storage.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { IncrementBase } from "../../operations/backup/take-increment.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
+import { singleArgument } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import { withBackupErrors } from "./backup-errors.ts";
@@ -46,19 +46,17 @@ export async function backUp(
   args: readonly string[],
   flags: BackupFlags,
 ): Promise<void> {
-  const [target] = args;
-  if (target === undefined || args.length > 1) {
-    throw badArguments(
-      "backup needs a directory or an S3 URL, or --since and a file",
-      "e.g. portal backup ./backups",
-    );
-  }
+  const target = singleArgument(
+    args,
+    "backup needs a directory or an S3 URL, or --since and a file",
+    "e.g. portal backup ./backups",
+  );
   requireOneEndpoint(run);
   if (flags.since !== undefined) return backUpSince(run, flags.since, target, flags);
   const options = seriesOptions(target, flags);
   const everyMs = durationOf("--every", flags.every);
   if (everyMs !== undefined) return keepBackingUp(run, options, everyMs, flags);
-  if (flags.listenMetrics !== undefined) throw badArguments("--listen-metrics requires --every");
+  if (flags.listenMetrics !== undefined) throw new UsageError("--listen-metrics requires --every");
   await withStorages([target], flags, async (storages) =>
     (await openSeries(run, storages, options)).update(),
   );
@@ -69,10 +67,7 @@ export async function backUpFull(
   args: readonly string[],
   flags: StorageFlags,
 ): Promise<void> {
-  const [target] = args;
-  if (target === undefined || args.length > 1) {
-    throw badArguments("backup full needs an output file or directory");
-  }
+  const target = singleArgument(args, "backup full needs an output file or directory");
   requireOneEndpoint(run);
   await withStorages([target], flags, (storages) =>
     withBackupErrors(async () => {
@@ -92,7 +87,7 @@ async function backUpSince(
   const others = { every, "full-every": fullEvery, keep, "keep-for": keepFor };
   for (const [name, value] of Object.entries({ ...others, "listen-metrics": listenMetrics })) {
     if (value === undefined) continue;
-    throw badArguments(`--${name} requires a directory and cannot be combined with --since`);
+    throw new UsageError(`--${name} requires a directory and cannot be combined with --since`);
   }
   await withStorages([since, target], flags, (storages) =>
     withBackupErrors(async () => {
@@ -155,7 +150,7 @@ async function openSeries(
 ): Promise<BackupSeries> {
   const storage = await storages.of(options.folder);
   if (await storage.isFolder(options.folder)) return new BackupSeries(options, { run, storage });
-  throw badArguments(
+  throw new UsageError(
     `${options.folder} is not a directory`,
     "to write to a file, use `portal backup full <file>`, or --since <backup> <file> for an increment",
   );
@@ -177,7 +172,7 @@ async function resolveSince(storages: Storages, text: string): Promise<Increment
   const storage = await storages.of(text);
   if (storage === localStorage && !(await systemDisk.exists(text))) {
     if (/^\d+$/.test(text)) return { since: Number(text) };
-    throw badArguments(`--since: ${text} is neither a backup file nor a revision`);
+    throw new UsageError(`--since: ${text} is neither a backup file nor a revision`);
   }
   const backup = await readBackup({ storage, path: text }, { verify: true });
   if ("error" in backup) throw backup.error;
@@ -186,7 +181,7 @@ async function resolveSince(storages: Storages, text: string): Promise<Increment
 
 function seriesOptions(folder: string, flags: BackupFlags): SeriesOptions {
   if (flags.keep !== undefined && !/^0*[1-9]\d{0,8}$/.test(flags.keep)) {
-    throw badArguments(
+    throw new UsageError(
       `--keep: "${flags.keep}" is not a number of at least 1`,
       "--keep counts full backups, and --keep-for takes a duration",
     );
@@ -194,7 +189,7 @@ function seriesOptions(folder: string, flags: BackupFlags): SeriesOptions {
   const keep = flags.keep === undefined ? undefined : Number(flags.keep);
   if (/^[\d.]+$/.test(flags.keepFor ?? "")) {
     // Reading "30" as seconds would delete the backups of a user who meant days.
-    throw badArguments(`--keep-for: "${flags.keepFor}" has no unit`, "write it like 36h or 30d");
+    throw new UsageError(`--keep-for: "${flags.keepFor}" has no unit`, "write it like 36h or 30d");
   }
   const keepForMs = durationOf("--keep-for", flags.keepFor);
   const hasRetention = keep !== undefined || keepForMs !== undefined;
@@ -208,20 +203,20 @@ function durationOf(flag: string, text: string | undefined): number | undefined 
   if (text === undefined) return undefined;
   const ms = parseDurationMs(text.replace(/^(\d+)d$/, (_, days) => `${24 * days}h`));
   if (ms !== undefined && ms >= 1_000) return ms;
-  throw badArguments(`${flag}: "${text}" is not a duration of at least 1s`);
+  throw new UsageError(`${flag}: "${text}" is not a duration of at least 1s`);
 }
 
 function metricsAddress(text: string | undefined): HostPort | undefined {
   if (text === undefined) return undefined;
   const address = parseAddress(text.replace(/^http:\/\//, ""));
   if (typeof address !== "string") return address;
-  throw badArguments(`--listen-metrics: ${address}`, "write it like 127.0.0.1:2382");
+  throw new UsageError(`--listen-metrics: ${address}`, "write it like 127.0.0.1:2382");
 }
 
 function requireOneEndpoint(run: CommandRun): void {
   const { endpoints } = run.globals;
   if (endpoints.length === 1) return;
-  throw badArguments(
+  throw new UsageError(
     `a backup needs exactly one endpoint, but got [${endpoints.join(" ")}]`,
     "members may be at different revisions; choose one with --endpoints",
   );

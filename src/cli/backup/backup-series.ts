@@ -97,7 +97,7 @@ export class BackupSeries {
     });
   }
 
-  /** Runs one round. Rejects with a CommandError. */
+  /** Runs one round. Rejects with an OperationError. */
   update(): Promise<void> {
     return withBackupErrors(async () => {
       const lock = await this.#storage.lock(this.#options.folder);

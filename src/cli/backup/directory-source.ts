@@ -5,6 +5,7 @@ import { rmSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { StatusError } from "../../base/status.ts";
 import { isDirectory } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -13,7 +14,6 @@ import type { StoppedMember } from "../../operations/backup/stopped-member.ts";
 import { etcdDatabasePath, isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
 import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 
 export type DirectoryFlags = Omit<StoppedMember, "dataDir">;
@@ -29,7 +29,7 @@ export async function stoppedMemberAt(
   const dataDir = await dataDirAt(path);
   if (dataDir !== undefined) return { dataDir, walDir: flags.walDir, skipWal: flags.skipWal };
   if (flags.walDir === undefined && !flags.skipWal) return undefined;
-  throw badArguments(`${path} is not a data directory, so it has no log to locate or skip`);
+  throw new UsageError(`${path} is not a data directory, so it has no log to locate or skip`);
 }
 
 async function dataDirAt(path: string): Promise<string | undefined> {
@@ -45,7 +45,7 @@ async function dataDirAt(path: string): Promise<string | undefined> {
     : undefined;
 }
 
-/** Writes the member's snapshot into `scratchFolder` and resolves to its path. Rejects with a CommandError. */
+/** Writes the member's snapshot into `scratchFolder` and resolves to its path. Rejects with an OperationError. */
 export async function snapshotDirectory(
   run: CommandRun,
   member: StoppedMember,
@@ -72,15 +72,14 @@ export async function snapshotDirectory(
 function explain(error: unknown, { dataDir }: StoppedMember, scratchFolder: string): unknown {
   if (!(error instanceof Error)) return error;
   if (isNoSpace(error) || isNoSpace(error.cause)) {
-    return new CommandError(
-      ExitCode.error,
+    return new OperationError(
       `cannot read ${dataDir}: no space left for a working copy in ${scratchFolder}`,
       "that disk needs room for the database and its snapshot; `status` and `verify` use TMPDIR",
     );
   }
-  if (error instanceof StatusError) return new CommandError(ExitCode.error, error.message);
+  if (error instanceof StatusError) return new OperationError(error.message);
   if (!("code" in error)) return error;
-  return new CommandError(ExitCode.error, `cannot read ${dataDir}: ${error.message}`);
+  return new OperationError(`cannot read ${dataDir}: ${error.message}`);
 }
 
 /** Calls `use` with a temporary snapshot of the member, which is removed afterwards, also on Ctrl-C. */

@@ -4,6 +4,7 @@
 import { utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { UsageError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import {
   type MergedBackup,
@@ -27,7 +28,6 @@ import {
   restoreFile,
   restoreOptions,
 } from "../commands/snapshot/snapshot-restore.ts";
-import { badArguments } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
 import { withBackupErrors } from "./backup-errors.ts";
@@ -45,22 +45,22 @@ export async function restoreBackups(
   flags: ChainRestoreFlags,
 ): Promise<void> {
   if (args.length === 0) {
-    throw badArguments(
+    throw new UsageError(
       "restore needs a backup directory or backup files",
       "e.g. portal restore ./backups --data-dir ./restored",
     );
   }
   if (flags.snapshot !== undefined && flags.dataDir !== undefined) {
-    throw badArguments("--snapshot and --data-dir are mutually exclusive");
+    throw new UsageError("--snapshot and --data-dir are mutually exclusive");
   }
   if (flags.snapshot !== undefined && (flags.bumpRevision !== 0 || flags.markCompacted)) {
-    throw badArguments(
+    throw new UsageError(
       "--bump-revision and --mark-compacted do not apply to --snapshot",
       "pass them when you restore that snapshot",
     );
   }
   if (isS3Url(flags.snapshot ?? flags.dataDir ?? "")) {
-    throw badArguments("--snapshot and --data-dir must be local paths");
+    throw new UsageError("--snapshot and --data-dir must be local paths");
   }
   // The place of the output is known to be writable, and is meant for data of this size.
   const tempDir = flags.tempDir ?? (flags.snapshot && dirname(flags.snapshot));
@@ -81,7 +81,7 @@ async function restore(
   const { snapshot } = flags;
   const inScratch = () => storages.scratch.newPath();
   if (snapshot !== undefined) {
-    if (await systemDisk.exists(snapshot)) throw badArguments(`${snapshot} already exists`);
+    if (await systemDisk.exists(snapshot)) throw new UsageError(`${snapshot} already exists`);
     const merged = await withProgress(run, (onProgress) =>
       merge(storages, { ...target, path: snapshot, onProgress }, inScratch),
     );

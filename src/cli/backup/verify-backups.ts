@@ -2,6 +2,7 @@
 // that each can restore.
 
 import { basename } from "node:path";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import {
   type Backups,
@@ -17,7 +18,6 @@ import { readBackups } from "../../operations/backup/read-backups.ts";
 import { diskWithCopies } from "../../operations/backup/storage.ts";
 import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
 import { humanBytes } from "../text/human-bytes.ts";
@@ -30,7 +30,7 @@ export async function verifyBackups(
   flags: StorageFlags,
 ): Promise<void> {
   if (args.length === 0) {
-    throw badArguments("backup verify needs a backup directory or backup files");
+    throw new UsageError("backup verify needs a backup directory or backup files");
   }
   await withStorages(args, flags, async (storages) => {
     const reading = withBackupErrors(() => readAndCheck(storages, args));
@@ -54,13 +54,9 @@ async function report(run: CommandRun, backups: Backups): Promise<void> {
   const problems = orphans.length + backups.damaged.length;
   if (problems > 0) {
     const files = problems === 1 ? "1 file is" : `${problems} files are`;
-    throw new CommandError(
-      ExitCode.error,
-      `${files} unusable, see above`,
-      "take a full backup now",
-    );
+    throw new OperationError(`${files} unusable, see above`, "take a full backup now");
   }
-  if (chains.length === 0) throw new CommandError(ExitCode.error, "no full backup found");
+  if (chains.length === 0) throw new OperationError("no full backup found");
 }
 
 async function readAndCheck(storages: Storages, paths: readonly string[]): Promise<Backups> {

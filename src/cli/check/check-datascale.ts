@@ -2,10 +2,10 @@
 // its metrics.
 
 import { randomBytes } from "node:crypto";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { fetchMetrics } from "../../store/proxy/fetch-metrics.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
@@ -40,7 +40,7 @@ export async function checkDatascale(
   args: readonly string[],
   flags: CheckFlags,
 ): Promise<void> {
-  if (args.length > 0) throw badArguments("check datascale takes no arguments");
+  if (args.length > 0) throw new UsageError("check datascale takes no arguments");
   const load = loads[loadSize(flags.load)];
   const isJson = run.globals.writeOut === "json";
   const { times, before, after } = await withConnections(run, load.clients, async (connections) => {
@@ -58,8 +58,7 @@ export async function checkDatascale(
     const times = await writeAll(run, connections, load, flags.prefix, signal);
     const after = await memoryOf(run, "after the put operations");
     await cleanUp(run, client, flags);
-    if (signal.aborted)
-      throw new CommandError(ExitCode.error, "interrupted before the check finished");
+    if (signal.aborted) throw new OperationError("interrupted before the check finished");
     return { times, before, after };
   });
   const usedMb = ((after - before) / (1024 * 1024)).toFixed(2);
@@ -72,7 +71,7 @@ export async function checkDatascale(
   } else {
     await run.cli.print(times.errorLines.map((line) => `${line}\n`).join(""));
   }
-  if (!passed) throw new CommandError(ExitCode.error, "");
+  if (!passed) throw new OperationError("");
 }
 
 async function writeAll(
@@ -104,7 +103,7 @@ async function writeAll(
 }
 
 /**
- * Returns the resident memory of the first endpoint, in bytes. Throws a CommandError if the metric
+ * Returns the resident memory of the first endpoint, in bytes. Throws an OperationError if the metric
  * is unavailable.
  */
 async function memoryOf(run: CommandRun, when: string): Promise<number> {
@@ -113,8 +112,7 @@ async function memoryOf(run: CommandRun, when: string): Promise<number> {
   const line = text.split("\n").find((each) => each.startsWith(`${memoryMetric} `));
   const bytes = Number(line?.slice(memoryMetric.length + 1));
   if (bytes > 0) return bytes;
-  throw new CommandError(
-    ExitCode.error,
+  throw new OperationError(
     `FAIL: Could not read ${memoryMetric} ${when}.`,
     `${endpoint} must serve /metrics; see the server's --listen-metrics-urls`,
   );

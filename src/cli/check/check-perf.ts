@@ -1,11 +1,11 @@
 // Implements `portal check perf`, with the same workloads and pass criteria as etcdctl.
 
 import { randomBytes } from "node:crypto";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
@@ -43,11 +43,11 @@ export async function checkPerf(
   args: readonly string[],
   flags: CheckFlags,
 ): Promise<void> {
-  if (args.length > 0) throw badArguments("check perf takes no arguments");
+  if (args.length > 0) throw new UsageError("check perf takes no arguments");
   const load = loads[loadSize(flags.load)];
   const durationMs = parseDurationMs(flags.duration ?? "60s");
   if (durationMs === undefined || durationMs < 1_000) {
-    throw badArguments(`--duration: "${flags.duration}" is not a duration of at least 1s`);
+    throw new UsageError(`--duration: "${flags.duration}" is not a duration of at least 1s`);
   }
   const verdict = await withConnections(run, load.clients, async (connections) => {
     const [client] = connections as [Client];
@@ -56,13 +56,12 @@ export async function checkPerf(
     const { signal } = interruption;
     const times = await writeSteadily(run, connections, load, { durationMs, signal, flags });
     await cleanUp(run, client, flags);
-    if (signal.aborted)
-      throw new CommandError(ExitCode.error, "interrupted before the check finished");
+    if (signal.aborted) throw new OperationError("interrupted before the check finished");
     return evaluate(times, load);
   });
   if (run.globals.writeOut === "json") await run.cli.print(`${goJson(verdict.summary)}\n`);
   else await run.cli.print(verdict.lines.map((line) => `${line}\n`).join(""));
-  if (!verdict.passed) throw new CommandError(ExitCode.error, "");
+  if (!verdict.passed) throw new OperationError("");
 }
 
 /** Issues writes at the workload's rate, with at most one write in flight per client. */

@@ -2,6 +2,7 @@
 // command declaration.
 
 import type { Command } from "commander";
+import { UsageError } from "../../base/operation-error.ts";
 import type { Client, ClientDependencies, ClientOptions } from "../../client/client.ts";
 import { type CliIo, type OutputStream, writeOut } from "../cli-io.ts";
 import { type Colors, colorsFor } from "../output/colors.ts";
@@ -110,7 +111,7 @@ export class CommandRun {
 
   /**
    * Creates a client for `endpoints`, calls `use` and closes the client. A failed call is rethrown
-   * as a CommandError with a hint.
+   * as an OperationError with a hint.
    */
   async withClient<Result>(
     use: (client: Client) => Promise<Result>,
@@ -188,12 +189,19 @@ export interface CommandSpec {
   readonly aliases?: readonly string[];
 }
 
+/**
+ * A command's action, or a function that loads it when the command runs. Help and completion then
+ * do not load the action's modules.
+ */
+type ActionSource<Options> =
+  | { readonly action: CommandAction<Options> }
+  | { readonly load: () => Promise<CommandAction<Options>> };
+
 /** Adds a client command to `parent`. */
 export function clientCommand<Options>(
   cli: Cli,
   parent: Command,
-  spec: CommandSpec,
-  action: CommandAction<Options>,
+  spec: CommandSpec & ActionSource<Options>,
 ): Command {
   const [name = "", ...words] = spec.usage.split(" ");
   const command = parent
@@ -208,31 +216,12 @@ export function clientCommand<Options>(
   if (spec.aliases) command.aliases(spec.aliases);
   addGlobalFlags(command, { hidden: true });
   command.configureHelp({ ...command.configureHelp(), visibleArguments: () => [] });
-  command.action(async (args: string[], options: Options) =>
-    action(await CommandRun.of(cli, command), args, options),
-  );
+  command.action(async (args: string[], options: Options) => {
+    const run = await CommandRun.of(cli, command);
+    const action = "action" in spec ? spec.action : await spec.load();
+    await action(run, args, options);
+  });
   return command;
-}
-
-/** Adds a command whose action `choose` selects from the module `Actions`. */
-export type AddAction<Actions> = <Flags = object>(
-  spec: CommandSpec,
-  choose: (actions: Actions) => CommandAction<Flags>,
-) => Command;
-
-/**
- * Returns a function that adds commands to `group`. Their actions are loaded only when one runs,
- * because help and completion do not need them.
- */
-export function addingActions<Actions>(
-  cli: Cli,
-  group: Command,
-  load: () => Promise<Actions>,
-): AddAction<Actions> {
-  return <Flags>(spec: CommandSpec, choose: (actions: Actions) => CommandAction<Flags>) =>
-    clientCommand<Flags>(cli, group, spec, async (run, words, flags) =>
-      choose(await load())(run, words, flags),
-    );
 }
 
 /** Adds a command that only groups subcommands, such as `lease`. */
@@ -250,6 +239,13 @@ export function commandGroup(
     .helpCommand(false)
     .addHelpText("after", helpFooter(cli, spec.examples));
   return addGlobalFlags(group, { hidden: true });
+}
+
+/** Returns a command's only argument. Throws a UsageError if it has none or several. */
+export function singleArgument(args: readonly string[], message: string, hint?: string): string {
+  const [word] = args;
+  if (word === undefined || args.length !== 1) throw new UsageError(message, hint);
+  return word;
 }
 
 function helpFooter(cli: Cli, examples: readonly string[]): string {

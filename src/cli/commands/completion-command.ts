@@ -2,11 +2,12 @@
 // always match it.
 
 import type { Command } from "commander";
+import { UsageError } from "../../base/operation-error.ts";
 import { bashScript } from "../completion/completion-bash.ts";
 import { describeTree } from "../completion/completion-tree.ts";
 import { zshScript } from "../completion/completion-zsh.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import type { Cli } from "./command-run.ts";
+import { singleArgument } from "./command-run.ts";
 
 const shells = ["bash", "zsh"];
 
@@ -29,16 +30,17 @@ export function completionCommand(cli: Cli, program: Command): Command {
       ].join("\n"),
     )
     .action(async (args: string[]) => {
-      const [shell] = args;
-      if (shell === undefined || args.length > 1) {
-        throw badArguments("completion needs the name of a shell", shells.join(" or "));
-      }
+      const shell = singleArgument(
+        args,
+        "completion needs the name of a shell",
+        shells.join(" or "),
+      );
       const tree = describeTree(program);
       if (shell === "bash") await cli.print(bashScript(tree));
       else if (shell === "zsh") await cli.print(zshScript(tree));
       else {
         const hint = `the supported shells are ${shells.join(" and ")}`;
-        throw new CommandError(ExitCode.badArguments, `no completion for "${shell}"`, hint);
+        throw new UsageError(`no completion for "${shell}"`, hint);
       }
     });
   return command.configureHelp({ ...command.configureHelp(), visibleArguments: () => [] });

@@ -2,8 +2,9 @@
 // variables. A flag overrides PORTAL_X, which overrides ETCDCTL_X.
 
 import { type Command, Option } from "commander";
+import { type OperationError, UsageError } from "../../base/operation-error.ts";
 import { findStrayVariable } from "../../base/options/stray-address.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { CommandError, ExitCode } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 
 const defaultEndpoint = "127.0.0.1:2379";
@@ -16,7 +17,7 @@ export interface GlobalOptions {
    * Set if `endpoints` holds the default although the user has named another address. A command
    * fails with this error instead of connecting.
    */
-  readonly endpointsError?: CommandError | undefined;
+  readonly endpointsError?: OperationError | undefined;
   /** Set if DNS SRV records take the place of `endpoints`. */
   readonly discovery?: SrvDiscovery | undefined;
   /** The name for which the servers' certificates must be valid, instead of their hosts. */
@@ -69,89 +70,54 @@ export const globalFlagNames: FlagNames = {
  */
 interface GlobalFlag {
   readonly flags: string;
-  readonly name: string;
   readonly help: string;
   readonly default?: string;
 }
 
-export const globalFlags: readonly GlobalFlag[] = [
+const globalFlags: readonly GlobalFlag[] = [
   {
     flags: "--endpoints <list>",
-    name: "endpoints",
     help: "comma-separated client addresses of the members",
     default: defaultEndpoint,
   },
   {
     flags: "-d, --discovery-srv <domain>",
-    name: "discovery-srv",
     help: "domain whose DNS SRV records list the endpoints",
   },
-  {
-    flags: "--discovery-srv-name <name>",
-    name: "discovery-srv-name",
-    help: "suffix of the service name in the SRV query",
-  },
-  {
-    flags: "--insecure-discovery",
-    name: "insecure-discovery",
-    help: "accept any discovered endpoint",
-    default: "true",
-  },
+  { flags: "--discovery-srv-name <name>", help: "suffix of the service name in the SRV query" },
+  { flags: "--insecure-discovery", help: "accept any discovered endpoint", default: "true" },
   {
     flags: "--no-insecure-discovery",
-    name: "no-insecure-discovery",
     help: "accept only discovered TLS endpoints with a certificate for the domain",
   },
   {
     flags: "-w, --write-out <format>",
-    name: "write-out",
     help: "output format: simple, json, fields or table",
     default: "simple",
   },
-  { flags: "--hex", name: "hex", help: "print keys and values as hexadecimal bytes" },
-  {
-    flags: "--dial-timeout <duration>",
-    name: "dial-timeout",
-    help: "timeout for connecting",
-    default: "2s",
-  },
-  {
-    flags: "--command-timeout <duration>",
-    name: "command-timeout",
-    help: "timeout for each request",
-    default: "5s",
-  },
-  {
-    flags: "--cacert <file>",
-    name: "cacert",
-    help: "CA certificates for verifying the servers",
-  },
-  { flags: "--cert <file>", name: "cert", help: "TLS client certificate" },
-  { flags: "--key <file>", name: "key", help: "private key of the TLS client certificate" },
+  { flags: "--hex", help: "print keys and values as hexadecimal bytes" },
+  { flags: "--dial-timeout <duration>", help: "timeout for connecting", default: "2s" },
+  { flags: "--command-timeout <duration>", help: "timeout for each request", default: "5s" },
+  { flags: "--cacert <file>", help: "CA certificates for verifying the servers" },
+  { flags: "--cert <file>", help: "TLS client certificate" },
+  { flags: "--key <file>", help: "private key of the TLS client certificate" },
   {
     flags: "--insecure-skip-tls-verify",
-    name: "insecure-skip-tls-verify",
     help: "use TLS without verifying the server's certificate",
   },
   {
     flags: "--insecure-transport",
-    name: "insecure-transport",
     help: "use TLS only for https endpoints or with a TLS flag",
     default: "true",
   },
-  { flags: "--no-insecure-transport", name: "no-insecure-transport", help: "always use TLS" },
-  { flags: "--user <name[:password]>", name: "user", help: "user to authenticate as" },
-  {
-    flags: "--password <password>",
-    name: "password",
-    help: "password, if --user does not include it",
-  },
+  { flags: "--no-insecure-transport", help: "always use TLS" },
+  { flags: "--user <name[:password]>", help: "user to authenticate as" },
+  { flags: "--password <password>", help: "password, if --user does not include it" },
   {
     flags: "--auth-jwt-token <token>",
-    name: "auth-jwt-token",
     help: "JWT to authenticate with, instead of --user and --password",
   },
-  { flags: "--debug", name: "debug", help: "print debug messages to standard error" },
+  { flags: "--debug", help: "print debug messages to standard error" },
 ];
 
 /**
@@ -162,7 +128,7 @@ export function addGlobalFlags(command: Command, options: { readonly hidden: boo
   for (const flag of globalFlags) {
     const text = flag.default ? `${flag.help} (default: ${flag.default})` : flag.help;
     const option = new Option(flag.flags, text).hideHelp(options.hidden);
-    if (flag.name === "endpoints") {
+    if (option.name() === "endpoints") {
       option.argParser((list: string, before: string[] = []) => [...before, ...list.split(",")]);
     }
     command.addOption(option);
@@ -223,14 +189,14 @@ export function resolveGlobalOptions(
 function refuseDefault(
   domain: string | undefined,
   env: Readonly<Record<string, string | undefined>>,
-): CommandError | undefined {
+): OperationError | undefined {
   if (domain !== undefined) {
     const hint = "pass --insecure-discovery to accept endpoints without TLS, or use --endpoints";
-    return badArguments(`the SRV records of ${domain} list no TLS endpoint`, hint);
+    return new UsageError(`the SRV records of ${domain} list no TLS endpoint`, hint);
   }
   const stray = findStrayVariable(env, /^(PORTAL|ETCDCTL)_/i, defaultEndpoint);
   if (stray === undefined) return undefined;
-  return badArguments(
+  return new UsageError(
     `the variable ${stray} is not read, so the command would connect to ${defaultEndpoint}`,
     "set PORTAL_ENDPOINTS or pass --endpoints",
   );
@@ -239,7 +205,7 @@ function refuseDefault(
 function endpointList(list: readonly string[]): string[] {
   const endpoints = list.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== "");
   if (endpoints.length === 0) {
-    throw badArguments(
+    throw new UsageError(
       "--endpoints is empty",
       "pass at least one endpoint, e.g. --endpoints=127.0.0.1:2379",
     );
@@ -260,14 +226,14 @@ function outputFormat(text: string): OutputFormat {
 function duration(name: string, text: string): number {
   const durationMs = parseDurationMs(text);
   if (durationMs !== undefined) return durationMs;
-  throw badArguments(
+  throw new UsageError(
     `--${name}: "${text}" is not a duration`,
     "use a value such as 500ms, 5s or 1m30s",
   );
 }
 
 function file(name: string, path: string | undefined): string | undefined {
-  if (path === "") throw badArguments(`empty string is passed to --${name} option`);
+  if (path === "") throw new UsageError(`empty string is passed to --${name} option`);
   return path;
 }
 
@@ -284,7 +250,7 @@ export function splitUser(
 function isTrue(name: string, text: string | undefined): boolean {
   if (text === undefined || /^(0|f|false)$/i.test(text)) return false;
   if (/^(1|t|true)$/i.test(text)) return true;
-  throw badArguments(`--${name}: "${text}" is neither true nor false`);
+  throw new UsageError(`--${name}: "${text}" is neither true nor false`);
 }
 
 function nonEmpty(text: string | undefined): string | undefined {

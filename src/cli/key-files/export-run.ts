@@ -5,6 +5,7 @@ import { realpath, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { errorText } from "../../base/error-text.ts";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { isCompacted, PortalError } from "../../client/errors.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { withFile } from "../../io/disk/with-file.ts";
@@ -14,7 +15,7 @@ import { keyCount } from "../../operations/key-files/import-report.ts";
 import { maxFileBytes, maxFileKeys } from "../../operations/key-files/key-file.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { singleArgument } from "../commands/command-run.ts";
 import { ProgressBar } from "../progress-bar.ts";
 import { humanBytes } from "../text/human-bytes.ts";
 
@@ -25,14 +26,12 @@ export interface ExportFlags {
 }
 
 export async function runExport(run: CommandRun, args: string[], flags: ExportFlags) {
-  const [prefix] = args;
-  if (prefix === undefined || args.length > 1) {
-    throw badArguments(
-      "export needs one prefix",
-      "pass '' to export every key, and name the file with --output",
-    );
-  }
-  if ((flags.rev ?? 0) < 0) throw badArguments("--rev must not be negative");
+  const prefix = singleArgument(
+    args,
+    "export needs one prefix",
+    "pass '' to export every key, and name the file with --output",
+  );
+  if ((flags.rev ?? 0) < 0) throw new UsageError("--rev must not be negative");
   const { cli } = run;
   const path = flags.dryRun || flags.output === "-" ? undefined : flags.output;
   const totals = { keys: 0, leased: 0, bytes: 0, revision: 0 };
@@ -59,7 +58,7 @@ export async function runExport(run: CommandRun, args: string[], flags: ExportFl
     } catch (error) {
       if (!isCompacted(error) || totals.keys === 0) throw error;
       const message = `the export is incomplete, because revision ${totals.revision} was compacted while it was read`;
-      throw new CommandError(ExitCode.error, message, "export the keys again");
+      throw new OperationError(message, "export the keys again");
     }
   });
   const summary = `${keyCount(totals.keys)} (${humanBytes(totals.bytes)}) at revision ${totals.revision}`;
@@ -87,7 +86,7 @@ async function save(path: string, texts: AsyncIterable<string>): Promise<void> {
     else await replaceFile(existing ? await realpath(path) : path, texts);
   } catch (error) {
     if (error instanceof PortalError) throw error;
-    throw new CommandError(ExitCode.error, `cannot save to ${path}: ${errorText(error)}`);
+    throw new OperationError(`cannot save to ${path}: ${errorText(error)}`);
   }
 }
 

@@ -4,6 +4,7 @@ import { createReadStream } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
+import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { displayText, excerpt, utf8ByteString } from "../../operations/key-files/byte-string.ts";
 import { secretKeysInFile } from "../../operations/key-files/file-secrets.ts";
@@ -27,8 +28,9 @@ import {
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
 import type { Cli, CommandRun } from "../commands/command-run.ts";
+import { singleArgument } from "../commands/command-run.ts";
 import { confirm } from "../confirm.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { ProgressBar } from "../progress-bar.ts";
 
@@ -47,10 +49,7 @@ export interface ImportFlags {
 const maxListedChanges = 20;
 
 export async function runImport(run: CommandRun, args: string[], flags: ImportFlags) {
-  const [path] = args;
-  if (path === undefined || args.length > 1) {
-    throw badArguments("import needs one file", "pass - to read standard input");
-  }
+  const path = singleArgument(args, "import needs one file", "pass - to read standard input");
   const { cli } = run;
   try {
     const file = await readKeyFile(cli, path);
@@ -66,7 +65,7 @@ async function readKeyFile(cli: Cli, path: string): Promise<KeyFile> {
   const name = path === "-" ? "standard input" : path;
   const bytes = await readBytes(cli, path, name).catch((error: unknown) => {
     if (error instanceof ImportError) throw error;
-    throw new CommandError(ExitCode.error, `cannot read ${name}: ${errorText(error)}`);
+    throw new OperationError(`cannot read ${name}: ${errorText(error)}`);
   });
   return parseKeyFile(bytes, name);
 }
@@ -162,11 +161,10 @@ async function write(cli: Cli, target: StoreTarget, plan: ImportPlan): Promise<v
   if (result.failure) throw result.failure;
   if (unwritten.length > 0) {
     const hint = "run the command again to write the remaining keys";
-    throw new CommandError(ExitCode.interrupted, "the import was interrupted", hint);
+    throw new InterruptedError("the import was interrupted", hint);
   }
   if (conflict.length > 0) {
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       `the import is incomplete, because another client changed ${keyCount(conflict.length)}`,
       "review the differences with --dry-run, and import the file again to overwrite them",
     );

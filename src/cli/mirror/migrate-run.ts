@@ -1,5 +1,6 @@
 // Implements `portal migrate`: starts the copy, shows its progress, and cuts over on request.
 
+import { InterruptedError, OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -11,7 +12,6 @@ import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { globalFlagNames } from "../commands/global-options.ts";
 import { secondClusterRun } from "../commands/migration/second-cluster.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { MigrationView } from "./migration-view.ts";
 
@@ -33,7 +33,7 @@ export async function migrate(
   flags: MigrateFlags,
 ): Promise<void> {
   if (flags.from === undefined || args.length > 0) {
-    throw badArguments(
+    throw new UsageError(
       "migrate needs --from, the endpoints of the cluster to copy",
       "e.g. portal migrate --from http://10.0.0.1:2379 --to http://10.0.0.9:2379",
     );
@@ -60,16 +60,14 @@ export async function migrate(
         const cutOver = follow({ migration, source, destination, view, request, signal });
         await Promise.race([cutOver, running.then(() => cutOver)]);
       } catch (error) {
-        if (error instanceof SideError)
-          throw new CommandError(ExitCode.error, error.message, hintFor(error));
+        if (error instanceof SideError) throw new OperationError(error.message, hintFor(error));
         throw error;
       } finally {
         view.stop();
         stop.abort();
       }
       if (interruption.signal.aborted) {
-        throw new CommandError(
-          ExitCode.interrupted,
+        throw new InterruptedError(
           "interrupted before the cutover: keep the clients on the source",
           "rerun the command with --replace to resume",
         );
@@ -103,11 +101,10 @@ async function checkBoth(
     source.clusterId === destination.clusterId && source.memberId === destination.memberId;
   // Two single-member clusters can have the same IDs, so compare the addresses too.
   if (isSame && from.globals.endpoints.join() === to.globals.endpoints.join()) {
-    throw badArguments("--from and --to are the same cluster");
+    throw new UsageError("--from and --to are the same cluster");
   }
   if (destination.count > 0 && !flags.replace) {
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       `the destination is not empty: it has ${destination.count} keys`,
       "pass --replace to overwrite it, which deletes the keys that the source does not have",
     );
@@ -190,8 +187,7 @@ async function verifyAndFinish(
   }
   if (ours.keys !== theirs.keys || ours.sha256 !== theirs.sha256) {
     const found = await someDifferences(source, destination);
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       `the two sides differ: ${ours.keys} keys at the source, ${theirs.keys} at the destination; ${found.join(", ")}`,
       "stop any other clients that write to the destination, then rerun the command with --replace",
     );

@@ -1,6 +1,7 @@
 // Implements `portal make-mirror`. It prints counts as etcdctl does, and reports transient errors
 // on standard error.
 
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import type { KeyRange } from "../../client/kv/key-range.ts";
@@ -20,8 +21,8 @@ import {
   SideError,
 } from "../../operations/mirror/retry-transient.ts";
 import type { CommandRun } from "../commands/command-run.ts";
+import { singleArgument } from "../commands/command-run.ts";
 import { secondClusterRun } from "../commands/migration/second-cluster.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 
 export interface MirrorFlags {
@@ -40,22 +41,20 @@ export async function makeMirror(
   args: readonly string[],
   flags: MirrorFlags,
 ): Promise<void> {
-  const [destination] = args;
-  if (destination === undefined || args.length > 1) {
-    throw badArguments(
-      "make-mirror takes one destination argument",
-      "e.g. portal make-mirror 10.0.0.9:2379",
-    );
-  }
+  const destination = singleArgument(
+    args,
+    "make-mirror takes one destination argument",
+    "e.g. portal make-mirror 10.0.0.9:2379",
+  );
   const { argv } = run.cli;
   const hasFlag = (flag: string) =>
     argv.some((word) => word === flag || word.startsWith(`${flag}=`));
   if (hasFlag("--dest-prefix") && hasFlag("--no-dest-prefix")) {
-    throw badArguments(
+    throw new UsageError(
       "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
     );
   }
-  if (flags.maxTxnOps < 1) throw badArguments("--max-txn-ops must be at least 1");
+  if (flags.maxTxnOps < 1) throw new UsageError("--max-txn-ops must be at least 1");
   const second = secondClusterRun(run, destination, "dest", { ...flags });
   // Probe the destination on its own first, so that a connection error names the right cluster.
   await second.withClient((client) => client.get("\0", run.callOptions));
@@ -109,7 +108,7 @@ class Mirror {
       const from = rev > 1 ? rev : await retryTransient(() => this.#copyAll(), this.#retryOptions);
       await this.#follow(from);
     } catch (error) {
-      if (!this.#signal.aborted) throw toCommandError(error);
+      if (!this.#signal.aborted) throw toOperationError(error);
     } finally {
       clearInterval(timer);
     }
@@ -186,10 +185,10 @@ class Mirror {
   }
 }
 
-function toCommandError(error: unknown): unknown {
+function toOperationError(error: unknown): unknown {
   if (!(error instanceof SideError)) return error;
   const hint = error.isCompacted
     ? "the source compacted changes that were not copied yet; restart without --rev"
     : undefined;
-  return new CommandError(ExitCode.error, error.message, hint);
+  return new OperationError(error.message, hint);
 }

@@ -4,6 +4,7 @@
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import type { Client } from "../../client/client.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
@@ -13,7 +14,6 @@ import { openAgent } from "../../scheduler/agent/open-agent.ts";
 import { PlannerLoop } from "../../scheduler/planner/planner-loop.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { aborted, onInterrupt } from "../interrupt.ts";
 import { loadTlsFiles } from "../tls-files.ts";
 import { portalVersion } from "../versions.ts";
@@ -45,7 +45,7 @@ export async function runTransfer(
   words: readonly string[],
   flags: TransferFlags,
 ): Promise<void> {
-  if (words.length > 0) throw badArguments(`transfer takes no arguments: ${words.join(" ")}`);
+  if (words.length > 0) throw new UsageError(`transfer takes no arguments: ${words.join(" ")}`);
   const { host, port } = parseListen(flags.listen);
   const tls = await loadTls(flags);
   const log = createLogger(
@@ -156,13 +156,13 @@ async function startAgent(
 function parseListen(text: string): { readonly host: string; readonly port: number } {
   const address = parseAddress(text);
   if (typeof address !== "string") return { host: address.host || "::", port: address.port };
-  throw badArguments(`--listen: "${text}" is not host:port`, "e.g. 127.0.0.1:2377");
+  throw new UsageError(`--listen: "${text}" is not host:port`, "e.g. 127.0.0.1:2377");
 }
 
 async function loadTls({ tlsCert, tlsKey, tlsClientCa }: TransferFlags) {
   if (!tlsCert && !tlsKey && !tlsClientCa) return undefined;
   if (!tlsCert || !tlsKey)
-    throw badArguments("--tls-cert and --tls-key must be given together", "set both flags");
+    throw new UsageError("--tls-cert and --tls-key must be given together", "set both flags");
   const files = { caFile: tlsClientCa, certFile: tlsCert, keyFile: tlsKey };
   return loadTlsFiles(files, ["--tls-client-ca", "--tls-cert", "--tls-key"]);
 }
@@ -176,8 +176,7 @@ function explainListen({ listen }: TransferFlags) {
       error.code === "EADDRINUSE"
         ? "is already in use, perhaps by another Transfer"
         : "is not available for listening";
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       `${listen} ${reason}`,
       "choose another address with --listen; port 0 selects a free port",
     );

@@ -1,6 +1,7 @@
 // Implements `portal services stats`, `logs` and `trace`, which query every instance of a service
 // directly.
 
+import { OperationError } from "../../base/operation-error.ts";
 import { Status, StatusError, statusName } from "../../base/status.ts";
 import { formatDuration } from "../../base/text/durations.ts";
 import type { ClientMethods } from "../../micro/client/client.ts";
@@ -11,7 +12,6 @@ import { serviceNotFound } from "../../micro/registry/not-found.ts";
 import type { ServiceNode } from "../../micro/registry/registry.ts";
 import { standardTransports } from "../../micro/transport/standard-transports.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { humanBytes } from "../text/human-bytes.ts";
@@ -142,7 +142,7 @@ async function queryInstances<Answer>(
   query: (instance: Instance) => Promise<Answer>,
 ): Promise<readonly InstanceReply<Answer>[]> {
   const answers: InstanceReply<Answer>[] = [];
-  const failures: CommandError[] = [];
+  const failures: OperationError[] = [];
   const queries = instances.map(async (instance) => {
     const { id } = instance;
     try {
@@ -159,12 +159,12 @@ async function queryInstances<Answer>(
   return answers.sort((a, b) => a.id.localeCompare(b.id));
 }
 
-function failureOf(id: string, { code, message }: StatusError): CommandError {
+function failureOf(id: string, { code, message }: StatusError): OperationError {
   if (code !== Status.UNIMPLEMENTED) {
-    return new CommandError(ExitCode.error, `${id}: ${statusName(code)}: ${message}`);
+    return new OperationError(`${id}: ${statusName(code)}: ${message}`);
   }
   const text = `${id} has no debug endpoints`;
-  return new CommandError(ExitCode.error, text, "start the service with `debug: new Debug()`");
+  return new OperationError(text, "start the service with `debug: new Debug()`");
 }
 
 async function withInstances(

@@ -1,5 +1,6 @@
 // Implements `portal services list`, `call`, `watch` and `repl`.
 
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { StatusError, statusName } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
 import { repliesAreStreamed, requestsAreStreamed } from "../../micro/call/call.ts";
@@ -9,7 +10,6 @@ import { PortalRegistry } from "../../micro/registry/portal-registry.ts";
 import type { Registry, ServiceRecord } from "../../micro/registry/registry.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
 
@@ -40,7 +40,7 @@ export async function call(run: CommandRun, args: string[], flags: CallFlags): P
   const [service, endpoint, ...texts] = args;
   if (service === undefined || endpoint === undefined) {
     const example = `e.g. portal services call greeter hello '{"name": "Ann"}'`;
-    throw badArguments("call takes a service and an endpoint", example);
+    throw new UsageError("call takes a service and an endpoint", example);
   }
   const messages = texts.map((text) => parseJson(text));
   await withRegistry(run, (registry, client) =>
@@ -83,7 +83,7 @@ export async function repl(run: CommandRun): Promise<void> {
           await callOnce(run, { registry, client }, { service, endpoint, messages, flags: {} });
         }
       } catch (error) {
-        if (!(error instanceof StatusError || error instanceof CommandError)) throw error;
+        if (!(error instanceof StatusError || error instanceof OperationError)) throw error;
         cli.note(`Error: ${error.message}`);
       }
       await prompt();
@@ -106,7 +106,7 @@ async function callOnce(
   const endpoint = await findEndpoint(registry, service, name);
   const takesMany = requestsAreStreamed(endpoint.kind);
   if (!takesMany && messages.length > 1) {
-    throw badArguments(`${service} ${name} takes one message`, "put the JSON in quotes");
+    throw new UsageError(`${service} ${name} takes one message`, "put the JSON in quotes");
   }
   const request = takesMany ? streamOf(messages) : messages[0];
   const headers = parseHeaders(flags.header);
@@ -122,7 +122,7 @@ async function callOnce(
     }
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    throw new CommandError(ExitCode.error, `${statusName(error.code)}: ${error.message}`);
+    throw new OperationError(`${statusName(error.code)}: ${error.message}`);
   }
 }
 
@@ -146,12 +146,12 @@ export async function withRegistry(
 
 /**
  * Converts an error for display. A store error is unwrapped so that it gets the usual hint. Any
- * other StatusError becomes a CommandError, which prints without a stack trace.
+ * other StatusError becomes an OperationError, which prints without a stack trace.
  */
 function toDisplayError(error: unknown): unknown {
   if (!(error instanceof StatusError) || error instanceof PortalError) return error;
   if (error.cause instanceof PortalError) return error.cause;
-  return new CommandError(ExitCode.error, error.message);
+  return new OperationError(error.message);
 }
 
 export function tableOptions(run: CommandRun) {
@@ -181,7 +181,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw badArguments(`${text} is not JSON: ${(error as Error).message}`, "put it in quotes");
+    throw new UsageError(`${text} is not JSON: ${(error as Error).message}`, "put it in quotes");
   }
 }
 
@@ -193,7 +193,7 @@ export function parseHeaders(texts: readonly string[] = []): Record<string, stri
 function parseHeader(text: string): [name: string, value: string] {
   const at = text.indexOf("=");
   if (at > 0) return [text.slice(0, at).toLowerCase(), text.slice(at + 1)];
-  throw badArguments(`--header: "${text}" has no "="`, "e.g. --header x-tenant=blue");
+  throw new UsageError(`--header: "${text}" has no "="`, "e.g. --header x-tenant=blue");
 }
 
 async function* streamOf(messages: readonly unknown[]): AsyncGenerator<unknown> {

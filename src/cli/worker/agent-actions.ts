@@ -1,5 +1,6 @@
 // Implements the `portal agents` subcommands.
 
+import { UsageError } from "../../base/operation-error.ts";
 import {
   type Drain,
   drainAgent,
@@ -10,7 +11,6 @@ import { rebalance } from "../../scheduler/control/rebalance.ts";
 import { agentView, agentViewOrLost, agentViews } from "../../scheduler/view/agent-view.ts";
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal, printText } from "./operation-actions.ts";
 import { isJson, printJson, type WaitFlags } from "./report-changes.ts";
@@ -57,7 +57,7 @@ export async function drain(run: CommandRun, words: string[], flags: DrainFlags)
   const name = onlyName(words, "agent", "portal agents drain node-2");
   const { off = false, reason = "", waitTimeout, wait = waitTimeout !== undefined } = flags;
   if (off && wait) {
-    throw badArguments(
+    throw new UsageError(
       "--off takes effect at once, so it cannot wait",
       "to move instances back, run `portal agents rebalance --wait` afterwards",
     );

@@ -1,6 +1,7 @@
 // Implements `portal worker deploy`, which gives a worker new code and waits for the outcome. It
 // creates the worker if necessary. An existing worker keeps the settings that are not mentioned.
 
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { check } from "../../scheduler/control/check.ts";
 import {
   type Author,
@@ -16,7 +17,7 @@ import { deploymentRecordSchema } from "../../scheduler/model/records.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { recordOf } from "../../scheduler/store/record.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError } from "../exit-code.ts";
+import { CommandError, exitCodeFor } from "../exit-code.ts";
 import { humanBytes } from "../text/human-bytes.ts";
 import { type LocalArtifact, readLocalArtifact } from "./local-artifact.ts";
 import { isJson, reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
@@ -39,11 +40,11 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
   const { words, command } = splitCommand(run, all);
   const [name, source, ...pairs] = words;
   if (name === undefined || source === undefined) {
-    throw badArguments("deploy needs a worker and a directory, archive or URL", example);
+    throw new UsageError("deploy needs a worker and a directory, archive or URL", example);
   }
   const stray = pairs.find((pair) => !pair.includes("="));
   if (stray !== undefined) {
-    throw badArguments(`"${stray}" is not KEY=VALUE`, `put the command after "--": ${example}`);
+    throw new UsageError(`"${stray}" is not KEY=VALUE`, `put the command after "--": ${example}`);
   }
   // Unlike for `set`, the working directory is relative to the release.
   const { cwd, ...others } = flags;
@@ -72,7 +73,7 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
         : `${changed.isNew ? "scaled, still" : "unchanged,"} at ${release}`;
     const wait = { ...flags, wait: flags.wait ?? true };
     await reportChanges(run, author, [[changed, done]], wait).catch(async (error) => {
-      if (error instanceof CommandError) await awaitRollback(run, author, changed, error, wait);
+      if (error instanceof OperationError) await awaitRollback(run, author, changed, error, wait);
       throw error;
     });
   });
@@ -83,16 +84,16 @@ async function readSource(
   { sha256, exclude = [] }: DeployFlags,
 ): Promise<{ readonly artifact: Artifact; readonly local?: LocalArtifact }> {
   if (/^[a-z][a-z0-9+.-]+:\/\//i.test(source)) {
-    if (exclude.length > 0) throw badArguments("--exclude applies only to a directory");
+    if (exclude.length > 0) throw new UsageError("--exclude applies only to a directory");
     if (sha256 !== undefined) return { artifact: { sha256: sha256.toLowerCase(), url: source } };
-    throw badArguments(
+    throw new UsageError(
       "a URL needs --sha256",
       "`sha256sum FILE` prints the checksum of an archive",
     );
   }
   const local = await readLocalArtifact(source, exclude);
   if (sha256 !== undefined && sha256.toLowerCase() !== local.sha256) {
-    throw badArguments(`${source} has the checksum ${local.sha256}, which differs from --sha256`);
+    throw new UsageError(`${source} has the checksum ${local.sha256}, which differs from --sha256`);
   }
   return { artifact: { sha256: local.sha256 }, local };
 }
@@ -105,7 +106,7 @@ function newWorker(
   { url }: Artifact,
 ): WorkerSpec {
   if (command.length === 0) {
-    throw badArguments(`${name} is a new worker, so it needs a command after "--"`, example);
+    throw new UsageError(`${name} is a new worker, so it needs a command after "--"`, example);
   }
   // The deadline includes the time for a download, so a URL keeps the longer default.
   const update = url === undefined ? { deadlineMs: storedDeadlineMs } : {};
@@ -131,7 +132,7 @@ async function awaitRollback(
   run: CommandRun,
   author: Author,
   { record }: Changed,
-  failure: CommandError,
+  failure: OperationError,
   flags: WaitFlags,
 ): Promise<void> {
   const { name } = record.spec;
@@ -143,9 +144,9 @@ async function awaitRollback(
   const target = hasOtherCode ? `release ${releaseId(artifact)}` : "its earlier settings";
   if (!isJson(run)) await run.cli.print(`${name}: rolling back to ${target}\n`);
   await waitIfRequested(run, author, [{ ...found, isNew: true }], flags).catch((error) => {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
     const message = `${failure.message}\nThe rollback has not finished: ${error.message}`;
-    throw new CommandError(failure.exitCode, message, error.hint);
+    throw new CommandError(exitCodeFor(failure), message, error.hint);
   });
 }
 

@@ -5,6 +5,7 @@
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { constants } from "node:os";
+import { InterruptedError, OperationError, UsageError } from "../../base/operation-error.ts";
 import { StatusError } from "../../base/status.ts";
 import { platform } from "../../io/platform/platform.ts";
 import { spawnForeground } from "../../io/process/foreground.ts";
@@ -26,7 +27,7 @@ import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { CommandError } from "../exit-code.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { waitForChanges } from "./wait-for-changes.ts";
 
@@ -44,7 +45,7 @@ export async function exec(
   const [, name, slot = "0"] = /^([^/]+)(?:\/(\d+))?$/.exec(target ?? "") ?? [];
   const { env, stdin } = run.cli.io;
   if (name === undefined || (words.length === 0 && (flags.remote || !stdin.isTTY))) {
-    throw badArguments("exec needs a worker and a command", "portal worker exec demo -- env");
+    throw new UsageError("exec needs a worker and a command", "portal worker exec demo -- env");
   }
   const requested = flags.shell ? platform.shellCommand(words.join(" ")) : words;
   const command = words.length > 0 ? requested : [platform.interactiveShell(env)];
@@ -59,15 +60,11 @@ export async function exec(
     }
     if (spec.artifact) {
       const message = `the code of ${name} is an artifact, which only agents unpack`;
-      throw new CommandError(
-        ExitCode.error,
-        message,
-        "pass --remote to run the command on an agent",
-      );
+      throw new OperationError(message, "pass --remote to run the command on an agent");
     }
     const variables = await resolveVariables(spec, author.store).catch((error) => {
       throw error instanceof EnvironmentError
-        ? new CommandError(ExitCode.error, `cannot run the command: ${error.problem}`)
+        ? new OperationError(`cannot run the command: ${error.problem}`)
         : error;
     });
     const endpoints = { PORTAL_ENDPOINTS: run.globals.endpoints.join(",") };
@@ -146,8 +143,7 @@ async function runAsJob(
   const { store } = author;
   const { name } = job;
   if ((await readClusterState(store)).agents.size === 0) {
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       "no agent is registered to run the command",
       "start one with `portal agent`",
     );
@@ -169,10 +165,9 @@ async function runAsJob(
     }
     if (last?.exitCode !== undefined) return last.exitCode;
     if (last?.signal !== undefined) return exitCodeOf(last.signal);
-    const isInterrupted =
-      failure instanceof CommandError && failure.exitCode === ExitCode.interrupted;
-    if (failure && !isInterrupted) throw new CommandError(ExitCode.error, failure.message);
-    throw new CommandError(ExitCode.interrupted, "interrupted; stopping the command");
+    const isInterrupted = failure instanceof InterruptedError;
+    if (failure && !isInterrupted) throw new OperationError(failure.message);
+    throw new InterruptedError("interrupted; stopping the command");
   } finally {
     await deleteWorker(author, name);
   }

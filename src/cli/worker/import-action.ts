@@ -2,6 +2,7 @@
 // reports the settings that it could not convert.
 
 import { stringify } from "yaml";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { type Applied, applyWorkers, readSpecs } from "../../scheduler/control/apply-workers.ts";
 import { type Author, matchesSpec } from "../../scheduler/control/worker-changes.ts";
 import type { Format } from "../../scheduler/import/formats.ts";
@@ -13,7 +14,6 @@ import {
 } from "../../scheduler/import/validate-drafts.ts";
 import { withCount } from "../../scheduler/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { commandOf } from "./describe.ts";
 import {
@@ -39,7 +39,7 @@ export async function importFiles(
   words: string[],
   flags: ImportFlags,
 ): Promise<void> {
-  if (words.length === 0) throw badArguments("file is missing", "portal worker import Procfile");
+  if (words.length === 0) throw new UsageError("file is missing", "portal worker import Procfile");
   const options = { format: flags.format, profile: flags.profile, isOnHost: flags.onHost };
   const files: ForeignFile[] = [];
   for (const file of words) files.push(await readForeignFile(file, run.cli.io, options));
@@ -59,7 +59,7 @@ export async function importParsedFiles(
   const notes = files.flatMap(({ file, notes: own }) => own.map((note) => `${file}: ${note}`));
   if (drafts.length === 0) {
     const names = files.map(({ file }) => file).join(", ");
-    throw badArguments([`no programs were found in ${names}`, ...notes].join("\n  "));
+    throw new UsageError([`no programs were found in ${names}`, ...notes].join("\n  "));
   }
   const checked = validateDrafts(drafts, flags);
   const { workers, refused } = checked;
@@ -76,7 +76,7 @@ export async function importParsedFiles(
   }
   if (refused.length > 0) {
     const lines = refused.map(({ name, reason }) => `${name} was not imported: ${reason}`);
-    throw new CommandError(ExitCode.error, lines.join("\n  "));
+    throw new OperationError(lines.join("\n  "));
   }
 }
 
@@ -90,8 +90,7 @@ async function rejectNameConflicts(
     return current && !matchesSpec(spec, current) ? [spec.name] : [];
   });
   if (others.length === 0) return;
-  throw new CommandError(
-    ExitCode.error,
+  throw new OperationError(
     `nothing was imported because different workers already have these names: ${others.join(", ")}`,
     "pass --replace to update them, or --prefix to import under other names",
   );

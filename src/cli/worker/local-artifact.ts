@@ -5,13 +5,13 @@ import { createHash } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { errorText } from "../../base/error-text.ts";
+import { OperationError } from "../../base/operation-error.ts";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import { type StoredArtifact, storeArtifact } from "../../scheduler/artifacts/stored-artifacts.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { isFields } from "../../scheduler/import/draft.ts";
 import { artifactLimits, localArtifactSchema } from "../../scheduler/model/artifact.ts";
 import type { Store } from "../../scheduler/store/store.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 
 export interface LocalArtifact {
   readonly sha256: string;
@@ -20,14 +20,14 @@ export interface LocalArtifact {
 
 const alwaysExcluded = [".git"];
 
-/** Packs a directory, or reads an archive. Throws a CommandError that names the cause. */
+/** Packs a directory, or reads an archive. Throws an OperationError that names the cause. */
 export async function readLocalArtifact(
   path: string,
   exclude: readonly string[],
 ): Promise<LocalArtifact> {
   const { maxStoredBytes: maxPackedBytes } = artifactLimits;
   const refusal = (why: string, hint?: string) =>
-    new CommandError(ExitCode.error, `cannot deploy ${path}: ${why}`, hint);
+    new OperationError(`cannot deploy ${path}: ${why}`, hint);
   let archive: Buffer;
   try {
     const stats = await stat(path);

@@ -1,6 +1,7 @@
 // Implements the commands that query agents: `portal worker logs`, `portal worker usage` and
 // `portal agents usage`.
 
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { rangeOf } from "../../scheduler/control/log-range.ts";
 import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";
@@ -9,7 +10,6 @@ import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-us
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { logsQuerySchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { isJson, printJson } from "./report-changes.ts";
@@ -38,7 +38,7 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
   const [name = "", slot] = onlyName(words, "worker", "portal worker logs demo").split("/");
   const { follow = false, lines = 0, timestamps, agent, stdout = false, stderr = false } = flags;
   if (lines > maxLines) {
-    throw badArguments(
+    throw new UsageError(
       `--lines: ${lines} is too large`,
       `the maximum is ${maxLines}; use --all to show all retained lines`,
     );
@@ -91,7 +91,7 @@ function usageOf(what: string, example: string, read: typeof readWorkerUsage) {
       ? printJson(run, usage)
       : run.cli.print(usageText(usage, span, screenOf(run))));
     if (usage.missing.length > 0 && usage.cpuUsed.every((value) => value === null)) {
-      throw new CommandError(ExitCode.error, `cannot read the usage of ${name}`);
+      throw new OperationError(`cannot read the usage of ${name}`);
     }
   };
 }

@@ -1,5 +1,6 @@
 // Implements the commands that act on instances and leave a worker's specification unchanged.
 
+import { InterruptedError } from "../../base/operation-error.ts";
 import { restartInstance } from "../../scheduler/control/restart-instance.ts";
 import { runSchedule } from "../../scheduler/control/run-schedule.ts";
 import { type Goal, waitForGoal } from "../../scheduler/control/wait-for-goal.ts";
@@ -8,7 +9,6 @@ import type { Store } from "../../scheduler/store/store.ts";
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { isJson, printJson, shouldWait, type WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
@@ -55,7 +55,7 @@ export async function awaitGoal(
     onProgress: (text) => void printText(run, `  ${text}`),
   });
   if (isReached) return true;
-  throw new CommandError(ExitCode.interrupted, "stopped waiting; the operation continues");
+  throw new InterruptedError("stopped waiting; the operation continues");
 }
 
 /** Prints a line, unless the output is JSON. */

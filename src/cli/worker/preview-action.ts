@@ -1,11 +1,11 @@
 // Implements `portal worker apply --dry-run`.
 
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { WorkerToApply } from "../../scheduler/control/apply-workers.ts";
 import { appliedView, previewWorkers } from "../../scheduler/control/preview-workers.ts";
 import type { Author } from "../../scheduler/control/worker-changes.ts";
 import { validateDrafts } from "../../scheduler/import/validate-drafts.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 import { isJson, printJson } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import type { ForeignFile } from "./spec-file.ts";
@@ -32,11 +32,10 @@ export async function previewForeign(
   run: CommandRun,
   { file, drafts }: ForeignFile,
 ): Promise<void> {
-  if (drafts.length === 0)
-    throw new CommandError(ExitCode.badArguments, `no programs were found in ${file}`);
+  if (drafts.length === 0) throw new UsageError(`no programs were found in ${file}`);
   const { workers, refused } = validateDrafts(drafts, {});
   if (workers.length > 0) await withAuthor(run, (author) => preview(run, author, workers));
   if (refused.length === 0) return;
   const lines = refused.map(({ name, reason }) => `${name} cannot be imported: ${reason}`);
-  throw new CommandError(ExitCode.error, lines.join("\n  "));
+  throw new OperationError(lines.join("\n  "));
 }

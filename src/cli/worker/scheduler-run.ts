@@ -3,14 +3,15 @@
 
 import { randomUUID } from "node:crypto";
 import { userInfo } from "node:os";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Author } from "../../scheduler/control/worker-changes.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { singleArgument } from "../commands/command-run.ts";
 
 /**
  * Calls `use` with the cluster's store and the name of the acting user. Converts a
- * ControlError to a CommandError.
+ * ControlError to an OperationError.
  */
 export async function withAuthor<Result>(
   run: CommandRun,
@@ -30,19 +31,14 @@ export async function withAuthor<Result>(
     });
   } catch (error) {
     if (!(error instanceof ControlError)) throw error;
-    const exitCode = error.code === "invalid" ? ExitCode.badArguments : ExitCode.error;
-    throw new CommandError(exitCode, error.message, error.hint);
+    throw new (error.code === "invalid" ? UsageError : OperationError)(error.message, error.hint);
   }
 }
 
 /** Returns the command's single argument. Throws a usage error if there is not exactly one. */
 export function onlyName(words: readonly string[], what: string, example: string): string {
-  const [name, ...others] = words;
-  if (name !== undefined && others.length === 0) return name;
-  throw badArguments(
-    name === undefined ? `${what} is missing` : `specify only one ${what}`,
-    example,
-  );
+  const problem = words.length === 0 ? `${what} is missing` : `specify only one ${what}`;
+  return singleArgument(words, problem, example);
 }
 
 function userName(): string {

@@ -2,6 +2,7 @@
 // changes to other fields are preserved.
 
 import { parse } from "yaml";
+import { UsageError } from "../../base/operation-error.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import { editWorker } from "../../scheduler/control/worker-changes.ts";
@@ -9,7 +10,6 @@ import { type Fields, isFields } from "../../scheduler/import/draft.ts";
 import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import { parseSize } from "../text/parse-size.ts";
 import { reportChanges, type WaitFlags } from "./report-changes.ts";
@@ -39,9 +39,9 @@ const example = "portal worker set demo LOG_LEVEL=debug --count 3 -- node server
 export async function set(run: CommandRun, all: string[], flags: SetFlags): Promise<void> {
   const { words, command } = splitCommand(run, all);
   const [name, ...pairs] = words;
-  if (name === undefined) throw badArguments("worker is missing", example);
+  if (name === undefined) throw new UsageError("worker is missing", example);
   const change = await parseSpecChange(run, name, { pairs, command }, flags);
-  if (change.isEmpty) throw badArguments("no changes were specified", example);
+  if (change.isEmpty) throw new UsageError("no changes were specified", example);
   await withAuthor(run, async (author) => {
     let fields: string[] = [];
     const changed = await editWorker(author, name, (spec) => {
@@ -109,14 +109,14 @@ function nextRun({ run }: WorkerSpec, command: readonly string[], flags: SpecFla
 function editOfPair(pair: string): Edit {
   const [key = "", text] = pair.split(/=(.*)/s);
   if (!key || text === undefined) {
-    throw badArguments(
+    throw new UsageError(
       `"${pair}" is not KEY=VALUE`,
       `to change the command, put it after "--": ${example}`,
     );
   }
   if (/^(command|cpu|memory|cwd|instances)$/.test(key)) {
     const hint = `\`portal worker set --help\` lists the flags; to set a variable with that name, use -e ${pair}`;
-    throw badArguments(`a worker has no field "${key}"`, hint);
+    throw new UsageError(`a worker has no field "${key}"`, hint);
   }
   const path = pathOf(key);
   const isText =
@@ -142,7 +142,7 @@ function removal(key: string, spec: WorkerSpec): Edit {
   const holder = variableFields.find((field) => Object.hasOwn(spec[field], key));
   const path = holder ? [holder, key] : pathOf(key);
   const found = path.reduce<unknown>((at, step) => (isFields(at) ? at[step] : undefined), spec);
-  if (found === undefined) throw badArguments(`--unset: ${spec.name} has no ${key}`);
+  if (found === undefined) throw new UsageError(`--unset: ${spec.name} has no ${key}`);
   return [path, undefined];
 }
 

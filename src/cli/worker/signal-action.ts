@@ -1,16 +1,16 @@
 // Implements `portal worker signal`.
 
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { signalWorker } from "../../scheduler/control/signal-worker.ts";
 import { instanceId } from "../../scheduler/model/names.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { isJson, printJson } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 
 export async function signal(run: CommandRun, words: string[]): Promise<void> {
   const [target, signal, ...others] = words;
   if (target === undefined || signal === undefined || others.length > 0) {
-    throw badArguments("signal needs a worker and a signal", "portal worker signal demo HUP");
+    throw new UsageError("signal needs a worker and a signal", "portal worker signal demo HUP");
   }
   const [name = "", slot] = target.split(/\/(.*)/s);
   const result = await withAuthor(run, (author) => signalWorker(author, name, { slot, signal }));
@@ -23,5 +23,5 @@ export async function signal(run: CommandRun, words: string[]): Promise<void> {
     await run.cli.print(`${id}: sent ${result.signal} to ${processes}\n`);
   }
   if (isJson(run)) await printJson(run, result);
-  if (problems.length > 0) throw new CommandError(ExitCode.error, problems.join("\n  "));
+  if (problems.length > 0) throw new OperationError(problems.join("\n  "));
 }

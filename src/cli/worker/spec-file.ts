@@ -3,6 +3,7 @@
 
 import { resolve } from "node:path";
 import { type Document, isPair, parseAllDocuments, visit } from "yaml";
+import { UsageError } from "../../base/operation-error.ts";
 import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
 import {
   ImportError,
@@ -17,7 +18,6 @@ import { parseData } from "../../scheduler/import/parse-data.ts";
 import { templateOf } from "../../scheduler/import/systemd-unit.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
 
 export interface ForeignFile extends Imported {
   readonly file: string;
@@ -44,10 +44,10 @@ export function readForeignFile(
   return read(file, io, (text) => {
     const imported = importText(file, text, io, options);
     if (imported) return imported;
-    if (text.trim() === "") throw badArguments(`${file} is empty`);
+    if (text.trim() === "") throw new UsageError(`${file} is empty`);
     // A syntax error may be why detection failed. Parsing the file reports it.
     if (/\.(json|ya?ml)$/i.test(file)) parseData(text);
-    throw badArguments(
+    throw new UsageError(
       `cannot detect the format of ${file}`,
       `pass --format (${Object.keys(importers).join(", ")}), or use \`portal worker apply\` for Portal's own files`,
     );
@@ -76,14 +76,14 @@ async function read<Content>(file: string, io: CliIo, parse: (text: string) => C
   try {
     const bytes =
       file === "-" ? await readAll(io.stdin) : (readBytes(file) ?? readBytes(templateOf(file)));
-    if (!bytes) throw badArguments(`cannot read ${file}: there is no such file`);
-    if (bytes.length > maxFileBytes) throw badArguments(`${file} is larger than 4 MiB`);
+    if (!bytes) throw new UsageError(`cannot read ${file}: there is no such file`);
+    if (bytes.length > maxFileBytes) throw new UsageError(`${file} is larger than 4 MiB`);
     return parseTextFile(bytes, file, parse);
   } catch (error) {
-    if (error instanceof EncodingError) throw badArguments(error.message);
+    if (error instanceof EncodingError) throw new UsageError(error.message);
     if (!(error instanceof ImportError)) throw error;
     const namesFile = error.path !== undefined && resolve(error.path) === resolve(file);
-    throw badArguments(namesFile ? error.message : `${file}: ${error.message}`);
+    throw new UsageError(namesFile ? error.message : `${file}: ${error.message}`);
   }
 }
 
@@ -92,7 +92,7 @@ function importText(file: string, text: string, { env }: CliIo, options: ImportO
   const format = options.format ?? formatOf(source);
   if (format) return { file, format, ...importers[format](source) };
   if (!/^job\s+"[^"\n]+"\s*\{/m.test(text)) return undefined;
-  throw badArguments(
+  throw new UsageError(
     `${file} is a Nomad job, which Portal cannot import`,
     "create a worker for each task; `portal worker create --help` lists the flags",
   );
@@ -101,11 +101,11 @@ function importText(file: string, text: string, { env }: CliIo, options: ImportO
 function parseOwn(file: string, text: string): unknown[] {
   const workers = parseAllDocuments(text, { uniqueKeys: true, merge: true }).flatMap((document) => {
     const [error] = document.errors;
-    if (error) throw badArguments(`${file} is neither JSON nor YAML: ${error.message}`);
+    if (error) throw new UsageError(`${file} is neither JSON nor YAML: ${error.message}`);
     preserveScalarText(document);
     return (document.toJS({ maxAliasCount: 100 }) as unknown) ?? [];
   });
-  if (workers.length === 0) throw badArguments(`${file} contains no workers`);
+  if (workers.length === 0) throw new UsageError(`${file} contains no workers`);
   return workers;
 }
 

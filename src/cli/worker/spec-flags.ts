@@ -2,11 +2,11 @@
 // specification. Fields that have no flag can be set in a file for `portal worker apply`.
 
 import { type Command, Option } from "commander";
+import { UsageError } from "../../base/operation-error.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import { resolveKeepingLinks } from "../../io/disk/directory-access.ts";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
-import { badArguments } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import { parseSize } from "../text/parse-size.ts";
 
@@ -270,13 +270,13 @@ export function settingsOfFlags(
 export function runOf(words: readonly string[], flags: SpecFlags): CreateRequest["run"] {
   const [first, ...rest] = words;
   if (first === undefined) {
-    throw badArguments(
+    throw new UsageError(
       "the command to run is missing",
       "portal worker create demo -- node server.js",
     );
   }
   if (flags.threads !== undefined && !flags.module) {
-    throw badArguments("--threads requires --module", "use --count to run several processes");
+    throw new UsageError("--threads requires --module", "use --count to run several processes");
   }
   if (flags.shell) return { shell: words.join(" ") };
   if (!flags.module) return { command: [...words] };
@@ -292,7 +292,7 @@ function withInheritedValues(
     if (value !== "\0") return [name, value];
     const own = env[name];
     if (own === undefined)
-      throw badArguments(`--env ${name}: the variable is not set in the current environment`);
+      throw new UsageError(`--env ${name}: the variable is not set in the current environment`);
     return [name, own];
   });
   return Object.fromEntries(values);
@@ -317,7 +317,7 @@ export function pairs(flag: string) {
     if (at < 0 && flag === "env" && text !== "") return { ...before, [text]: "\0" };
     if (at > 0) return { ...before, [text.slice(0, at)]: text.slice(at + 1) };
     const example = { env: "PORT=80", label: "zone=a" }[flag] ?? "PASSWORD=secrets/database";
-    throw badArguments(`--${flag}: "${text}" is not name=value`, `e.g. --${flag} ${example}`);
+    throw new UsageError(`--${flag}: "${text}" is not name=value`, `e.g. --${flag} ${example}`);
   };
 }
 
@@ -329,7 +329,7 @@ function stableAddress(text: string): SpecFlags["port"] {
   const address = parseAddress(/^\d+$/.test(text) ? `:${text}` : text);
   if (typeof address === "string" || address.port === 0) {
     const example = "e.g. 8080, or 0.0.0.0:8080 to accept connections from other machines";
-    throw badArguments(`--port: "${text}" is not a port from 1 to 65535, or host:port`, example);
+    throw new UsageError(`--port: "${text}" is not a port from 1 to 65535, or host:port`, example);
   }
   const { host, port } = address;
   return host === "" || host === "localhost" ? { port } : { host, port };
@@ -338,14 +338,14 @@ function stableAddress(text: string): SpecFlags["port"] {
 function whole(flag: string) {
   return (text: string): number => {
     if (/^-?\d{1,9}$/.test(text)) return Number(text);
-    throw badArguments(`--${flag}: "${text}" is not a whole number`);
+    throw new UsageError(`--${flag}: "${text}" is not a whole number`);
   };
 }
 
 function number(flag: string) {
   return (text: string): number => {
     if (/^\d{1,9}(\.\d+)?$/.test(text)) return Number(text);
-    throw badArguments(`--${flag}: "${text}" is not a number`, "0.5 is half a core");
+    throw new UsageError(`--${flag}: "${text}" is not a number`, "0.5 is half a core");
   };
 }
 
@@ -353,7 +353,7 @@ function size(flag: string) {
   return (text: string): number => {
     const bytes = parseSize(text);
     if (bytes !== undefined) return bytes;
-    throw badArguments(`--${flag}: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
+    throw new UsageError(`--${flag}: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
   };
 }
 
@@ -361,6 +361,6 @@ export function duration(flag: string) {
   return (text: string): number => {
     const ms = parseDurationMs(text);
     if (ms !== undefined) return Math.round(ms);
-    throw badArguments(`--${flag}: "${text}" is not a duration`, "e.g. 500ms, 5s or 1m30s");
+    throw new UsageError(`--${flag}: "${text}" is not a duration`, "e.g. 500ms, 5s or 1m30s");
   };
 }

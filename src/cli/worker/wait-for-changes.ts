@@ -1,5 +1,6 @@
 // Implements `--wait`: follows changes to their final outcome, prints the progress, and explains each failure.
 
+import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
 import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
@@ -14,7 +15,6 @@ import {
 import { ClusterWatch } from "../../scheduler/view/cluster-watch.ts";
 import { whyReasons } from "../../scheduler/view/why-view.ts";
 import { workerViews } from "../../scheduler/view/worker-view.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { lastOutputText } from "./describe.ts";
 
@@ -38,7 +38,7 @@ const explainAfterMs = 3_000;
 const stalledMs = 60_000;
 
 /**
- * Resolves when all changes have succeeded. Otherwise throws one CommandError that lists every change that failed or
+ * Resolves when all changes have succeeded. Otherwise throws one OperationError that lists every change that failed or
  * timed out. A signal also makes it throw, because the outcome is unknown then. So does a store
  * that cannot be read.
  */
@@ -53,9 +53,9 @@ export async function waitForChanges(
   const { cluster } = watch;
   const waits = changes.map((change) => new ChangeWait(change, cluster, { ...options, clock }));
   const open = new Set(waits);
-  const failures: CommandError[] = [];
+  const failures: OperationError[] = [];
   const interrupted = (hint?: string) =>
-    new CommandError(ExitCode.interrupted, "stopped waiting; the change continues", hint);
+    new InterruptedError("stopped waiting; the change continues", hint);
   if (!(await watch.load())) throw interrupted();
   backdateReadiness(cluster, clock);
   for (;;) {
@@ -65,7 +65,7 @@ export async function waitForChanges(
     );
     for (const wait of open) {
       const result = wait.check(workers.get(wait.name));
-      if (result instanceof CommandError) failures.push(result);
+      if (result instanceof OperationError) failures.push(result);
       if (result !== "pending") open.delete(wait);
     }
     const [next] = open;
@@ -79,9 +79,9 @@ export async function waitForChanges(
   const [first] = failures;
   if (!first) return;
   if (waits.some(({ hasTimedOut }) => hasTimedOut)) await watch.confirm();
-  throw new CommandError(
-    first.exitCode,
-    failures.map(({ message }) => message).join("\n"),
+  const message = failures.map((failure) => failure.message).join("\n");
+  throw new (first instanceof InterruptedError ? InterruptedError : OperationError)(
+    message,
     first.hint,
   );
 }
@@ -133,7 +133,7 @@ class ChangeWait {
   }
 
   /** Prints what has changed since the last call, and returns the outcome so far. */
-  check(worker: WorkerView | undefined): "pending" | "succeeded" | CommandError {
+  check(worker: WorkerView | undefined): "pending" | "succeeded" | OperationError {
     const { print, omitsSummary, timeoutMs, clock } = this.#options;
     const nowMs = clock.now();
     const tookMs = nowMs - this.#startedMs;
@@ -195,10 +195,9 @@ class ChangeWait {
     return isProgressing;
   }
 
-  #failure(outcome: ChangeOutcome, worker: WorkerView | undefined, tookMs: number): CommandError {
+  #failure(outcome: ChangeOutcome, worker: WorkerView | undefined, tookMs: number): OperationError {
     const { name } = this;
-    const error = (message: string, hint: string) =>
-      new CommandError(ExitCode.error, message, hint);
+    const error = (message: string, hint: string) => new OperationError(message, hint);
     const words = lastOutputText(worker?.lastWords).trimEnd();
     const history = `\`portal worker history ${name}\` shows the current and earlier generations`;
     if (outcome.state === "rolled-back") {

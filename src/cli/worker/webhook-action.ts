@@ -1,5 +1,6 @@
 // Implements `portal worker webhook`.
 
+import { UsageError } from "../../base/operation-error.ts";
 import {
   readWebhook,
   removeWebhook,
@@ -9,7 +10,6 @@ import {
 import { check } from "../../scheduler/control/check.ts";
 import { webhookRequestSchema } from "../../scheduler/transfer/operations-api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
 import { age } from "./describe.ts";
 import { printText } from "./operation-actions.ts";
 import { isJson, printJson } from "./report-changes.ts";
@@ -25,9 +25,9 @@ export async function webhook(
   [url, ...others]: string[],
   flags: WebhookFlags,
 ): Promise<void> {
-  if (others.length > 0) throw badArguments("specify only one URL");
+  if (others.length > 0) throw new UsageError("specify only one URL");
   if (flags.off && (url !== undefined || flags.test)) {
-    throw badArguments("--off cannot be combined with a URL or --test");
+    throw new UsageError("--off cannot be combined with a URL or --test");
   }
   await withAuthor(run, async (author) => {
     if (flags.off) {

@@ -1,6 +1,7 @@
 // Implements the `portal worker` subcommands. They offer the same changes and views as Transfer's
 // REST API, but work directly on the store.
 
+import { UsageError } from "../../base/operation-error.ts";
 import { inStopOrder } from "../../scheduler/control/apply-workers.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { applyAfterPreview } from "../../scheduler/control/preview-workers.ts";
@@ -29,7 +30,6 @@ import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
 import { workerList, workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { badArguments } from "../exit-code.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import {
   eventLines,
@@ -58,7 +58,10 @@ export async function create(
   flags: SpecFlags & WaitFlags,
 ): Promise<void> {
   if (name === undefined) {
-    throw badArguments("the worker name is missing", "portal worker create demo -- node server.js");
+    throw new UsageError(
+      "the worker name is missing",
+      "portal worker create demo -- node server.js",
+    );
   }
   rejectProgramFlags(run.cli.argv, command);
   const isLocal = run.globals.endpoints.every(isThisMachine);
@@ -119,7 +122,7 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
 export async function scale(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
   const [name, text, ...others] = words;
   if (name === undefined || !/^\d{1,5}$/.test(text ?? "") || others.length > 0) {
-    throw badArguments("scale needs a worker and a number", "portal worker scale demo 5");
+    throw new UsageError("scale needs a worker and a number", "portal worker scale demo 5");
   }
   const count = Number(text);
   await change(run, flags, `scaled to ${count}`, (author) => scaleWorker(author, name, count));
@@ -141,7 +144,7 @@ export async function start(run: CommandRun, words: string[], flags: WaitFlags):
 
 async function setStopped(run: CommandRun, names: string[], flags: WaitFlags, stopped: boolean) {
   const [verb, done] = stopped ? ["stop", "stopping"] : ["start", "starting"];
-  if (names.length === 0) throw badArguments("worker is missing", `portal worker ${verb} demo`);
+  if (names.length === 0) throw new UsageError("worker is missing", `portal worker ${verb} demo`);
   await withAuthor(run, async (author) => {
     const ordered = await inStopOrder(author.store, names);
     const cluster = stopped ? undefined : await readClusterState(author.store);
@@ -170,14 +173,14 @@ export async function rollBack(run: CommandRun, words: string[], flags: WaitFlag
   const [name, text, ...others] = words;
   if (name === undefined || !/^\d{0,9}$/.test(text ?? "") || others.length > 0) {
     const hint = "portal worker roll-back demo 3; `portal worker history demo` lists generations";
-    throw badArguments("roll-back takes a worker and an optional generation number", hint);
+    throw new UsageError("roll-back takes a worker and an optional generation number", hint);
   }
   const generation = text ? Number(text) : undefined;
   await change(run, flags, "rolling back", (author) => rollBackWorker(author, name, generation));
 }
 
 export async function remove(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
-  if (words.length === 0) throw badArguments("worker is missing", "portal worker delete demo");
+  if (words.length === 0) throw new UsageError("worker is missing", "portal worker delete demo");
   await withAuthor(run, async (author) => {
     const names = await inStopOrder(author.store, words);
     const changes = [];
@@ -276,7 +279,7 @@ function rejectProgramFlags(argv: readonly string[], [program]: readonly string[
   const after = argv.slice(argv.lastIndexOf(program) + 1);
   const flag = after.find((word) => /^--(port|check)(=|$)/.test(word));
   if (flag === undefined) return;
-  throw badArguments(
+  throw new UsageError(
     `${flag} may be meant for ${program} or for Portal`,
     "the command and its flags go after '--', and Portal's flags before it",
   );
@@ -301,7 +304,7 @@ export async function schema(run: CommandRun, words: string[]): Promise<void> {
   const kind = onlyName(words, "kind", "portal worker schema workers");
   const found = jsonSchemaOf(kind);
   if (found === undefined) {
-    throw badArguments(
+    throw new UsageError(
       `unknown record kind "${kind}"`,
       `use one of ${Object.keys(recordSchemas).join(", ")}`,
     );

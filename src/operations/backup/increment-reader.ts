@@ -3,6 +3,7 @@
 // names the offset.
 
 import { createHash } from "node:crypto";
+import { OperationError } from "../../base/operation-error.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import {
@@ -21,14 +22,8 @@ import {
 import { fieldsOf, toEnd, toHeader, toLeases } from "./increment-json.ts";
 
 /** A backup cannot be taken or used. The message gives the cause and the hint suggests a remedy. */
-export class BackupError extends Error {
+export class BackupError extends OperationError {
   override readonly name: string = "BackupError";
-  readonly hint: string | undefined;
-
-  constructor(message: string, hint?: string) {
-    super(message);
-    this.hint = hint;
-  }
 }
 
 /**

@@ -2,7 +2,7 @@
 // are missing, or if the backups of different clusters could be meant.
 
 import { basename } from "node:path";
-import { ArgumentError, OperationError } from "../../base/operation-error.ts";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import {
   type Backups,
   type Chain,
@@ -63,7 +63,7 @@ export function chooseTarget(
   }
   const wanted = Date.parse(to);
   if (Number.isNaN(wanted)) {
-    throw new ArgumentError(
+    throw new UsageError(
       `--to: "${to}" is neither a revision nor a time`,
       "write a time like 2026-11-21T10:30:00Z",
     );

@@ -1,7 +1,7 @@
 // Turns the importers' drafts into validated workers that have unique names and depend only on each
 // other.
 
-import { ArgumentError } from "../../base/operation-error.ts";
+import { UsageError } from "../../base/operation-error.ts";
 import { check } from "../control/check.ts";
 import { ControlError } from "../control/control-error.ts";
 import { specOfRequest } from "../control/spec-of-request.ts";
@@ -39,7 +39,7 @@ export function validateDrafts(
   const names = new Set<string>();
   for (const { name } of drafts) {
     if (names.has(name))
-      throw new ArgumentError(`two programs would both be named "${name}"`, "rename one of them");
+      throw new UsageError(`two programs would both be named "${name}"`, "rename one of them");
     names.add(name);
   }
   const result: ValidatedWorkers = { workers: [], refused: [] };
@@ -63,7 +63,7 @@ function selectDrafts(
   const names = drafts.map(({ name }) => name);
   const unknown = only?.find((name) => !names.includes(name));
   if (unknown)
-    throw new ArgumentError(
+    throw new UsageError(
       `--only: no program is named "${unknown}"`,
       `choose from ${names.join(", ")}`,
     );

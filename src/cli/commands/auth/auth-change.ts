@@ -6,8 +6,8 @@ import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import type { Revocation } from "../../../scheduler/control/lockout-warnings.ts";
 import { confirm } from "../../confirm.ts";
-import { badArguments } from "../../exit-code.ts";
 import type { CommandRun } from "../command-run.ts";
+import { singleArgument } from "../command-run.ts";
 
 export interface YesFlags {
   readonly yes?: boolean | undefined;
@@ -56,9 +56,8 @@ export function revokeAccess(
 
 /** Returns the single name argument of a command such as `portal role delete`. */
 export function oneName(kind: "role" | "user", command: string, args: readonly string[]): string {
-  const [name] = args;
-  if (name !== undefined && args.length === 1) return name;
-  throw badArguments(
+  return singleArgument(
+    args,
     `${kind} ${command} command requires ${kind} name as its argument`,
     `\`portal ${kind} list\` shows the existing ${kind}s`,
   );

@@ -1,11 +1,11 @@
 // Defines `portal auth enable`, `disable` and `status`.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { Auth } from "../../../client/auth.ts";
 import type { CallOptions } from "../../../client/call-options.ts";
 import { hasReason } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
-import { badArguments } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { changeAuth, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
@@ -15,39 +15,27 @@ export function authCommand(cli: Cli, program: Command): Command {
     summary: "Enable or disable authentication",
     examples: ["portal user add root", "portal auth enable", "portal auth status --user root"],
   });
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "enable",
-      summary: "Require clients to authenticate",
-      details:
-        'Requires a user named "root" with a password, and grants it the "root" role if necessary. Afterwards, every command needs --user.',
-      examples: ["portal user add root", "portal auth enable"],
-    },
-    enable,
-  ).option(...yesOption);
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "disable",
-      summary: "Allow access without authentication",
-      details: "Users and roles are kept, and apply again when authentication is re-enabled.",
-      examples: ["portal auth disable --user root"],
-    },
-    disable,
-  );
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "status",
-      summary: "Show whether authentication is enabled",
-      examples: ["portal auth status", "portal auth status -w json"],
-    },
-    status,
-  );
+  clientCommand(cli, group, {
+    usage: "enable",
+    summary: "Require clients to authenticate",
+    details:
+      'Requires a user named "root" with a password, and grants it the "root" role if necessary. Afterwards, every command needs --user.',
+    examples: ["portal user add root", "portal auth enable"],
+    action: enable,
+  }).option(...yesOption);
+  clientCommand(cli, group, {
+    usage: "disable",
+    summary: "Allow access without authentication",
+    details: "Users and roles are kept, and apply again when authentication is re-enabled.",
+    examples: ["portal auth disable --user root"],
+    action: disable,
+  });
+  clientCommand(cli, group, {
+    usage: "status",
+    summary: "Show whether authentication is enabled",
+    examples: ["portal auth status", "portal auth status -w json"],
+    action: status,
+  });
   return group;
 }
 
@@ -90,5 +78,5 @@ async function status(run: CommandRun, args: string[]): Promise<void> {
 
 function requireNoArguments(name: string, args: readonly string[]): void {
   if (args.length === 0) return;
-  throw badArguments(`auth ${name} command does not accept any arguments`);
+  throw new UsageError(`auth ${name} command does not accept any arguments`);
 }

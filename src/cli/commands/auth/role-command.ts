@@ -1,9 +1,9 @@
 // Defines `portal role` and its subcommands.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { PermissionType } from "../../../client/auth.ts";
 import { isOpenEnded, prefixEnd, type WireRange } from "../../../client/kv/key-range.ts";
-import { badArguments } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
@@ -26,58 +26,71 @@ export function roleCommand(cli: Cli, program: Command): Command {
       "portal role get reports",
     ],
   });
-  const add = <Flags>(
-    usage: string,
-    summary: string,
-    examples: readonly string[],
-    action: (run: CommandRun, args: string[], flags: Flags) => Promise<void>,
-    aliases: readonly string[] = [],
-  ) => clientCommand<Flags>(cli, group, { usage, summary, examples, aliases }, action);
-  add("add <role>", "Add a role", ["portal role add reports"], (run, args) => {
-    const name = oneName("role", "add", args);
-    return changeAuth(run, (auth) => auth.roleAdd(name, run.callOptions), `Role ${name} created`);
+  clientCommand(cli, group, {
+    usage: "add <role>",
+    summary: "Add a role",
+    examples: ["portal role add reports"],
+    action: addRole,
   });
-  add(
-    "delete <role>",
-    "Delete a role",
-    ["portal role delete reports"],
-    (run, args, flags: YesFlags) => {
-      const name = oneName("role", "delete", args);
-      return revokeAccess(
-        run,
-        { kind: "role", role: name, yes: flags.yes },
-        (auth) => auth.roleDelete(name, run.callOptions),
-        `Role ${name} deleted`,
-      );
-    },
-  ).option(...yesOption);
-  add("get <role>", "Show a role's permissions", ["portal role get reports"], getRole);
-  add("list", "List the roles", ["portal role list"], listRoles, ["ls"]);
+  clientCommand(cli, group, {
+    usage: "delete <role>",
+    summary: "Delete a role",
+    examples: ["portal role delete reports"],
+    action: deleteRole,
+  }).option(...yesOption);
+  clientCommand(cli, group, {
+    usage: "get <role>",
+    summary: "Show a role's permissions",
+    examples: ["portal role get reports"],
+    action: getRole,
+  });
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List the roles",
+    examples: ["portal role list"],
+    aliases: ["ls"],
+    action: listRoles,
+  });
   const withRange = (command: Command) =>
     command
       .option("--prefix", "apply to all keys that start with <key>")
       .option("--from-key", "apply to all keys greater than or equal to <key>");
   withRange(
-    add<RangeFlags>(
-      "grant-permission <role> <read|write|readwrite> <key> [endkey]",
-      "Grant a role access to a key or range",
-      [
+    clientCommand(cli, group, {
+      usage: "grant-permission <role> <read|write|readwrite> <key> [endkey]",
+      summary: "Grant a role access to a key or range",
+      examples: [
         "portal role grant-permission reports read config",
         "portal role grant-permission reports readwrite reports/ --prefix",
         "portal role grant-permission audit read '' --prefix",
       ],
-      grant,
-    ),
+      action: grant,
+    }),
   );
   withRange(
-    add<RangeFlags>(
-      "revoke-permission <role> <key> [endkey]",
-      "Revoke the permission granted for exactly this key or range",
-      ["portal role revoke-permission reports reports/ --prefix"],
-      revoke,
-    ),
+    clientCommand(cli, group, {
+      usage: "revoke-permission <role> <key> [endkey]",
+      summary: "Revoke the permission granted for exactly this key or range",
+      examples: ["portal role revoke-permission reports reports/ --prefix"],
+      action: revoke,
+    }),
   ).option(...yesOption);
   return group;
+}
+
+function addRole(run: CommandRun, args: string[]): Promise<void> {
+  const name = oneName("role", "add", args);
+  return changeAuth(run, (auth) => auth.roleAdd(name, run.callOptions), `Role ${name} created`);
+}
+
+function deleteRole(run: CommandRun, args: string[], flags: YesFlags): Promise<void> {
+  const name = oneName("role", "delete", args);
+  return revokeAccess(
+    run,
+    { kind: "role", role: name, yes: flags.yes },
+    (auth) => auth.roleDelete(name, run.callOptions),
+    `Role ${name} deleted`,
+  );
 }
 
 async function getRole(run: CommandRun, args: string[]): Promise<void> {
@@ -88,7 +101,7 @@ async function getRole(run: CommandRun, args: string[]): Promise<void> {
 }
 
 async function listRoles(run: CommandRun, args: string[]): Promise<void> {
-  if (args.length > 0) throw badArguments("role list command requires no arguments");
+  if (args.length > 0) throw new UsageError("role list command requires no arguments");
   const printer = await run.printer();
   const { header, roles } = await run.withClient(({ auth }) => auth.roleList(run.callOptions));
   await run.cli.print(printer.nameList({ header, kind: "roles", names: roles }));
@@ -97,13 +110,14 @@ async function listRoles(run: CommandRun, args: string[]): Promise<void> {
 async function grant(run: CommandRun, args: string[], flags: RangeFlags): Promise<void> {
   const [role, text, ...keys] = args;
   if (role === undefined || text === undefined || keys.length === 0) {
-    throw badArguments(
+    throw new UsageError(
       "role grant command requires role name, permission type, and key [endkey] as its argument",
       "e.g. portal role grant-permission reports readwrite reports/ --prefix",
     );
   }
   const type = permissionTypes.find((name) => name === text.toLowerCase());
-  if (type === undefined) throw badArguments("invalid permission type", permissionTypes.join(", "));
+  if (type === undefined)
+    throw new UsageError("invalid permission type", permissionTypes.join(", "));
   const range = permissionRange(keys, flags);
   await changeAuth(
     run,
@@ -116,7 +130,7 @@ async function revoke(run: CommandRun, args: string[], flags: RangeFlags): Promi
   const [role, ...keys] = args;
   const [key] = keys;
   if (role === undefined || key === undefined) {
-    throw badArguments(
+    throw new UsageError(
       "role revoke-permission command requires role name and key [endkey] as its argument",
       "`portal role get <role>` shows the role's permissions",
     );
@@ -142,9 +156,9 @@ async function revoke(run: CommandRun, args: string[], flags: RangeFlags): Promi
 function permissionRange(args: readonly string[], flags: RangeFlags): WireRange {
   const [word = "", end, ...rest] = args;
   if (rest.length > 0)
-    throw badArguments("too many arguments: expected a key and an optional endkey");
+    throw new UsageError("too many arguments: expected a key and an optional endkey");
   if (flags.prefix && flags.fromKey) {
-    throw badArguments("--from-key and --prefix flags are mutually exclusive");
+    throw new UsageError("--from-key and --prefix flags are mutually exclusive");
   }
   if (word === "") {
     return { key: zeroByte, rangeEnd: flags.prefix || flags.fromKey ? zeroByte : noBytes };
@@ -153,7 +167,7 @@ function permissionRange(args: readonly string[], flags: RangeFlags): WireRange 
   if (end === undefined) {
     return { key, rangeEnd: flags.prefix ? prefixEnd(key) : flags.fromKey ? zeroByte : noBytes };
   }
-  if (flags.prefix) throw badArguments("unexpected endkey argument with --prefix flag");
-  if (flags.fromKey) throw badArguments("unexpected endkey argument with --from-key flag");
+  if (flags.prefix) throw new UsageError("unexpected endkey argument with --prefix flag");
+  if (flags.fromKey) throw new UsageError("unexpected endkey argument with --from-key flag");
   return { key, rangeEnd: Buffer.from(end) };
 }

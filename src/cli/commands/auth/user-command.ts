@@ -1,11 +1,17 @@
 // Defines `portal user` and its subcommands.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { NewUser } from "../../../client/auth.ts";
 import { askNewPassword } from "../../ask-password.ts";
 import { readLines } from "../../cli-io.ts";
-import { badArguments } from "../../exit-code.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+  singleArgument,
+} from "../command-run.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 interface PasswordFlags extends YesFlags {
@@ -29,97 +35,63 @@ export function userCommand(cli: Cli, program: Command): Command {
     summary: "Manage users and their roles",
     examples: ["portal user add ann", "portal user grant-role ann reports", "portal user list"],
   });
-  const add = <Flags>(
-    usage: string,
-    summary: string,
-    examples: readonly string[],
-    action: (run: CommandRun, args: string[], flags: Flags) => Promise<void>,
-    aliases: readonly string[] = [],
-    details?: string,
-  ) =>
-    clientCommand<Flags>(
-      cli,
-      group,
-      { usage, summary, examples, aliases, ...(details && { details }) },
-      action,
-    );
-  add<AddFlags>(
-    "add <name[:password]>",
-    "Add a user",
-    ["portal user add ann", "pwgen | portal user add ann --interactive=false"],
-    addUser,
-    [],
-    "Prompts for the password twice. A password passed on the command line is visible to other users of the machine.",
-  )
+  clientCommand(cli, group, {
+    usage: "add <name[:password]>",
+    summary: "Add a user",
+    details:
+      "Prompts for the password twice. A password passed on the command line is visible to other users of the machine.",
+    examples: ["portal user add ann", "pwgen | portal user add ann --interactive=false"],
+    action: addUser,
+  })
     .option("--interactive", "prompt for the password on the terminal", true)
     .option("--no-interactive", noInteractiveHelp)
     .option("--new-user-password <password>", "the new user's password")
     .option("--no-password", "create a user that can authenticate only with a client certificate");
-  add(
-    "delete <name>",
-    "Delete a user",
-    ["portal user delete ann"],
-    (run, args, flags: YesFlags) => {
-      const name = oneName("user", "delete", args);
-      return revokeAccess(
-        run,
-        { kind: "user", user: name, yes: flags.yes },
-        (auth) => auth.userDelete(name, run.callOptions),
-        `User ${name} deleted`,
-      );
-    },
-  ).option(...yesOption);
-  add<{ readonly detail?: boolean }>(
-    "get <name>",
-    "Show a user's roles",
-    ["portal user get ann", "portal user get ann --detail"],
-    getUser,
-  ).option("--detail", "also show the permissions of each role");
-  add("list", "List the users", ["portal user list"], listUsers, ["ls"]);
-  add<PasswordFlags>(
-    "passwd <name>",
-    "Change a user's password",
-    ["portal user passwd ann"],
-    changePassword,
-  )
+  clientCommand(cli, group, {
+    usage: "delete <name>",
+    summary: "Delete a user",
+    examples: ["portal user delete ann"],
+    action: deleteUser,
+  }).option(...yesOption);
+  clientCommand(cli, group, {
+    usage: "get <name>",
+    summary: "Show a user's roles",
+    examples: ["portal user get ann", "portal user get ann --detail"],
+    action: getUser,
+  }).option("--detail", "also show the permissions of each role");
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List the users",
+    examples: ["portal user list"],
+    aliases: ["ls"],
+    action: listUsers,
+  });
+  clientCommand(cli, group, {
+    usage: "passwd <name>",
+    summary: "Change a user's password",
+    examples: ["portal user passwd ann"],
+    action: changePassword,
+  })
     .option(...yesOption)
     .option("--interactive", "prompt for the password on the terminal", true)
     .option("--no-interactive", noInteractiveHelp);
-  add(
-    "grant-role <user> <role>",
-    "Grant a role to a user",
-    ["portal user grant-role ann reports"],
-    (run, args) => {
-      const [user, role] = userAndRole("grant", args);
-      return changeAuth(
-        run,
-        (auth) => auth.userGrantRole(user, role, run.callOptions),
-        `Role ${role} is granted to user ${user}`,
-      );
-    },
-  );
-  add(
-    "revoke-role <user> <role>",
-    "Revoke a role from a user",
-    ["portal user revoke-role ann reports"],
-    (run, args, flags: YesFlags) => {
-      const [user, role] = userAndRole("revoke-role", args);
-      return revokeAccess(
-        run,
-        { kind: "role", role, user, yes: flags.yes },
-        (auth) => auth.userRevokeRole(user, role, run.callOptions),
-        `Role ${role} is revoked from user ${user}`,
-      );
-    },
-  ).option(...yesOption);
+  clientCommand(cli, group, {
+    usage: "grant-role <user> <role>",
+    summary: "Grant a role to a user",
+    examples: ["portal user grant-role ann reports"],
+    action: grantRole,
+  });
+  clientCommand(cli, group, {
+    usage: "revoke-role <user> <role>",
+    summary: "Revoke a role from a user",
+    examples: ["portal user revoke-role ann reports"],
+    action: revokeRole,
+  }).option(...yesOption);
   return group;
 }
 
 async function addUser(run: CommandRun, args: string[], flags: AddFlags): Promise<void> {
-  const [word] = args;
-  if (word === undefined || args.length > 1) {
-    throw badArguments("user add command requires user name as its argument");
-  }
+  const word = singleArgument(args, "user add command requires user name as its argument");
   const [name, user] = await newUser(run, word, flags);
   await changeAuth(
     run,
@@ -136,7 +108,7 @@ async function newUser(
   if (flags.password === false) return [word, { noPassword: true }];
   if (flags.newUserPassword) return [word, { password: flags.newUserPassword }];
   const colon = word.indexOf(":");
-  if (colon === 0) throw badArguments("empty user name is not allowed");
+  if (colon === 0) throw new UsageError("empty user name is not allowed");
   if (colon > 0) return [word.slice(0, colon), { password: word.slice(colon + 1) }];
   return [word, { password: await newPassword(run, word, flags) }];
 }
@@ -148,6 +120,35 @@ async function newPassword(run: CommandRun, name: string, flags: PasswordFlags):
     if (password) return password;
   }
   return "";
+}
+
+function deleteUser(run: CommandRun, args: string[], flags: YesFlags): Promise<void> {
+  const name = oneName("user", "delete", args);
+  return revokeAccess(
+    run,
+    { kind: "user", user: name, yes: flags.yes },
+    (auth) => auth.userDelete(name, run.callOptions),
+    `User ${name} deleted`,
+  );
+}
+
+function grantRole(run: CommandRun, args: string[]): Promise<void> {
+  const [user, role] = userAndRole("grant", args);
+  return changeAuth(
+    run,
+    (auth) => auth.userGrantRole(user, role, run.callOptions),
+    `Role ${role} is granted to user ${user}`,
+  );
+}
+
+function revokeRole(run: CommandRun, args: string[], flags: YesFlags): Promise<void> {
+  const [user, role] = userAndRole("revoke-role", args);
+  return revokeAccess(
+    run,
+    { kind: "role", role, user, yes: flags.yes },
+    (auth) => auth.userRevokeRole(user, role, run.callOptions),
+    `Role ${role} is revoked from user ${user}`,
+  );
 }
 
 async function getUser(
@@ -170,7 +171,7 @@ async function getUser(
 }
 
 async function listUsers(run: CommandRun, args: string[]): Promise<void> {
-  if (args.length > 0) throw badArguments("user list command requires no arguments");
+  if (args.length > 0) throw new UsageError("user list command requires no arguments");
   const printer = await run.printer();
   const { header, users } = await run.withClient(({ auth }) => auth.userList(run.callOptions));
   await run.cli.print(printer.nameList({ header, kind: "users", names: users }));
@@ -194,7 +195,7 @@ async function changePassword(
 function userAndRole(command: string, args: readonly string[]): [user: string, role: string] {
   const [user, role] = args;
   if (user !== undefined && role !== undefined && args.length === 2) return [user, role];
-  throw badArguments(
+  throw new UsageError(
     `user ${command} command requires user name and role name as its argument`,
     "`portal user list` and `portal role list` show the existing names",
   );

@@ -1,8 +1,8 @@
 // Defines `portal cluster status` and `health`.
 
 import type { Command } from "commander";
+import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import {
   type ClusterReport,
@@ -18,33 +18,22 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     summary: "Show the status and health of the whole cluster",
     examples: ["portal cluster status", "portal cluster health -w json"],
   });
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "status",
-      summary: "Show each member's role, lag, database size and round-trip time",
-      details:
-        "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine.",
-      examples: [
-        "portal cluster status --endpoints=10.0.0.1:2379",
-        "portal cluster status -w table",
-      ],
-    },
-    status,
-  );
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "health",
-      summary: "Check the cluster's health and report any problems",
-      details:
-        "Checks the quorum, the leader, linearizable reads, alarms, lag and space. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
-      examples: ["portal cluster health", "portal cluster health -w json"],
-    },
-    health,
-  );
+  clientCommand(cli, group, {
+    usage: "status",
+    summary: "Show each member's role, lag, database size and round-trip time",
+    details:
+      "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine.",
+    examples: ["portal cluster status --endpoints=10.0.0.1:2379", "portal cluster status -w table"],
+    action: status,
+  });
+  clientCommand(cli, group, {
+    usage: "health",
+    summary: "Check the cluster's health and report any problems",
+    details:
+      "Checks the quorum, the leader, linearizable reads, alarms, lag and space. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
+    examples: ["portal cluster health", "portal cluster health -w json"],
+    action: health,
+  });
   return group;
 }
 
@@ -53,7 +42,7 @@ async function status(run: CommandRun): Promise<void> {
   const report = await run.withClient((client) => gatherReport(client, endpointQuerier(run)));
   await run.cli.print(printer.clusterStatus(report));
   if (report.members.every(({ status: answer }) => answer === undefined)) {
-    throw new CommandError(ExitCode.error, "no member responded");
+    throw new OperationError("no member responded");
   }
 }
 
@@ -67,7 +56,7 @@ async function health(run: CommandRun): Promise<void> {
   const checks = checkHealth(report, readResult, stuck);
   await run.cli.print(printer.clusterHealth(checks));
   if (checks.some(({ verdict }) => verdict === "failed")) {
-    throw new CommandError(ExitCode.error, "unhealthy cluster");
+    throw new OperationError("unhealthy cluster");
   }
 }
 

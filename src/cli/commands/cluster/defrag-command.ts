@@ -1,8 +1,8 @@
 // Defines `portal defrag`.
 
 import { type Command, Option } from "commander";
+import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
@@ -14,32 +14,28 @@ interface DefragFlags {
 }
 
 export function defragCommand(cli: Cli, program: Command): Command {
-  return clientCommand<DefragFlags>(
-    cli,
-    program,
-    {
-      usage: "defrag",
-      summary: "Return the unused space in members' databases to the file system",
-      details: [
-        "Defragments one member at a time, in the order of --endpoints. A Portal member keeps serving requests, but an etcd member",
-        "blocks until it is done, so list the leader last.",
-      ].join(" "),
-      examples: ["portal defrag", "portal defrag --cluster", "portal defrag --command-timeout=1m"],
-    },
-    defrag,
-  )
+  return clientCommand(cli, program, {
+    usage: "defrag",
+    summary: "Return the unused space in members' databases to the file system",
+    details: [
+      "Defragments one member at a time, in the order of --endpoints. A Portal member keeps serving requests, but an etcd member",
+      "blocks until it is done, so list the leader last.",
+    ].join(" "),
+    examples: ["portal defrag", "portal defrag --cluster", "portal defrag --command-timeout=1m"],
+    action: defrag,
+  })
     .option("--cluster", "defragment all members of the cluster")
     .addOption(new Option("--data-dir <dir>").hideHelp());
 }
 
 async function defrag(run: CommandRun, args: string[], flags: DefragFlags): Promise<void> {
   if (args.length > 0)
-    throw badArguments(
+    throw new UsageError(
       "defrag takes no arguments",
       "select the members with --endpoints or --cluster",
     );
   if (flags.dataDir !== undefined) {
-    throw badArguments(
+    throw new UsageError(
       "defrag needs a running member: --data-dir belongs to `etcdutl defrag`, which works only on etcd's files",
       "start the member and run `portal defrag --endpoints=...`",
     );
@@ -59,7 +55,7 @@ async function defrag(run: CommandRun, args: string[], flags: DefragFlags): Prom
     }
   }
   if (isJson) await run.cli.print(`${goJson(results)}\n`);
-  if (results.some(({ error }) => error)) throw new CommandError(ExitCode.error, "");
+  if (results.some(({ error }) => error)) throw new OperationError("");
 }
 
 /** Defragments one member. Resolves to the error message, or to undefined on success. */
@@ -72,7 +68,7 @@ async function defragOne(run: CommandRun, endpoint: string): Promise<string | un
     );
     return undefined;
   } catch (error) {
-    const { message, hint } = error as CommandError;
+    const { message, hint } = error as OperationError;
     return hint ? `${message}: ${hint}` : message;
   }
 }

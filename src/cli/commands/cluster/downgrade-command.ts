@@ -1,7 +1,7 @@
 // Defines `portal downgrade validate`, `enable` and `cancel`.
 
 import type { Command } from "commander";
-import { badArguments } from "../../exit-code.ts";
+import { UsageError } from "../../../base/operation-error.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 
 type Action = "validate" | "enable" | "cancel";
@@ -12,34 +12,33 @@ export function downgradeCommand(cli: Cli, program: Command): Command {
     summary: "Downgrade the cluster to the previous version",
     examples: ["portal downgrade validate 3.6", "portal downgrade enable 3.6"],
   });
-  const add = (action: Action, usage: string, summary: string, examples: string[]) =>
-    clientCommand(cli, group, { usage, summary, examples }, (run, args) =>
-      downgrade(run, args, action),
-    );
-  add(
-    "validate",
-    "validate <version>",
-    "Check whether the cluster can be downgraded to a version",
-    ["portal downgrade validate 3.6"],
-  );
-  add(
-    "enable",
-    "enable <version>",
-    "Start a downgrade, after which you replace the members one at a time",
-    ["portal downgrade enable 3.6"],
-  );
-  add("cancel", "cancel", "Cancel the downgrade and keep the current version", [
-    "portal downgrade cancel",
-  ]);
+  clientCommand(cli, group, {
+    usage: "validate <version>",
+    summary: "Check whether the cluster can be downgraded to a version",
+    examples: ["portal downgrade validate 3.6"],
+    action: (run, args) => downgrade(run, args, "validate"),
+  });
+  clientCommand(cli, group, {
+    usage: "enable <version>",
+    summary: "Start a downgrade, after which you replace the members one at a time",
+    examples: ["portal downgrade enable 3.6"],
+    action: (run, args) => downgrade(run, args, "enable"),
+  });
+  clientCommand(cli, group, {
+    usage: "cancel",
+    summary: "Cancel the downgrade and keep the current version",
+    examples: ["portal downgrade cancel"],
+    action: (run, args) => downgrade(run, args, "cancel"),
+  });
   return group;
 }
 
 async function downgrade(run: CommandRun, args: readonly string[], action: Action): Promise<void> {
   const [version = ""] = args;
   if (action !== "cancel") {
-    if (args.length === 0) throw badArguments("TARGET_VERSION not provided", "e.g. 3.6");
-    if (args.length > 1) throw badArguments("too many arguments");
-    if (version === "") throw badArguments("target version not provided", "e.g. 3.6");
+    if (args.length === 0) throw new UsageError("TARGET_VERSION not provided", "e.g. 3.6");
+    if (args.length > 1) throw new UsageError("too many arguments");
+    if (version === "") throw new UsageError("target version not provided", "e.g. 3.6");
   }
   const target = action === "cancel" ? "" : version;
   await run.printResult(async ({ maintenance }, printer) => {

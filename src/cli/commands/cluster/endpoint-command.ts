@@ -1,9 +1,9 @@
 // Defines `portal endpoint health`, `status` and `hashkv`.
 
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
+import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { Alarm } from "../../../client/maintenance.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
 import type { EndpointHash, EndpointHealth, EndpointStatus } from "../../output/printer.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
@@ -14,49 +14,38 @@ interface EndpointFlags {
   readonly cluster?: boolean;
 }
 
+const clusterOption = ["--cluster", "query all members of the cluster"] as const;
+
 export function endpointCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "endpoint",
     summary: "Show the health, status or hash of individual endpoints",
     examples: ["portal endpoint health", "portal endpoint status --cluster -w table"],
-  }).option("--cluster", "query all members of the cluster");
-  const add = <Flags extends EndpointFlags>(
-    usage: string,
-    summary: string,
-    examples: string[],
-    action: (run: CommandRun, flags: Flags) => Promise<void>,
-  ) => {
-    const command = clientCommand<Flags>(
-      cli,
-      group,
-      { usage, summary, examples },
-      (run, _, flags) => action(run, { ...group.opts(), ...flags }),
-    );
-    return command.option("--cluster", "query all members of the cluster");
-  };
-  add<EndpointFlags>(
-    "health",
-    "Check that each endpoint serves reads and has no alarms",
-    ["portal endpoint health --endpoints=10.0.0.1:2379,10.0.0.2:2379"],
-    health,
-  );
-  add<EndpointFlags>(
-    "status",
-    "Show each endpoint's version, database size, leader and Raft index",
-    ["portal endpoint status -w table"],
-    status,
-  );
-  add<EndpointFlags & { readonly rev?: number }>(
-    "hashkv",
-    "Show a hash of each endpoint's key history, which should match across members",
-    ["portal endpoint hashkv --cluster", "portal endpoint hashkv --rev 1000"],
-    hashKv,
-  ).addOption(
-    new Option(
+  }).option(...clusterOption);
+  clientCommand(cli, group, {
+    usage: "health",
+    summary: "Check that each endpoint serves reads and has no alarms",
+    examples: ["portal endpoint health --endpoints=10.0.0.1:2379,10.0.0.2:2379"],
+    action: (run, _, flags: EndpointFlags) => health(run, { ...group.opts(), ...flags }),
+  }).option(...clusterOption);
+  clientCommand(cli, group, {
+    usage: "status",
+    summary: "Show each endpoint's version, database size, leader and Raft index",
+    examples: ["portal endpoint status -w table"],
+    action: (run, _, flags: EndpointFlags) => status(run, { ...group.opts(), ...flags }),
+  }).option(...clusterOption);
+  clientCommand(cli, group, {
+    usage: "hashkv",
+    summary: "Show a hash of each endpoint's key history, which should match across members",
+    examples: ["portal endpoint hashkv --cluster", "portal endpoint hashkv --rev 1000"],
+    action: (run, _, flags: EndpointFlags) => hashKv(run, { ...group.opts(), ...flags }),
+  })
+    .option(...clusterOption)
+    .option(
       "--rev <number>",
       "hash the history up to this revision (default: the latest)",
-    ).argParser(integerOption("rev")),
-  );
+      integerOption("rev"),
+    );
   return group;
 }
 
@@ -73,7 +62,7 @@ async function health(run: CommandRun, flags: EndpointFlags): Promise<void> {
       run.cli.note(`${endpoint} is ${red("unhealthy")}: failed to commit proposal: ${error}`);
     }
   }
-  throw new CommandError(ExitCode.error, "unhealthy cluster");
+  throw new OperationError("unhealthy cluster");
 }
 
 async function checkHealth(run: CommandRun, endpoint: string): Promise<EndpointHealth> {
@@ -108,7 +97,7 @@ async function status(run: CommandRun, flags: EndpointFlags): Promise<void> {
   });
   const printer = await run.printer();
   await run.cli.print(printer.endpointStatus(list));
-  if (failures > 0) throw new CommandError(ExitCode.error, "");
+  if (failures > 0) throw new OperationError("");
 }
 
 async function hashKv(
@@ -122,7 +111,7 @@ async function hashKv(
   });
   const printer = await run.printer();
   await run.cli.print(printer.endpointHash(list));
-  if (failures > 0) throw new CommandError(ExitCode.error, "");
+  if (failures > 0) throw new OperationError("");
 }
 
 /** Queries the endpoints one at a time and prints each failure. Returns the number of failures. */
@@ -139,7 +128,7 @@ async function queryEach(
     } catch (error) {
       failures += 1;
       const hint =
-        error instanceof CommandError && error.hint ? `: ${run.cli.spell(error.hint)}` : "";
+        error instanceof OperationError && error.hint ? `: ${run.cli.spell(error.hint)}` : "";
       const reason = `${(error as Error).message}${hint}`;
       run.cli.note(`Failed to get the ${what} of endpoint ${endpoint} (${reason})`);
     }

@@ -1,10 +1,17 @@
 // Defines `portal member` and its subcommands.
 
 import type { Command } from "commander";
-import { badArguments } from "../../exit-code.ts";
+import { UsageError } from "../../../base/operation-error.ts";
+import type { Cluster, MemberList } from "../../../client/cluster.ts";
 import type { MemberChange } from "../../output/printer.ts";
 import { parseHexId } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+  singleArgument,
+} from "../command-run.ts";
 import { isSerializable } from "../kv/range-flags.ts";
 
 interface UrlFlags {
@@ -20,66 +27,46 @@ export function memberCommand(cli: Cli, program: Command): Command {
     summary: "Manage cluster membership",
     examples: ["portal member list -w table"],
   });
-  clientCommand<{ readonly consistency: string }>(
-    cli,
-    group,
-    {
-      usage: "list",
-      summary: "List the members",
-      examples: ["portal member list", "portal member list -w json --hex"],
-      aliases: ["ls"],
-    },
-    list,
-  ).option("--consistency <level>", "read consistency: l (linearizable) or s (serializable)", "l");
-  clientCommand<UrlFlags>(
-    cli,
-    group,
-    {
-      usage: "add <name>",
-      summary: "Add a member and print the settings to start it with",
-      examples: ["portal member add m2 --peer-urls=http://10.0.0.2:2380 --learner"],
-    },
-    add,
-  )
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List the members",
+    examples: ["portal member list", "portal member list -w json --hex"],
+    aliases: ["ls"],
+    action: list,
+  }).option("--consistency <level>", "read consistency: l (linearizable) or s (serializable)", "l");
+  clientCommand(cli, group, {
+    usage: "add <name>",
+    summary: "Add a member and print the settings to start it with",
+    examples: ["portal member add m2 --peer-urls=http://10.0.0.2:2380 --learner"],
+    action: add,
+  })
     .option(...peerUrlsOption)
     .option("--learner", "add it as a learner, which does not vote until it is promoted");
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "remove <member-id>",
-      summary: "Remove a member",
-      examples: ["portal member remove ac7c97ef0ec193b0"],
-    },
-    (run, args) =>
+  clientCommand(cli, group, {
+    usage: "remove <member-id>",
+    summary: "Remove a member",
+    examples: ["portal member remove ac7c97ef0ec193b0"],
+    action: (run, args) =>
       change(run, args, "removed", (client, id) => client.memberRemove(id, run.callOptions)),
-  );
-  clientCommand<UrlFlags>(
-    cli,
-    group,
-    {
-      usage: "update <member-id>",
-      summary: "Change a member's peer URLs",
-      examples: ["portal member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.3:2380"],
-    },
-    (run, args, flags) => {
+  });
+  clientCommand<UrlFlags>(cli, group, {
+    usage: "update <member-id>",
+    summary: "Change a member's peer URLs",
+    examples: ["portal member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.3:2380"],
+    action: (run, args, flags) => {
       const urls = peerUrls(flags);
       return change(run, args, "updated", (client, id) =>
         client.memberUpdate(id, urls, run.callOptions),
       );
     },
-  ).option(...peerUrlsOption);
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "promote <member-id>",
-      summary: "Promote a learner to a voting member",
-      examples: ["portal member promote ac7c97ef0ec193b0"],
-    },
-    (run, args) =>
+  }).option(...peerUrlsOption);
+  clientCommand(cli, group, {
+    usage: "promote <member-id>",
+    summary: "Promote a learner to a voting member",
+    examples: ["portal member promote ac7c97ef0ec193b0"],
+    action: (run, args) =>
       change(run, args, "promoted", (client, id) => client.memberPromote(id, run.callOptions)),
-  );
+  });
   return group;
 }
 
@@ -97,10 +84,10 @@ async function list(
 
 async function add(run: CommandRun, args: string[], flags: UrlFlags): Promise<void> {
   const [name, ...rest] = args;
-  if (name === undefined) throw badArguments("member name not provided");
+  if (name === undefined) throw new UsageError("member name not provided");
   const url = rest.find((word) => /^http/i.test(word));
   if (rest.length > 0) {
-    throw badArguments(
+    throw new UsageError(
       url ? `too many arguments, did you mean --peer-urls=${url}` : "too many arguments",
     );
   }
@@ -112,17 +99,13 @@ async function add(run: CommandRun, args: string[], flags: UrlFlags): Promise<vo
   });
 }
 
-type ClusterCalls = import("../../../client/cluster.ts").Cluster;
-type MemberListed = import("../../../client/cluster.ts").MemberList;
-
 async function change(
   run: CommandRun,
   args: readonly string[],
   kind: Exclude<MemberChange["kind"], "added">,
-  call: (client: ClusterCalls, id: bigint) => Promise<MemberListed>,
+  call: (client: Cluster, id: bigint) => Promise<MemberList>,
 ): Promise<void> {
-  const [text] = args;
-  if (text === undefined || args.length > 1) throw badArguments("member ID is not provided");
+  const text = singleArgument(args, "member ID is not provided");
   const id = parseHexId("member ID arg", text);
   await run.printResult(async (client, printer) => {
     const result = await call(client.cluster, id);
@@ -133,5 +116,5 @@ async function change(
 function peerUrls(flags: UrlFlags): string[] {
   const urls = (flags.peerUrls ?? "").split(",").filter((url) => url !== "");
   if (urls.length > 0) return urls;
-  throw badArguments("member peer urls not provided", "e.g. --peer-urls=http://10.0.0.2:2380");
+  throw new UsageError("member peer urls not provided", "e.g. --peer-urls=http://10.0.0.2:2380");
 }

@@ -1,30 +1,27 @@
 // Defines `portal move-leader`.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { MemberStatus } from "../../../client/maintenance.ts";
-import { badArguments } from "../../exit-code.ts";
 import { parseHexId } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+import { type Cli, type CommandRun, clientCommand, singleArgument } from "../command-run.ts";
 
 export function moveLeaderCommand(cli: Cli, program: Command): Command {
-  return clientCommand(
-    cli,
-    program,
-    {
-      usage: "move-leader <member-id>",
-      summary: "Transfer leadership to another member",
-      details: "The current leader must be among --endpoints, so list all members there.",
-      examples: ["portal move-leader ac7c97ef0ec193b0 --endpoints=m1:2379,m2:2379,m3:2379"],
-    },
-    moveLeader,
-  );
+  return clientCommand(cli, program, {
+    usage: "move-leader <member-id>",
+    summary: "Transfer leadership to another member",
+    details: "The current leader must be among --endpoints, so list all members there.",
+    examples: ["portal move-leader ac7c97ef0ec193b0 --endpoints=m1:2379,m2:2379,m3:2379"],
+    action: moveLeader,
+  });
 }
 
 async function moveLeader(run: CommandRun, args: string[]): Promise<void> {
-  const [text] = args;
-  if (text === undefined || args.length > 1) {
-    throw badArguments("move-leader command needs 1 argument", "pass the ID of the new leader");
-  }
+  const text = singleArgument(
+    args,
+    "move-leader command needs 1 argument",
+    "pass the ID of the new leader",
+  );
   const target = parseHexId("member ID arg", text);
   const { endpoint, status } = await findLeader(run);
   await run.withClient(
@@ -47,7 +44,7 @@ async function findLeader(
     );
     if (status.header.memberId === status.leader) return { endpoint, status };
   }
-  throw badArguments(
+  throw new UsageError(
     `no leader endpoint given at [${endpoints.join(" ")}]`,
     "list all members, e.g. --endpoints=m1:2379,m2:2379,m3:2379",
   );

@@ -1,35 +1,31 @@
 // Defines `portal compact`.
 
 import type { Command } from "commander";
-import { badArguments } from "../../exit-code.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import { parseInteger } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+import { type Cli, type CommandRun, clientCommand, singleArgument } from "../command-run.ts";
 
 interface CompactFlags {
   readonly physical?: boolean;
 }
 
 export function compactCommand(cli: Cli, program: Command): Command {
-  return clientCommand<CompactFlags>(
-    cli,
-    program,
-    {
-      usage: "compact <revision>",
-      summary: "Discard the history before a revision",
-      details: "Current values are kept. Afterwards, reads and watches at earlier revisions fail.",
-      examples: ["portal compact 1000", "portal compact 1000 --physical"],
-      aliases: ["compaction"],
-    },
-    compact,
-  ).option("--physical", "wait until the space is free for reuse");
+  return clientCommand(cli, program, {
+    usage: "compact <revision>",
+    summary: "Discard the history before a revision",
+    details: "Current values are kept. Afterwards, reads and watches at earlier revisions fail.",
+    examples: ["portal compact 1000", "portal compact 1000 --physical"],
+    aliases: ["compaction"],
+    action: compact,
+  }).option("--physical", "wait until the space is free for reuse");
 }
 
 async function compact(run: CommandRun, args: string[], flags: CompactFlags): Promise<void> {
-  const [text] = args;
-  if (text === undefined || args.length > 1) {
-    throw badArguments("compaction command needs 1 argument", "pass the oldest revision to keep");
-  }
+  const text = singleArgument(
+    args,
+    "compaction command needs 1 argument",
+    "pass the oldest revision to keep",
+  );
   const revision = parseInteger("revision", text);
   const physical = flags.physical ?? false;
   await run.withClient(async (client) => {

@@ -27,17 +27,13 @@ export function addDelFlags(command: Command): Command {
 }
 
 export function delCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<DelFlags>(
-    cli,
-    program,
-    {
-      usage: "del <key> [range-end]",
-      summary: "Delete a key or a range of keys [key, range-end)",
-      examples: ["portal del greeting", "portal del --prefix users/ --prev-kv"],
-      aliases: ["delete"],
-    },
-    del,
-  );
+  const command = clientCommand(cli, program, {
+    usage: "del <key> [range-end]",
+    summary: "Delete a key or a range of keys [key, range-end)",
+    examples: ["portal del greeting", "portal del --prefix users/ --prev-kv"],
+    aliases: ["delete"],
+    action: del,
+  });
   return addDelFlags(command);
 }
 

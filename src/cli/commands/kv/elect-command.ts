@@ -1,8 +1,8 @@
 // Defines `portal elect`, which campaigns in a leader election or observes it.
 
 import type { Command } from "commander";
+import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { plainRange } from "../../output/printer.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
@@ -12,34 +12,32 @@ interface ElectFlags {
 }
 
 export function electCommand(cli: Cli, program: Command): Command {
-  return clientCommand<ElectFlags>(
-    cli,
-    program,
-    {
-      usage: "elect <election> [proposal]",
-      summary: "Campaign in a leader election, or observe its leader",
-      details: [
-        "With a proposal, waits until elected, prints the leader key and the proposal, and stays leader until interrupted.",
-        "With --listen, prints the current leader and every change of leader or proposal.",
-      ].join(" "),
-      examples: ["portal elect primary host-a", "portal elect primary --listen"],
-    },
-    elect,
-  ).option("-l, --listen", "observe the election without campaigning");
+  return clientCommand(cli, program, {
+    usage: "elect <election> [proposal]",
+    summary: "Campaign in a leader election, or observe its leader",
+    details: [
+      "With a proposal, waits until elected, prints the leader key and the proposal, and stays leader until interrupted.",
+      "With --listen, prints the current leader and every change of leader or proposal.",
+    ].join(" "),
+    examples: ["portal elect primary host-a", "portal elect primary --listen"],
+    action: elect,
+  }).option("-l, --listen", "observe the election without campaigning");
 }
 
 async function elect(run: CommandRun, args: string[], flags: ElectFlags): Promise<void> {
   const [name, proposal, ...rest] = args;
   if (name === undefined || rest.length > 0) {
-    throw badArguments("elect takes one election name argument and an optional proposal argument");
+    throw new UsageError(
+      "elect takes one election name argument and an optional proposal argument",
+    );
   }
   if (proposal === undefined && !flags.listen) {
-    throw badArguments(
+    throw new UsageError(
       "no proposal argument but -l not set",
       "pass a proposal to campaign, or --listen to observe",
     );
   }
-  if (proposal !== undefined && flags.listen) throw badArguments("proposal given but -l is set");
+  if (proposal !== undefined && flags.listen) throw new UsageError("proposal given but -l is set");
   await run.withClient((client) =>
     proposal === undefined ? observe(run, client, name) : campaign(run, client, name, proposal),
   );
@@ -73,8 +71,7 @@ async function campaign(
     .election(name)
     .campaign(proposal, { signal })
     .catch((error) => {
-      if (signal.aborted)
-        throw new CommandError(ExitCode.error, "interrupted before being elected");
+      if (signal.aborted) throw new OperationError("interrupted before being elected");
       throw error;
     });
   try {
@@ -82,8 +79,7 @@ async function campaign(
     await run.cli.print(printer.range(result, plainRange));
     await Promise.race([aborted(signal), leadership.lease.lost]);
     if (!leadership.held) {
-      throw new CommandError(
-        ExitCode.error,
+      throw new OperationError(
         "elect: session expired",
         "the servers were unreachable for too long, so another candidate may be the leader now",
       );

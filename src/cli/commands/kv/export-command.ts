@@ -1,29 +1,23 @@
 // Defines `portal export`.
 
 import { type Command, Option } from "commander";
-import type { ExportFlags } from "../../key-files/export-run.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, clientCommand } from "../command-run.ts";
 
 export function exportCommand(cli: Cli, program: Command): Command {
   return (
-    clientCommand<ExportFlags>(
-      cli,
-      program,
-      {
-        usage: "export <prefix>",
-        summary: "Write the keys under a prefix as JSON",
-        details:
-          "All keys are read at one revision. The output has one key per line, with binary data in base64, and `portal import` reads it. It includes secrets, but no history, leases or users. The prefix '' exports every key.",
-        examples: [
-          "portal export config/ --output config.json",
-          "portal export config/ --dry-run",
-          "portal export '' --rev 1200 > everything.json",
-        ],
-      },
-      async (run, args, flags) =>
-        (await import("../../key-files/export-run.ts")).runExport(run, args, flags),
-    )
+    clientCommand(cli, program, {
+      usage: "export <prefix>",
+      summary: "Write the keys under a prefix as JSON",
+      details:
+        "All keys are read at one revision. The output has one key per line, with binary data in base64, and `portal import` reads it. It includes secrets, but no history, leases or users. The prefix '' exports every key.",
+      examples: [
+        "portal export config/ --output config.json",
+        "portal export config/ --dry-run",
+        "portal export '' --rev 1200 > everything.json",
+      ],
+      load: async () => (await import("../../key-files/export-run.ts")).runExport,
+    })
       .option("-o, --output <file>", "write to this file, which appears only when it is complete")
       .option("--rev <revision>", "export the keys as of this revision", integerOption("rev"))
       .option("--dry-run", "list the keys and the size of the export, and write nothing")

@@ -1,6 +1,7 @@
 // Defines `portal get`.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import {
   isKeyRange,
@@ -10,7 +11,6 @@ import {
   toWireRange,
 } from "../../../client/kv/key-range.ts";
 import type { RangeResult } from "../../../client/kv/results.ts";
-import { badArguments } from "../../exit-code.ts";
 import type { Printer, RangePrintOptions } from "../../output/printer.ts";
 import { ProgressBar } from "../../progress-bar.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
@@ -20,23 +20,19 @@ import { addGetFlags, type GetFlags, type RangeCall, rangeCall } from "./range-f
 const firstPageKeys = 512;
 
 export function getCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<GetFlags>(
-    cli,
-    program,
-    {
-      usage: "get <key> [range-end]",
-      summary: "Get a key or a range of keys",
-      details:
-        "A large range is read in chunks, all at the same revision, and printed as the chunks arrive.",
-      examples: [
-        "portal get greeting",
-        "portal get --prefix users/ --limit 10",
-        "portal get --prefix '' --keys-only",
-        "portal get greeting --rev 42 -w json",
-      ],
-    },
-    get,
-  );
+  const command = clientCommand(cli, program, {
+    usage: "get <key> [range-end]",
+    summary: "Get a key or a range of keys",
+    details:
+      "A large range is read in chunks, all at the same revision, and printed as the chunks arrive.",
+    examples: [
+      "portal get greeting",
+      "portal get --prefix users/ --limit 10",
+      "portal get --prefix '' --keys-only",
+      "portal get greeting --rev 42 -w json",
+    ],
+    action: get,
+  });
   return addGetFlags(command);
 }
 
@@ -44,7 +40,7 @@ async function get(run: CommandRun, args: string[], flags: GetFlags): Promise<vo
   const call = rangeCall(args, flags);
   const printer = await run.printer();
   if (flags.printValueOnly && printer.format !== "simple") {
-    throw badArguments("print-value-only is only for `--write-out=simple`");
+    throw new UsageError("print-value-only is only for `--write-out=simple`");
   }
   const shown: RangePrintOptions = {
     valueOnly: flags.printValueOnly ?? false,

@@ -1,30 +1,24 @@
 // Defines `portal import`.
 
 import type { Command } from "commander";
-import type { ImportFlags } from "../../key-files/import-run.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, clientCommand } from "../command-run.ts";
 
 export function importCommand(cli: Cli, program: Command): Command {
-  return clientCommand<ImportFlags>(
-    cli,
-    program,
-    {
-      usage: "import <file>",
-      summary: "Create and update keys from a file",
-      details: [
-        "Reads the output of `portal export`, `etcdctl get --prefix -w json` or `consul kv export` (- for standard input). It validates the whole file and compares it with the store before it writes, and it never deletes a key. On a terminal, it asks before it changes existing keys.",
-        "A key that changes after the comparison is left alone and reported. A large import takes several transactions. If it stops, it reports which keys were written, and you can run it again.",
-      ].join("\n\n"),
-      examples: [
-        "portal import config.json --dry-run",
-        "portal import config.json --dest-prefix staging/config/",
-        "consul kv export app/ | portal import -",
-      ],
-    },
-    async (run, args, flags) =>
-      (await import("../../key-files/import-run.ts")).runImport(run, args, flags),
-  )
+  return clientCommand(cli, program, {
+    usage: "import <file>",
+    summary: "Create and update keys from a file",
+    details: [
+      "Reads the output of `portal export`, `etcdctl get --prefix -w json` or `consul kv export` (- for standard input). It validates the whole file and compares it with the store before it writes, and it never deletes a key. On a terminal, it asks before it changes existing keys.",
+      "A key that changes after the comparison is left alone and reported. A large import takes several transactions. If it stops, it reports which keys were written, and you can run it again.",
+    ].join("\n\n"),
+    examples: [
+      "portal import config.json --dry-run",
+      "portal import config.json --dest-prefix staging/config/",
+      "consul kv export app/ | portal import -",
+    ],
+    load: async () => (await import("../../key-files/import-run.ts")).runImport,
+  })
     .option("--dry-run", "list the keys that would be created or changed, and write nothing")
     .option("--prefix <prefix>", "import only the keys with this prefix")
     .option("--dest-prefix <prefix>", "replace --prefix, or the exported prefix, with this one")

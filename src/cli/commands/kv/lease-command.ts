@@ -2,10 +2,15 @@
 
 import type { Command } from "commander";
 import { hasReason, LeaseLostError } from "../../../client/errors.ts";
-import { badArguments } from "../../exit-code.ts";
 import { leaseHex, type Printer } from "../../output/printer.ts";
 import { parseHexId, parseInteger } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+  singleArgument,
+} from "../command-run.ts";
 
 export function leaseCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -13,60 +18,40 @@ export function leaseCommand(cli: Cli, program: Command): Command {
     summary: "Manage leases, which delete their keys when they expire",
     examples: ["portal lease grant 60", "portal lease list"],
   });
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "grant <ttl-seconds>",
-      summary: "Create a lease",
-      examples: ["portal lease grant 60"],
-    },
-    grant,
-  );
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "revoke <lease-id>",
-      summary: "Revoke a lease and delete its keys",
-      examples: ["portal lease revoke 694d5765fc71500b"],
-    },
-    revoke,
-  );
-  clientCommand<{ readonly keys?: boolean }>(
-    cli,
-    group,
-    {
-      usage: "timetolive <lease-id>",
-      summary: "Show a lease's remaining TTL",
-      examples: ["portal lease timetolive 694d5765fc71500b --keys"],
-    },
-    timeToLive,
-  ).option("--keys", "also list the keys attached to the lease");
-  clientCommand<{ readonly once?: boolean }>(
-    cli,
-    group,
-    {
-      usage: "keep-alive <lease-id>",
-      summary: "Renew a lease until interrupted",
-      examples: [
-        "portal lease keep-alive 694d5765fc71500b",
-        "portal lease keep-alive --once 694d5765fc71500b",
-      ],
-    },
-    keepAlive,
-  ).option("--once", "renew the lease once and exit");
-  clientCommand(
-    cli,
-    group,
-    {
-      usage: "list",
-      summary: "List all leases",
-      examples: ["portal lease list"],
-      aliases: ["ls"],
-    },
-    list,
-  );
+  clientCommand(cli, group, {
+    usage: "grant <ttl-seconds>",
+    summary: "Create a lease",
+    examples: ["portal lease grant 60"],
+    action: grant,
+  });
+  clientCommand(cli, group, {
+    usage: "revoke <lease-id>",
+    summary: "Revoke a lease and delete its keys",
+    examples: ["portal lease revoke 694d5765fc71500b"],
+    action: revoke,
+  });
+  clientCommand(cli, group, {
+    usage: "timetolive <lease-id>",
+    summary: "Show a lease's remaining TTL",
+    examples: ["portal lease timetolive 694d5765fc71500b --keys"],
+    action: timeToLive,
+  }).option("--keys", "also list the keys attached to the lease");
+  clientCommand(cli, group, {
+    usage: "keep-alive <lease-id>",
+    summary: "Renew a lease until interrupted",
+    examples: [
+      "portal lease keep-alive 694d5765fc71500b",
+      "portal lease keep-alive --once 694d5765fc71500b",
+    ],
+    action: keepAlive,
+  }).option("--once", "renew the lease once and exit");
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List all leases",
+    examples: ["portal lease list"],
+    aliases: ["ls"],
+    action: list,
+  });
   return group;
 }
 
@@ -151,10 +136,4 @@ async function printLost(
 
 function leaseId(args: readonly string[], missing: string): bigint {
   return parseHexId("lease ID arg", singleArgument(args, missing, "see `portal lease list`"));
-}
-
-function singleArgument(args: readonly string[], missing: string, hint: string): string {
-  const [word] = args;
-  if (word === undefined || args.length > 1) throw badArguments(missing, hint);
-  return word;
 }

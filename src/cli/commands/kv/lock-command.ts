@@ -1,10 +1,11 @@
 // Defines `portal lock`, which holds a distributed lock until interrupted or while a command runs.
 
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
+import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { Lock } from "../../../client/recipes/lock.ts";
 import { spawnForeground } from "../../../io/process/foreground.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { CommandError } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { plainRange } from "../../output/printer.ts";
 import { integerOption } from "../../text/parse-number.ts";
@@ -15,31 +16,28 @@ interface LockFlags {
 }
 
 export function lockCommand(cli: Cli, program: Command): Command {
-  return clientCommand<LockFlags>(
-    cli,
-    program,
-    {
-      usage: "lock <name> [-- command...]",
-      summary: "Acquire a distributed lock",
-      details: [
-        "Waits for the lock, prints its key and holds it until interrupted. With a command, holds the lock while the command runs",
-        "and exits with the command's exit code. The command receives the lock's key and revision in PORTAL_LOCK_KEY and",
-        "PORTAL_LOCK_REV (and ETCD_LOCK_*). If the lock is lost, the command is sent SIGTERM, because another process may now hold it.",
-      ].join(" "),
-      examples: ["portal lock nightly -- ./report.sh", "portal lock nightly --ttl 30"],
-    },
-    lock,
-  ).addOption(
-    new Option("--ttl <seconds>", "how long the lock stays held if this process dies")
-      .argParser(integerOption("ttl"))
-      .default(10),
+  return clientCommand(cli, program, {
+    usage: "lock <name> [-- command...]",
+    summary: "Acquire a distributed lock",
+    details: [
+      "Waits for the lock, prints its key and holds it until interrupted. With a command, holds the lock while the command runs",
+      "and exits with the command's exit code. The command receives the lock's key and revision in PORTAL_LOCK_KEY and",
+      "PORTAL_LOCK_REV (and ETCD_LOCK_*). If the lock is lost, the command is sent SIGTERM, because another process may now hold it.",
+    ].join(" "),
+    examples: ["portal lock nightly -- ./report.sh", "portal lock nightly --ttl 30"],
+    action: lock,
+  }).option(
+    "--ttl <seconds>",
+    "how long the lock stays held if this process dies",
+    integerOption("ttl"),
+    10,
   );
 }
 
 async function lock(run: CommandRun, words: string[], flags: LockFlags): Promise<void> {
   const [name, ...command] = words;
   if (name === undefined) {
-    throw badArguments(
+    throw new UsageError(
       "lock takes a lock name argument and an optional command to execute",
       "e.g. portal lock nightly -- ./report.sh",
     );
@@ -48,8 +46,7 @@ async function lock(run: CommandRun, words: string[], flags: LockFlags): Promise
     using interruption = onInterrupt();
     const { signal } = interruption;
     const held = await client.lock(name, { ttlMs: flags.ttl * 1000, signal }).catch((error) => {
-      if (signal.aborted)
-        throw new CommandError(ExitCode.error, "interrupted before the lock was acquired");
+      if (signal.aborted) throw new OperationError("interrupted before the lock was acquired");
       throw error;
     });
     try {
@@ -69,12 +66,11 @@ async function holdUntil(
 ): Promise<void> {
   const printer = await run.printer();
   const result = await client.getAll(held.key, run.callOptions);
-  if (result.kvs.length === 0) throw new CommandError(ExitCode.error, "lock lost on init");
+  if (result.kvs.length === 0) throw new OperationError("lock lost on init");
   await run.cli.print(printer.range(result, plainRange));
   await Promise.race([aborted(interrupted), held.lease.lost]);
   if (!held.held) {
-    throw new CommandError(
-      ExitCode.error,
+    throw new OperationError(
       "session expired",
       "the servers were unreachable for longer than --ttl, so another process may hold the lock now",
     );
@@ -113,11 +109,11 @@ async function runHolding(
   });
   interrupted.removeEventListener("abort", onInterrupted);
   if (ended instanceof Error) {
-    throw new CommandError(ExitCode.error, `cannot run ${command[0]}: ${ended.message}`);
+    throw new OperationError(`cannot run ${command[0]}: ${ended.message}`);
   }
   if (held.signal.aborted) {
     const message = `the lock was lost, so the command was stopped (exit code ${ended})`;
-    throw new CommandError(ExitCode.error, message, "raise --ttl to tolerate longer outages");
+    throw new OperationError(message, "raise --ttl to tolerate longer outages");
   }
   if (ended !== 0) throw new CommandError(ended, `exit status ${ended}`);
 }

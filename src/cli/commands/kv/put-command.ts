@@ -1,10 +1,10 @@
 // Defines `portal put`.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { Bytes } from "../../../client/bytes.ts";
 import type { PutOptions } from "../../../client/kv/write-requests.ts";
 import { readAll } from "../../cli-io.ts";
-import { badArguments } from "../../exit-code.ts";
 import { parseHexId } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
@@ -26,32 +26,28 @@ export function addPutFlags(command: Command): Command {
 }
 
 export function putCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<PutFlags>(
-    cli,
-    program,
-    {
-      usage: "put <key> [value]",
-      summary: "Set a key to a value",
-      details: [
-        "If the value is omitted, it is read from standard input.",
-        "Put '--' before a value that starts with '-', so that it is not parsed as a flag.",
-      ].join("\n"),
-      examples: [
-        "portal put greeting hello",
-        "portal put config < config.json",
-        "portal put session/42 alive --lease 694d5765fc71500b",
-        "portal put -- greeting --hello",
-      ],
-    },
-    put,
-  );
+  const command = clientCommand(cli, program, {
+    usage: "put <key> [value]",
+    summary: "Set a key to a value",
+    details: [
+      "If the value is omitted, it is read from standard input.",
+      "Put '--' before a value that starts with '-', so that it is not parsed as a flag.",
+    ].join("\n"),
+    examples: [
+      "portal put greeting hello",
+      "portal put config < config.json",
+      "portal put session/42 alive --lease 694d5765fc71500b",
+      "portal put -- greeting --hello",
+    ],
+    action: put,
+  });
   return addPutFlags(command);
 }
 
 async function put(run: CommandRun, args: string[], flags: PutFlags): Promise<void> {
   const [key, valueArgument] = args;
   if (key === undefined || args.length > 2) {
-    throw badArguments(
+    throw new UsageError(
       usageMessage,
       "quote a value that contains spaces: portal put greeting 'hello world'",
     );
@@ -67,7 +63,7 @@ async function put(run: CommandRun, args: string[], flags: PutFlags): Promise<vo
 /** Converts the flags to put options. `args` holds the key and, optionally, the value. */
 export function putOptions(args: readonly Bytes[], flags: PutFlags): PutOptions {
   if (flags.ignoreValue && args.length > 1) {
-    throw badArguments("put command needs only 1 argument when 'ignore-value' is set");
+    throw new UsageError("put command needs only 1 argument when 'ignore-value' is set");
   }
   return {
     lease: parseHexId("lease ID", flags.lease),
@@ -82,6 +78,6 @@ async function valueFromStdin(run: CommandRun): Promise<Uint8Array> {
   if (stdin.isTTY) run.cli.note("reading the value from standard input; press Ctrl-D to finish");
   const value = await readAll(stdin);
   if (value.length === 0)
-    throw badArguments(usageMessage, "to store an empty value: portal put key ''");
+    throw new UsageError(usageMessage, "to store an empty value: portal put key ''");
   return value;
 }

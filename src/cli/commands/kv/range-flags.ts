@@ -1,10 +1,11 @@
 // Parses the flags and arguments of `get`, both on the command line and inside a transaction.
 
 import { type Command, Option } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { Bytes } from "../../../client/bytes.ts";
 import type { KeySelector } from "../../../client/kv/key-range.ts";
 import type { RangeOptions, SortOrder, SortTarget } from "../../../client/kv/range-request.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { CommandError, ExitCode } from "../../exit-code.ts";
 import { integerOption } from "../../text/parse-number.ts";
 
 export interface GetFlags {
@@ -66,7 +67,7 @@ export function addGetFlags(command: Command): Command {
 
 export function rangeCall(args: readonly Bytes[], flags: GetFlags): RangeCall {
   if (flags.keysOnly && flags.countOnly) {
-    throw badArguments(
+    throw new UsageError(
       "`--keys-only` and `--count-only` cannot be set at the same time, choose one",
     );
   }
@@ -99,16 +100,16 @@ export function keySelector(
 ): KeySelector {
   const [key, to, ...rest] = args;
   if (key === undefined || rest.length > 0) {
-    throw badArguments(
+    throw new UsageError(
       `${command} command needs one argument as key and an optional argument as range_end`,
       `see \`portal ${command} --help\``,
     );
   }
   if (flags.prefix && flags.fromKey) {
-    throw badArguments("`--prefix` and `--from-key` cannot be set at the same time, choose one");
+    throw new UsageError("`--prefix` and `--from-key` cannot be set at the same time, choose one");
   }
   if (to !== undefined && (flags.prefix || flags.fromKey)) {
-    throw badArguments(
+    throw new UsageError(
       "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
     );
   }

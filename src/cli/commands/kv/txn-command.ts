@@ -1,9 +1,9 @@
 // Defines `portal txn`.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { Operation } from "../../../client/kv/operation.ts";
 import { readLines } from "../../cli-io.ts";
-import { badArguments } from "../../exit-code.ts";
 import type { TxnStep } from "../../output/printer.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import type { ParsedStep } from "./txn-syntax.ts";
@@ -13,29 +13,25 @@ interface TxnFlags {
 }
 
 export function txnCommand(cli: Cli, program: Command): Command {
-  return clientCommand<TxnFlags>(
-    cli,
-    program,
-    {
-      usage: "txn",
-      summary: "Run several requests in one atomic transaction",
-      details: [
-        "Reads three sections from standard input, separated by empty lines: the comparisons,",
-        "the requests to run if all comparisons succeed, and the requests to run otherwise.",
-        "A comparison tests a key's version, create, mod, value or lease with =, !=, > or <.",
-        "A request is a put, get or del with its usual flags.",
-      ].join("\n"),
-      examples: [
-        "portal txn --interactive",
-        'printf \'create("lock") = "0"\\n\\nput lock me\\n\\nget lock\\n\' | portal txn',
-      ],
-    },
-    txn,
-  ).option("-i, --interactive", "prompt for each section");
+  return clientCommand(cli, program, {
+    usage: "txn",
+    summary: "Run several requests in one atomic transaction",
+    details: [
+      "Reads three sections from standard input, separated by empty lines: the comparisons,",
+      "the requests to run if all comparisons succeed, and the requests to run otherwise.",
+      "A comparison tests a key's version, create, mod, value or lease with =, !=, > or <.",
+      "A request is a put, get or del with its usual flags.",
+    ].join("\n"),
+    examples: [
+      "portal txn --interactive",
+      'printf \'create("lock") = "0"\\n\\nput lock me\\n\\nget lock\\n\' | portal txn',
+    ],
+    action: txn,
+  }).option("-i, --interactive", "prompt for each section");
 }
 
 async function txn(run: CommandRun, args: string[], flags: TxnFlags): Promise<void> {
-  if (args.length > 0) throw badArguments("txn command does not accept argument");
+  if (args.length > 0) throw new UsageError("txn command does not accept argument");
   const lines = readLines(run.cli.io.stdin);
   const section = async <Item>(title: string, parse: (line: string) => Item) => {
     if (flags.interactive) await run.cli.print(`${title}\n`);

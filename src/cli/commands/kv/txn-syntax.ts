@@ -9,6 +9,7 @@
 // The end of the input ends all remaining sections.
 
 import { Command } from "commander";
+import { OperationError } from "../../../base/operation-error.ts";
 import type { Bytes } from "../../../client/bytes.ts";
 import { type Comparison, compare, type Relation } from "../../../client/kv/compare.ts";
 import { type Operation, op } from "../../../client/kv/operation.ts";
@@ -102,11 +103,7 @@ export function parseStep(line: string): ParsedStep {
   try {
     program.parse(placeholders, { from: "user" });
   } catch (error) {
-    if (error instanceof CommandError) throw error;
-    throw invalid(
-      `invalid txn request: ${line}`,
-      "expected put, get or del with its arguments and flags",
-    );
+    if (error instanceof OperationError) throw error;
   }
   if (!parsed)
     throw invalid(
@@ -148,6 +145,6 @@ function leaseId(line: string, value: Uint8Array): bigint {
   throw invalid(`invalid txn compare request: ${line}`, `"${text}" is not a hexadecimal lease ID`);
 }
 
-function invalid(message: string, hint?: string): CommandError {
+function invalid(message: string, hint?: string): OperationError {
   return new CommandError(ExitCode.invalidInput, message, hint);
 }

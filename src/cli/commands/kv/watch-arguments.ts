@@ -1,10 +1,10 @@
 // Parses a watch request from the command line, the environment, or a line of input in interactive
 // mode.
 
-import { Command, Option } from "commander";
+import { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { KeySelector } from "../../../client/kv/key-range.ts";
 import type { WatchOptions } from "../../../client/watch/watcher.ts";
-import { badArguments } from "../../exit-code.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { splitWords } from "../../text/split-words.ts";
 
@@ -29,11 +29,7 @@ const badArgumentCount = "bad number of arguments";
 export function addWatchFlags(command: Command): Command {
   return command
     .option("--prefix", "watch all keys that start with <key>")
-    .addOption(
-      new Option("--rev <number>", "start watching at this revision").argParser(
-        integerOption("rev"),
-      ),
-    )
+    .option("--rev <number>", "start watching at this revision", integerOption("rev"))
     .option("--prev-kv", "also print the previous key and value")
     .option("--progress-notify", "print periodic progress notifications");
 }
@@ -45,14 +41,16 @@ export function watchCall(
 ): WatchCall {
   const { exec } = input;
   if (exec?.length === 0)
-    throw badArguments(`${badArgumentCount} (found separator --, but no commands)`);
+    throw new UsageError(`${badArgumentCount} (found separator --, but no commands)`);
   const key = env.PORTAL_WATCH_KEY || env.ETCDCTL_WATCH_KEY;
   const rangeEnd = env.PORTAL_WATCH_RANGE_END || env.ETCDCTL_WATCH_RANGE_END;
   if (!key && rangeEnd) {
-    throw badArguments(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END="${rangeEnd}"`);
+    throw new UsageError(
+      `ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END="${rangeEnd}"`,
+    );
   }
   if (key && input.words.length > 0) {
-    throw badArguments(`${badArgumentCount} (found conflicting environment key)`);
+    throw new UsageError(`${badArgumentCount} (found conflicting environment key)`);
   }
   const words = key ? (rangeEnd ? [key, rangeEnd] : [key]) : input.words;
   return { selector: selectorOf(words, flags), options: optionsOf(flags), exec };
@@ -61,13 +59,13 @@ export function watchCall(
 function selectorOf(words: readonly string[], flags: WatchFlags): KeySelector {
   const [from, to, ...rest] = words;
   if (from === undefined || rest.length > 0) {
-    throw badArguments(
+    throw new UsageError(
       badArgumentCount,
       "pass a key, e.g. portal watch greeting, or watch all keys: portal watch --prefix ''",
     );
   }
   if (to !== undefined && flags.prefix) {
-    throw badArguments("`range_end` and `--prefix` are mutually exclusive");
+    throw new UsageError("`range_end` and `--prefix` are mutually exclusive");
   }
   if (flags.prefix) return { prefix: from };
   return to === undefined ? from : { from, to };

@@ -1,6 +1,7 @@
 // Defines `portal watch`, which prints events as they happen and can run a command for each.
 
 import type { Command } from "commander";
+import { InterruptedError, OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { Watcher } from "../../../client/watch/watcher.ts";
 import { readLines } from "../../cli-io.ts";
@@ -17,27 +18,23 @@ import {
 import { runForEvent } from "./watch-exec.ts";
 
 export function watchCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<WatchFlags & { readonly interactive?: boolean }>(
-    cli,
-    program,
-    {
-      usage: "watch <key> [range-end] [-- command...]",
-      summary: "Print changes to a key or range as they happen",
-      details: [
-        "Reconnects automatically, without losing or repeating events.",
-        "A command after '--' runs for every event, with PORTAL_WATCH_KEY, _VALUE, _EVENT_TYPE",
-        "and _REVISION in its environment (also as ETCD_WATCH_*, quoted as etcdctl does).",
-        "The key may come from PORTAL_WATCH_KEY or ETCDCTL_WATCH_KEY (and _RANGE_END).",
-        "With --interactive, lines `watch <key> ...` and `progress` are read from standard input.",
-      ].join("\n"),
-      examples: [
-        "portal watch greeting",
-        "portal watch --prefix users/ --rev 1",
-        "portal watch deploy -- sh -c 'echo \"$PORTAL_WATCH_VALUE\"'",
-      ],
-    },
-    watch,
-  );
+  const command = clientCommand(cli, program, {
+    usage: "watch <key> [range-end] [-- command...]",
+    summary: "Print changes to a key or range as they happen",
+    details: [
+      "Reconnects automatically, without losing or repeating events.",
+      "A command after '--' runs for every event, with PORTAL_WATCH_KEY, _VALUE, _EVENT_TYPE",
+      "and _REVISION in its environment (also as ETCD_WATCH_*, quoted as etcdctl does).",
+      "The key may come from PORTAL_WATCH_KEY or ETCDCTL_WATCH_KEY (and _RANGE_END).",
+      "With --interactive, lines `watch <key> ...` and `progress` are read from standard input.",
+    ].join("\n"),
+    examples: [
+      "portal watch greeting",
+      "portal watch --prefix users/ --rev 1",
+      "portal watch deploy -- sh -c 'echo \"$PORTAL_WATCH_VALUE\"'",
+    ],
+    action: watch,
+  });
   return addWatchFlags(command).option("-i, --interactive", "read requests from standard input");
 }
 
@@ -58,7 +55,7 @@ async function watch(
   const call = watchCall({ words: own, exec }, flags, io.env);
   await run.withClient(async (client) => {
     await printEvents(run, printer, open(run, client, call), call);
-    throw new CommandError(ExitCode.interrupted, "watch is canceled by the server");
+    throw new InterruptedError("watch is canceled by the server");
   });
 }
 
@@ -83,7 +80,7 @@ async function watchLines(run: CommandRun, printer: Printer, client: Client): Pr
         const watcher = open(run, client, request);
         printEvents(run, printer, watcher, request).catch((error: Error) => {
           run.cli.note(`watch was canceled (${error.message})`);
-          if (error instanceof CommandError) failed(error);
+          if (error instanceof OperationError) failed(error);
         });
       }
     }

@@ -1,11 +1,11 @@
 // Runs a command for a watch event and waits for it to exit.
 
+import { OperationError } from "../../../base/operation-error.ts";
 import type { WatchBatch, WatchEvent } from "../../../client/watch/watch-event.ts";
 import { spawnForeground } from "../../../io/process/foreground.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
 import { goQuote } from "../../text/go-quote.ts";
 
-/** Throws a CommandError when the command fails, which ends the watch. */
+/** Throws an OperationError when the command fails, which ends the watch. */
 export async function runForEvent(
   words: readonly string[],
   event: WatchEvent,
@@ -24,7 +24,7 @@ export async function runForEvent(
     });
   });
   if (problem !== "") {
-    throw new CommandError(ExitCode.error, `command ${JSON.stringify(words)} error (${problem})`);
+    throw new OperationError(`command ${JSON.stringify(words)} error (${problem})`);
   }
 }
 

@@ -1,46 +1,39 @@
 // Defines `portal make-mirror`, which continuously copies keys from one cluster to another.
 
 import { type Command, Option } from "commander";
-import type { MirrorFlags } from "../../mirror/mirror-run.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, clientCommand } from "../command-run.ts";
 import { addAccessFlags } from "./second-cluster.ts";
 
 export function makeMirrorCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<MirrorFlags>(
-    cli,
-    program,
-    {
-      usage: "make-mirror <destination>",
-      summary: "Copy keys to another cluster and keep them up to date",
-      details: [
-        "Copies the existing keys and then every change, until interrupted. Resumes automatically after an outage on either side.",
-        "Prints the number of copied changes every 30 seconds. Leases are not copied; use `portal migrate` for that.",
-      ].join(" "),
-      examples: [
-        "portal make-mirror 10.0.0.9:2379 --prefix config/",
-        "portal make-mirror 10.0.0.9:2379 --prefix config/ --dest-prefix site-a/config/",
-        "portal make-mirror https://10.0.0.9:2379 --dest-cacert ca.pem --dest-user mirror",
-      ],
-    },
-    async (run, args, flags) =>
-      (await import("../../mirror/mirror-run.ts")).makeMirror(run, args, flags),
-  )
+  const command = clientCommand(cli, program, {
+    usage: "make-mirror <destination>",
+    summary: "Copy keys to another cluster and keep them up to date",
+    details: [
+      "Copies the existing keys and then every change, until interrupted. Resumes automatically after an outage on either side.",
+      "Prints the number of copied changes every 30 seconds. Leases are not copied; use `portal migrate` for that.",
+    ].join(" "),
+    examples: [
+      "portal make-mirror 10.0.0.9:2379 --prefix config/",
+      "portal make-mirror 10.0.0.9:2379 --prefix config/ --dest-prefix site-a/config/",
+      "portal make-mirror https://10.0.0.9:2379 --dest-cacert ca.pem --dest-user mirror",
+    ],
+    load: async () => (await import("../../mirror/mirror-run.ts")).makeMirror,
+  })
     .option("--prefix <prefix>", "copy only keys with this prefix", "")
     .option("--dest-prefix <prefix>", "replace --prefix with this prefix at the destination")
     .option("--no-dest-prefix", "strip --prefix from the keys at the destination")
-    .addOption(
-      new Option(
-        "--rev <revision>",
-        "skip the initial copy and mirror the changes from this revision on",
-      )
-        .argParser(integerOption("rev"))
-        .default(0),
+    .option(
+      "--rev <revision>",
+      "skip the initial copy and mirror the changes from this revision on",
+      integerOption("rev"),
+      0,
     )
-    .addOption(
-      new Option("--max-txn-ops <number>", "maximum operations per transaction at the destination")
-        .argParser(integerOption("max-txn-ops"))
-        .default(128),
+    .option(
+      "--max-txn-ops <number>",
+      "maximum operations per transaction at the destination",
+      integerOption("max-txn-ops"),
+      128,
     )
     // This flag is accepted for etcdctl compatibility and ignored. A certificate or an https:// URL
     // enables TLS.

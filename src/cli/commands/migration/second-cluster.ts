@@ -1,7 +1,7 @@
 // The credential and TLS flags for a second cluster, such as `--from-user` and `--dest-cacert`.
 
 import type { Command } from "commander";
-import { badArguments } from "../../exit-code.ts";
+import { UsageError } from "../../../base/operation-error.ts";
 import type { CommandRun } from "../command-run.ts";
 import { splitUser } from "../global-options.ts";
 
@@ -36,7 +36,7 @@ export function secondClusterRun(
   };
   const endpoints = endpoint.split(",").filter((part) => part !== "");
   if (endpoints.length === 0)
-    throw badArguments(
+    throw new UsageError(
       `no endpoint given for the ${prefix === "from" ? "source" : "destination"} cluster`,
     );
   const variable = run.cli.io.env[variableOf(prefix)];

@@ -3,6 +3,7 @@
 import { hostname } from "node:os";
 import { type Command, Option } from "commander";
 import { createLogger, type Logger } from "../../../base/log/logger.ts";
+import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import { StatusError } from "../../../base/status.ts";
 import { formatAddress, isWildcardHost } from "../../../base/text/address.ts";
 import type { Client } from "../../../client/client.ts";
@@ -11,7 +12,6 @@ import { preciseWallClock } from "../../../io/time/clock.ts";
 import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../../scheduler/agent/agent.ts";
 import type { PortRange } from "../../../scheduler/instance/port-allocator.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { parseDurationMs } from "../../text/duration.ts";
 import { parseSize } from "../../text/parse-size.ts";
@@ -37,25 +37,21 @@ interface AgentFlags {
 const leaseTtlRange = { minMs: 3_000, maxMs: 3_600_000 } as const;
 
 export function agentCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<AgentFlags>(
-    cli,
-    program,
-    {
-      usage: "agent",
-      summary: "Run workers on this machine",
-      details: [
-        "Registers this machine, starts and stops the workers that the scheduler places on it, and reports their status.",
-        "Ctrl-C stops the workers. After SIGTERM or a crash, they keep running for --lease-ttl. If you restart the agent within",
-        "that time with the same --data-dir, it adopts them. Otherwise they stop and are rescheduled on other agents.",
-      ].join(" "),
-      examples: [
-        "portal agent",
-        "portal agent --name node-1 --labels zone=a,disk=ssd --data-dir /var/lib/portal-agent",
-        "portal agent --endpoints 10.0.0.1:2379,10.0.0.2:2379 --reserve-cpu 0.5 --reserve-memory 512MiB",
-      ],
-    },
-    runAgent,
-  );
+  const command = clientCommand(cli, program, {
+    usage: "agent",
+    summary: "Run workers on this machine",
+    details: [
+      "Registers this machine, starts and stops the workers that the scheduler places on it, and reports their status.",
+      "Ctrl-C stops the workers. After SIGTERM or a crash, they keep running for --lease-ttl. If you restart the agent within",
+      "that time with the same --data-dir, it adopts them. Otherwise they stop and are rescheduled on other agents.",
+    ].join(" "),
+    examples: [
+      "portal agent",
+      "portal agent --name node-1 --labels zone=a,disk=ssd --data-dir /var/lib/portal-agent",
+      "portal agent --endpoints 10.0.0.1:2379,10.0.0.2:2379 --reserve-cpu 0.5 --reserve-memory 512MiB",
+    ],
+    action: runAgent,
+  });
   for (const option of options()) command.addOption(option);
   return command;
 }
@@ -101,7 +97,7 @@ function options(): Option[] {
 }
 
 async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Promise<void> {
-  if (args.length > 0) throw badArguments(`agent takes no arguments: ${args.join(" ")}`);
+  if (args.length > 0) throw new UsageError(`agent takes no arguments: ${args.join(" ")}`);
   const log = createLogger(
     {
       level: run.globals.debug ? "debug" : "info",
@@ -117,7 +113,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
   if (!nameSchema.safeParse(name).success) {
     const rule =
       "use 1 to 63 letters, digits, '.', '-' and '_', with a letter or digit at both ends";
-    throw badArguments(`"${name}" is not a valid agent name`, `--name: ${rule}`);
+    throw new UsageError(`"${name}" is not a valid agent name`, `--name: ${rule}`);
   }
   (await import("../../../io/process/spawn-checks.ts")).requireSupervision();
   using interruption = onInterrupt();
@@ -181,15 +177,15 @@ async function shutDown(agent: Agent, stopsWorkers: boolean, log: Logger): Promi
 }
 
 /**
- * Rethrows an expected failure, such as a system error or a name that another agent holds, as a
- * CommandError.
+ * Rethrows an expected failure, such as a system error or a name that another agent holds, as an
+ * OperationError.
  */
 function explainStart(error: unknown): never {
   const isExpected =
     error instanceof Error && ["NameTakenError", "StatusError"].includes(error.name);
   const isSystemError = typeof (error as NodeJS.ErrnoException).code === "string";
   if (!isExpected && !(isSystemError && !(error instanceof StatusError))) throw error;
-  throw new CommandError(ExitCode.error, (error as Error).message);
+  throw new OperationError((error as Error).message);
 }
 
 function parseLabels(text: string): Readonly<Record<string, string>> {
@@ -197,7 +193,10 @@ function parseLabels(text: string): Readonly<Record<string, string>> {
   for (const pair of text.split(",").filter((part) => part.trim() !== "")) {
     const match = /^\s*([^=\s]{1,63})=(.{0,255}?)\s*$/.exec(pair);
     if (match === null) {
-      throw badArguments(`--labels: "${pair}" is not name=value`, "e.g. --labels zone=a,disk=ssd");
+      throw new UsageError(
+        `--labels: "${pair}" is not name=value`,
+        "e.g. --labels zone=a,disk=ssd",
+      );
     }
     labels[match[1] as string] = match[2] as string;
   }
@@ -207,7 +206,7 @@ function parseLabels(text: string): Readonly<Record<string, string>> {
 function parseLeaseTtl(text: string): number {
   const ms = parseDurationMs(text);
   if (ms !== undefined && ms >= leaseTtlRange.minMs && ms <= leaseTtlRange.maxMs) return ms;
-  throw badArguments(
+  throw new UsageError(
     `--lease-ttl: "${text}" is not between 3s and 1h`,
     "use a value such as 20s or 1m",
   );
@@ -222,7 +221,7 @@ function parseHost(text: string): string {
   ) {
     return host;
   }
-  throw badArguments(
+  throw new UsageError(
     `--advertise-host: "${text}" is not a host that other machines can connect to`,
     "use a name or an IP address without a port, e.g. 10.0.0.5",
   );
@@ -232,17 +231,20 @@ function parsePortRange(text: string): PortRange {
   const [, first = 0, last = 0] = /^(\d{1,5})-(\d{1,5})$/.exec(text)?.map(Number) ?? [];
   // The range must hold an even port and the odd one after it.
   if (first >= 1 && last <= 65_535 && first + (first % 2) < last) return { first, last };
-  throw badArguments(`--port-range: "${text}" is not a usable range of ports`, "e.g. 14000-19999");
+  throw new UsageError(
+    `--port-range: "${text}" is not a usable range of ports`,
+    "e.g. 14000-19999",
+  );
 }
 
 function parseCores(text: string): number {
   const cores = Number(text);
   if (text.trim() !== "" && cores >= 0 && cores <= 4096) return cores;
-  throw badArguments(`--reserve-cpu: "${text}" is not a number of cores`, "e.g. 0.5");
+  throw new UsageError(`--reserve-cpu: "${text}" is not a number of cores`, "e.g. 0.5");
 }
 
 function parseMemory(text: string): number {
   const bytes = parseSize(text);
   if (bytes !== undefined) return bytes;
-  throw badArguments(`--reserve-memory: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
+  throw new UsageError(`--reserve-memory: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
 }

@@ -1,10 +1,8 @@
 // Defines `portal agents` and its subcommands.
 
 import type { Command } from "commander";
-import type { DrainFlags, RebalanceFlags } from "../../worker/agent-actions.ts";
-import type { UsageFlags } from "../../worker/observe-actions.ts";
 import { duration } from "../../worker/spec-flags.ts";
-import { addingActions, type Cli, commandGroup } from "../command-run.ts";
+import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 import { withWait } from "./worker-command.ts";
 
 export function agentsCommand(cli: Cli, program: Command): Command {
@@ -13,36 +11,29 @@ export function agentsCommand(cli: Cli, program: Command): Command {
     summary: "Inspect and drain the agents that run workers",
     examples: ["portal agents list", 'portal agents drain node-2 --reason "new disk"'],
   });
-  const add = addingActions(cli, group, () => import("../../worker/agent-actions.ts"));
-  add(
-    {
-      usage: "list",
-      summary: "List the agents with their capacity and usage",
-      examples: ["portal agents list"],
-      aliases: ["ls"],
-    },
-    ({ list }) => list,
-  );
-  add(
-    {
-      usage: "show <name>",
-      summary: "Show an agent and the instances that it runs",
-      examples: ["portal agents show node-2"],
-    },
-    ({ show }) => show,
-  );
-  add<DrainFlags>(
-    {
-      usage: "drain <name>",
-      summary: "Move an agent's instances elsewhere and stop scheduling on it",
-      examples: [
-        'portal agents drain node-2 --reason "new disk"',
-        "portal agents drain node-2 --wait",
-        "portal agents drain node-2 --off",
-      ],
-    },
-    ({ drain }) => drain,
-  )
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List the agents with their capacity and usage",
+    examples: ["portal agents list"],
+    aliases: ["ls"],
+    load: async () => (await import("../../worker/agent-actions.ts")).list,
+  });
+  clientCommand(cli, group, {
+    usage: "show <name>",
+    summary: "Show an agent and the instances that it runs",
+    examples: ["portal agents show node-2"],
+    load: async () => (await import("../../worker/agent-actions.ts")).show,
+  });
+  clientCommand(cli, group, {
+    usage: "drain <name>",
+    summary: "Move an agent's instances elsewhere and stop scheduling on it",
+    examples: [
+      'portal agents drain node-2 --reason "new disk"',
+      "portal agents drain node-2 --wait",
+      "portal agents drain node-2 --off",
+    ],
+    load: async () => (await import("../../worker/agent-actions.ts")).drain,
+  })
     .option("--off", "end the drain and allow scheduling on the agent again")
     .option("--reason <text>", "reason for the drain, shown with the agent's status")
     .option("--wait", "wait until the agent is empty and its services are ready elsewhere")
@@ -52,24 +43,19 @@ export function agentsCommand(cli: Cli, program: Command): Command {
       duration("wait-timeout"),
     );
   withWait(
-    add<RebalanceFlags>(
-      {
-        usage: "rebalance [worker]",
-        summary: "Move instances of services to agents that have fewer, for example after a drain",
-        details: "Instances move according to their worker's update settings.",
-        examples: ["portal agents rebalance --dry-run", "portal agents rebalance demo --wait"],
-      },
-      ({ rebalanceAgents }) => rebalanceAgents,
-    ).option("--dry-run", "list the instances that would move"),
+    clientCommand(cli, group, {
+      usage: "rebalance [worker]",
+      summary: "Move instances of services to agents that have fewer, for example after a drain",
+      details: "Instances move according to their worker's update settings.",
+      examples: ["portal agents rebalance --dry-run", "portal agents rebalance demo --wait"],
+      load: async () => (await import("../../worker/agent-actions.ts")).rebalanceAgents,
+    }).option("--dry-run", "list the instances that would move"),
   );
-  const observe = addingActions(cli, group, () => import("../../worker/observe-actions.ts"));
-  observe<UsageFlags>(
-    {
-      usage: "usage <name>",
-      summary: "Show an agent's CPU and memory usage over the last hour",
-      examples: ["portal agents usage node-2", "portal agents usage node-2 --day -w json"],
-    },
-    ({ agentUsage }) => agentUsage,
-  ).option("--day", "show the last day instead");
+  clientCommand(cli, group, {
+    usage: "usage <name>",
+    summary: "Show an agent's CPU and memory usage over the last hour",
+    examples: ["portal agents usage node-2", "portal agents usage node-2 --day -w json"],
+    load: async () => (await import("../../worker/observe-actions.ts")).agentUsage,
+  }).option("--day", "show the last day instead");
   return group;
 }

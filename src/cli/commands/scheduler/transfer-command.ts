@@ -1,44 +1,34 @@
 // Defines `portal transfer`, which serves the scheduler's REST API and the dashboard until it
 // receives a signal.
 
-import { type Command, Option } from "commander";
-import type { TransferFlags } from "../../server/transfer-run.ts";
+import type { Command } from "commander";
 import { type Cli, clientCommand } from "../command-run.ts";
 
 export function transferCommand(cli: Cli, program: Command): Command {
-  return clientCommand<TransferFlags>(
-    cli,
-    program,
-    {
-      usage: "transfer",
-      summary: "Serve the scheduler's REST API and the dashboard",
-      details: [
-        "A Transfer keeps all its state in the cluster at --endpoints, so you can run several and stop any of them. Unless the",
-        "cluster has authentication enabled, anyone who can reach this server can run programs on your machines. It therefore",
-        "listens only on the loopback address unless you set --listen.",
-      ].join(" "),
-      examples: [
-        "portal transfer",
-        "portal transfer --endpoints 10.0.0.1:2379,10.0.0.2:2379 --listen 0.0.0.0:2377",
-        "curl http://127.0.0.1:2377/manage/workers",
-      ],
-    },
-    async (run, args, flags) =>
-      (await import("../../server/transfer-run.ts")).runTransfer(run, args, flags),
-  )
+  return clientCommand(cli, program, {
+    usage: "transfer",
+    summary: "Serve the scheduler's REST API and the dashboard",
+    details: [
+      "A Transfer keeps all its state in the cluster at --endpoints, so you can run several and stop any of them. Unless the",
+      "cluster has authentication enabled, anyone who can reach this server can run programs on your machines. It therefore",
+      "listens only on the loopback address unless you set --listen.",
+    ].join(" "),
+    examples: [
+      "portal transfer",
+      "portal transfer --endpoints 10.0.0.1:2379,10.0.0.2:2379 --listen 0.0.0.0:2377",
+      "curl http://127.0.0.1:2377/manage/workers",
+    ],
+    load: async () => (await import("../../server/transfer-run.ts")).runTransfer,
+  })
     .option(
       "--listen <host:port>",
       "address to listen on; port 0 picks a free port",
       "127.0.0.1:2377",
     )
-    .addOption(
-      new Option(
-        "--host-name <name>",
-        "host name that browsers may use to reach this server (repeatable)",
-      ).argParser((name: string, before: readonly string[] = []) => [
-        ...before,
-        ...name.split(","),
-      ]),
+    .option(
+      "--host-name <name>",
+      "host name that browsers may use to reach this server (repeatable)",
+      (name: string, before: readonly string[] = []) => [...before, ...name.split(",")],
     )
     .option("--tls-cert <file>", "serve HTTPS with this certificate")
     .option("--tls-key <file>", "private key of --tls-cert")

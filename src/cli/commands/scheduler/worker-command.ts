@@ -2,25 +2,9 @@
 // src/cli/worker.
 
 import { type Command, Option } from "commander";
-import { badArguments } from "../../exit-code.ts";
-import type { DeployFlags } from "../../worker/deploy-action.ts";
-import type { ExecFlags } from "../../worker/exec-action.ts";
-import type { ImportFlags } from "../../worker/import-action.ts";
-import type { LogFlags, UsageFlags } from "../../worker/observe-actions.ts";
-import type { WaitFlags } from "../../worker/report-changes.ts";
-import type { SetFlags } from "../../worker/set-action.ts";
-import {
-  addSpecFlags,
-  duration,
-  list as names,
-  pairs,
-  type SpecFlags,
-} from "../../worker/spec-flags.ts";
-import type { WebhookFlags } from "../../worker/webhook-action.ts";
-import type { ApplyFlags } from "../../worker/worker-actions.ts";
-import { type AddAction, addingActions, type Cli, commandGroup } from "../command-run.ts";
-
-type Add = AddAction<typeof import("../../worker/worker-actions.ts")>;
+import { UsageError } from "../../../base/operation-error.ts";
+import { addSpecFlags, duration, list as names, pairs } from "../../worker/spec-flags.ts";
+import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 
 const unsetHelp = "remove environment variables, or reset fields to their defaults";
 
@@ -35,14 +19,13 @@ export function workerCommand(cli: Cli, program: Command): Command {
       "portal worker logs demo --follow",
     ],
   });
-  const add = addingActions(cli, group, () => import("../../worker/worker-actions.ts"));
   deployCommand(cli, group);
-  addCreateCommands(add);
+  addCreateCommands(cli, group);
   importCommand(cli, group);
-  addReadCommands(add);
-  addObserveCommands(addingActions(cli, group, () => import("../../worker/observe-actions.ts")));
+  addReadCommands(cli, group);
+  addObserveCommands(cli, group);
   setCommand(cli, group);
-  addLifecycleCommands(add);
+  addLifecycleCommands(cli, group);
   addOperationCommands(cli, group);
   signalCommand(cli, group);
   execCommand(cli, group);
@@ -51,21 +34,18 @@ export function workerCommand(cli: Cli, program: Command): Command {
 }
 
 function deployCommand(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/deploy-action.ts"));
-  const command = add<DeployFlags>(
-    {
-      usage: "deploy <name> <directory|archive|url> [KEY=VALUE...] [-- <command> [arguments...]]",
-      summary: "Ship code to the agents and run it, rolling back if it fails",
-      details:
-        "Creates the worker, or changes it as `portal worker set` does. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 64 MiB. Agents download a URL themselves.",
-      examples: [
-        "portal worker deploy web ./app --count 3 --port 8080 --check /health -- node server.js",
-        "portal worker deploy web ./app --exclude .env --exclude '*.log'",
-        "portal worker deploy web https://example.com/web.tar.gz --sha256 CHECKSUM",
-      ],
-    },
-    ({ deploy }) => deploy,
-  )
+  const command = clientCommand(cli, group, {
+    usage: "deploy <name> <directory|archive|url> [KEY=VALUE...] [-- <command> [arguments...]]",
+    summary: "Ship code to the agents and run it, rolling back if it fails",
+    details:
+      "Creates the worker, or changes it as `portal worker set` does. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 64 MiB. Agents download a URL themselves.",
+    examples: [
+      "portal worker deploy web ./app --count 3 --port 8080 --check /health -- node server.js",
+      "portal worker deploy web ./app --exclude .env --exclude '*.log'",
+      "portal worker deploy web https://example.com/web.tar.gz --sha256 CHECKSUM",
+    ],
+    load: async () => (await import("../../worker/deploy-action.ts")).deploy,
+  })
     .option("--sha256 <checksum>", "checksum of the archive; required for a URL")
     .option(
       "--exclude <pattern>",
@@ -83,58 +63,51 @@ function deployCommand(cli: Cli, group: Command): void {
   }
 }
 
-function addCreateCommands(add: Add): void {
-  const create = add<SpecFlags & WaitFlags>(
-    {
-      usage: "create <name> -- <command> [arguments...]",
-      summary: "Create a worker that keeps a command running",
-      details:
-        "Creating an identical worker again has no effect. For settings that have no flag, write a file and use `portal worker apply`.",
-      examples: [
-        "portal worker create demo --count 3 -- node server.js",
-        "portal worker create web -n 2 --ready-http http://127.0.0.1:8080/ -- node web.js",
-        'portal worker create report --schedule "0 6 * * *" -- ./report.sh',
-        "portal worker create resize --module --threads 4 -- ./resize.js",
-      ],
-    },
-    ({ create: action }) => action,
-  );
+function addCreateCommands(cli: Cli, group: Command): void {
+  const create = clientCommand(cli, group, {
+    usage: "create <name> -- <command> [arguments...]",
+    summary: "Create a worker that keeps a command running",
+    details:
+      "Creating an identical worker again has no effect. For settings that have no flag, write a file and use `portal worker apply`.",
+    examples: [
+      "portal worker create demo --count 3 -- node server.js",
+      "portal worker create web -n 2 --ready-http http://127.0.0.1:8080/ -- node web.js",
+      'portal worker create report --schedule "0 6 * * *" -- ./report.sh',
+      "portal worker create resize --module --threads 4 -- ./resize.js",
+    ],
+    load: async () => (await import("../../worker/worker-actions.ts")).create,
+  });
   withWait(addSpecFlags(create));
   withWait(
-    add<ApplyFlags>(
-      {
-        usage: "apply <file>",
-        summary: "Create or update workers from a JSON or YAML file (- for standard input)",
-        details:
-          "The file holds one worker, a list of workers or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current count. Files from other supervisors are handled as by `portal worker import --replace`.",
-        examples: [
-          "portal worker apply web.yaml",
-          "portal worker apply web.yaml --dry-run",
-          "portal worker show web -w json | jq .spec > web.json",
-        ],
-        aliases: ["run-spec"],
-      },
-      ({ apply }) => apply,
-    ).option("--dry-run", "show what would change, with secrets hidden, and change nothing"),
+    clientCommand(cli, group, {
+      usage: "apply <file>",
+      summary: "Create or update workers from a JSON or YAML file (- for standard input)",
+      details:
+        "The file holds one worker, a list of workers or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current count. Files from other supervisors are handled as by `portal worker import --replace`.",
+      examples: [
+        "portal worker apply web.yaml",
+        "portal worker apply web.yaml --dry-run",
+        "portal worker show web -w json | jq .spec > web.json",
+      ],
+      aliases: ["run-spec"],
+      load: async () => (await import("../../worker/worker-actions.ts")).apply,
+    }).option("--dry-run", "show what would change, with secrets hidden, and change nothing"),
   );
 }
 
 function importCommand(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/import-action.ts"));
-  const command = add<ImportFlags>(
-    {
-      usage: "import <file>...",
-      summary: "Create workers from pm2, supervisord, systemd or Compose files, or a Procfile",
-      details:
-        "Prints the workers that it created and every setting that it could not convert. A pm2 file written in JavaScript is executed, even with --dry-run.",
-      examples: [
-        "portal worker import ecosystem.config.js --profile production",
-        "portal worker import Procfile --prefix shop-",
-        "portal worker import /etc/supervisor/supervisord.conf --dry-run > workers.yaml",
-      ],
-    },
-    ({ importFiles }) => importFiles,
-  );
+  const command = clientCommand(cli, group, {
+    usage: "import <file>...",
+    summary: "Create workers from pm2, supervisord, systemd or Compose files, or a Procfile",
+    details:
+      "Prints the workers that it created and every setting that it could not convert. A pm2 file written in JavaScript is executed, even with --dry-run.",
+    examples: [
+      "portal worker import ecosystem.config.js --profile production",
+      "portal worker import Procfile --prefix shop-",
+      "portal worker import /etc/supervisor/supervisord.conf --dry-run > workers.yaml",
+    ],
+    load: async () => (await import("../../worker/import-action.ts")).importFiles,
+  });
   const formats = ["pm2", "procfile", "supervisord", "systemd", "compose"];
   withWait(
     command
@@ -152,22 +125,19 @@ function importCommand(cli: Cli, group: Command): void {
 }
 
 function setCommand(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/set-action.ts"));
-  const command = add<SetFlags>(
-    {
-      usage: "set <name> [KEY=VALUE...] [-- <command> [arguments...]]",
-      summary: "Change a worker's environment, command, count or limits",
-      details:
-        "Other settings stay unchanged. KEY is an environment variable unless it names a field of the worker's specification, such as count or stop.timeoutMs.",
-      examples: [
-        "portal worker set demo LOG_LEVEL=debug --unset OLD",
-        "portal worker set demo --count 4 --memory-max 512MiB",
-        "portal worker set demo restart.maxDelayMs=10s",
-        "portal worker set demo -- node server.js --fast",
-      ],
-    },
-    ({ set }) => set,
-  ).option("--unset <keys>", unsetHelp, names);
+  const command = clientCommand(cli, group, {
+    usage: "set <name> [KEY=VALUE...] [-- <command> [arguments...]]",
+    summary: "Change a worker's environment, command, count or limits",
+    details:
+      "Other settings stay unchanged. KEY is an environment variable unless it names a field of the worker's specification, such as count or stop.timeoutMs.",
+    examples: [
+      "portal worker set demo LOG_LEVEL=debug --unset OLD",
+      "portal worker set demo --count 4 --memory-max 512MiB",
+      "portal worker set demo restart.maxDelayMs=10s",
+      "portal worker set demo -- node server.js --fast",
+    ],
+    load: async () => (await import("../../worker/set-action.ts")).set,
+  }).option("--unset <keys>", unsetHelp, names);
   // An omitted flag keeps the current value, so the help must not show the defaults of `create`.
   for (const option of addSpecFlags(command).options) {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
@@ -176,34 +146,28 @@ function setCommand(cli: Cli, group: Command): void {
 }
 
 function signalCommand(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/signal-action.ts"));
-  add(
-    {
-      usage: "signal <name>[/<instance>] <signal>",
-      summary: "Send a signal to a worker or to one of its instances",
-      details:
-        "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
-      examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
-    },
-    ({ signal }) => signal,
-  );
+  clientCommand(cli, group, {
+    usage: "signal <name>[/<instance>] <signal>",
+    summary: "Send a signal to a worker or to one of its instances",
+    details:
+      "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
+    examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
+    load: async () => (await import("../../worker/signal-action.ts")).signal,
+  });
 }
 
 function execCommand(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/exec-action.ts"));
-  add<ExecFlags>(
-    {
-      usage: "exec <name>[/<instance>] [-- <command> [arguments...]]",
-      summary: "Run a one-off command with a worker's environment, secrets, directory and user",
-      details:
-        "Runs on this machine unless you pass --remote. Without a command, starts a shell. Exits with the command's exit code.",
-      examples: [
-        "portal worker exec demo -- npm run migrate",
-        "portal worker exec demo --remote -- node --version",
-      ],
-    },
-    ({ exec }) => exec,
-  )
+  clientCommand(cli, group, {
+    usage: "exec <name>[/<instance>] [-- <command> [arguments...]]",
+    summary: "Run a one-off command with a worker's environment, secrets, directory and user",
+    details:
+      "Runs on this machine unless you pass --remote. Without a command, starts a shell. Exits with the command's exit code.",
+    examples: [
+      "portal worker exec demo -- npm run migrate",
+      "portal worker exec demo --remote -- node --version",
+    ],
+    load: async () => (await import("../../worker/exec-action.ts")).exec,
+  })
     .option("--shell", "run the command as a shell command line")
     .option(
       "--remote",
@@ -216,80 +180,64 @@ function execCommand(cli: Cli, group: Command): void {
     );
 }
 
-function addReadCommands(add: Add): void {
-  add(
-    {
-      usage: "list",
-      summary: "List all workers",
-      examples: ["portal worker list", "portal worker list -w json"],
-      aliases: ["ls"],
-    },
-    ({ list }) => list,
-  );
-  add(
-    {
-      usage: "show <name>",
-      summary: "Show a worker, its instances and any problems",
-      examples: ["portal worker show demo"],
-    },
-    ({ show }) => show,
-  );
-  add(
-    {
-      usage: "why <name>",
-      summary: "Explain why a worker is not in its desired state",
-      examples: ["portal worker why demo"],
-    },
-    ({ why }) => why,
-  );
-  add(
-    {
-      usage: "history <name>",
-      summary: "Show a worker's earlier generations",
-      examples: ["portal worker history demo"],
-    },
-    ({ history }) => history,
-  );
-  add(
-    {
-      usage: "jobs",
-      summary: "List the runs of jobs and schedules",
-      examples: ["portal worker jobs"],
-    },
-    ({ jobs }) => jobs,
-  );
-  add(
-    {
-      usage: "schema <kind>",
-      summary: "Print the JSON schema of a kind of scheduler record",
-      examples: ["portal worker schema workers", "portal worker schema claims"],
-    },
-    ({ schema }) => schema,
-  );
+function addReadCommands(cli: Cli, group: Command): void {
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List all workers",
+    examples: ["portal worker list", "portal worker list -w json"],
+    aliases: ["ls"],
+    load: async () => (await import("../../worker/worker-actions.ts")).list,
+  });
+  clientCommand(cli, group, {
+    usage: "show <name>",
+    summary: "Show a worker, its instances and any problems",
+    examples: ["portal worker show demo"],
+    load: async () => (await import("../../worker/worker-actions.ts")).show,
+  });
+  clientCommand(cli, group, {
+    usage: "why <name>",
+    summary: "Explain why a worker is not in its desired state",
+    examples: ["portal worker why demo"],
+    load: async () => (await import("../../worker/worker-actions.ts")).why,
+  });
+  clientCommand(cli, group, {
+    usage: "history <name>",
+    summary: "Show a worker's earlier generations",
+    examples: ["portal worker history demo"],
+    load: async () => (await import("../../worker/worker-actions.ts")).history,
+  });
+  clientCommand(cli, group, {
+    usage: "jobs",
+    summary: "List the runs of jobs and schedules",
+    examples: ["portal worker jobs"],
+    load: async () => (await import("../../worker/worker-actions.ts")).jobs,
+  });
+  clientCommand(cli, group, {
+    usage: "schema <kind>",
+    summary: "Print the JSON schema of a kind of scheduler record",
+    examples: ["portal worker schema workers", "portal worker schema claims"],
+    load: async () => (await import("../../worker/worker-actions.ts")).schema,
+  });
 }
 
-function addObserveCommands(
-  add: AddAction<typeof import("../../worker/observe-actions.ts")>,
-): void {
-  add<LogFlags>(
-    {
-      usage: "logs <name>[/<instance>]",
-      summary: "Show the output of a worker's instances, merged in time order",
-      examples: [
-        "portal worker logs demo --follow",
-        "portal worker logs demo/0 --lines 1000",
-        "portal worker logs demo --since 10m --timestamps",
-        "portal worker logs demo --search timeout",
-        "portal worker logs demo --all > demo.log",
-      ],
-    },
-    ({ logs }) => logs,
-  )
+function addObserveCommands(cli: Cli, group: Command): void {
+  clientCommand(cli, group, {
+    usage: "logs <name>[/<instance>]",
+    summary: "Show the output of a worker's instances, merged in time order",
+    examples: [
+      "portal worker logs demo --follow",
+      "portal worker logs demo/0 --lines 1000",
+      "portal worker logs demo --since 10m --timestamps",
+      "portal worker logs demo --search timeout",
+      "portal worker logs demo --all > demo.log",
+    ],
+    load: async () => (await import("../../worker/observe-actions.ts")).logs,
+  })
     .option("-f, --follow", "keep printing new lines")
-    .addOption(
-      new Option("--lines <number>", "number of recent lines to show (default: 100)").argParser(
-        wholeNumber("lines"),
-      ),
+    .option(
+      "--lines <number>",
+      "number of recent lines to show (default: 100)",
+      wholeNumber("lines"),
     )
     .option("--all", "show all retained lines")
     .option("--since <time>", "show all lines since an age (10m, 2d) or a time (2026-01-31T08:00)")
@@ -299,111 +247,91 @@ function addObserveCommands(
     .option("--stderr", "only standard error (requires a worker with --stderr-apart)")
     .option("--agent <name>", "only output from this agent")
     .option("--list", "list the available logs, including those of past instances");
-  add<UsageFlags>(
-    {
-      usage: "usage <name>",
-      summary: "Show a worker's CPU and memory usage over the last hour",
-      examples: ["portal worker usage demo", "portal worker usage demo --day -w json"],
-    },
-    ({ workerUsage }) => workerUsage,
-  ).option("--day", "show the last day instead");
+  clientCommand(cli, group, {
+    usage: "usage <name>",
+    summary: "Show a worker's CPU and memory usage over the last hour",
+    examples: ["portal worker usage demo", "portal worker usage demo --day -w json"],
+    load: async () => (await import("../../worker/observe-actions.ts")).workerUsage,
+  }).option("--day", "show the last day instead");
 }
 
-function addLifecycleCommands(add: Add): void {
+function addLifecycleCommands(cli: Cli, group: Command): void {
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "scale <name> <count>",
-        summary: "Change the number of instances",
-        examples: ["portal worker scale demo 5"],
-      },
-      ({ scale }) => scale,
-    ),
+    clientCommand(cli, group, {
+      usage: "scale <name> <count>",
+      summary: "Change the number of instances",
+      examples: ["portal worker scale demo 5"],
+      load: async () => (await import("../../worker/worker-actions.ts")).scale,
+    }),
   );
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "restart <name>[/<instance>]",
-        summary: "Restart all instances one at a time, or a single instance",
-        examples: ["portal worker restart demo", "portal worker restart demo/2"],
-      },
-      ({ restart }) => restart,
-    ),
+    clientCommand(cli, group, {
+      usage: "restart <name>[/<instance>]",
+      summary: "Restart all instances one at a time, or a single instance",
+      examples: ["portal worker restart demo", "portal worker restart demo/2"],
+      load: async () => (await import("../../worker/worker-actions.ts")).restart,
+    }),
   );
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "stop <name>...",
-        summary: "Stop all instances but keep the worker",
-        details: "Workers that are stopped together stop before the workers that they depend on.",
-        examples: ["portal worker stop demo", "portal worker stop web database"],
-      },
-      ({ stop }) => stop,
-    ),
+    clientCommand(cli, group, {
+      usage: "stop <name>...",
+      summary: "Stop all instances but keep the worker",
+      details: "Workers that are stopped together stop before the workers that they depend on.",
+      examples: ["portal worker stop demo", "portal worker stop web database"],
+      load: async () => (await import("../../worker/worker-actions.ts")).stop,
+    }),
   );
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "start <name>...",
-        summary: "Start a stopped worker",
-        examples: ["portal worker start demo"],
-      },
-      ({ start }) => start,
-    ),
+    clientCommand(cli, group, {
+      usage: "start <name>...",
+      summary: "Start a stopped worker",
+      examples: ["portal worker start demo"],
+      load: async () => (await import("../../worker/worker-actions.ts")).start,
+    }),
   );
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "roll-back <name> [generation]",
-        summary: "Roll a worker back to an earlier generation",
-        examples: ["portal worker roll-back demo", "portal worker roll-back demo 3"],
-        aliases: ["rollback"],
-      },
-      ({ rollBack }) => rollBack,
-    ),
+    clientCommand(cli, group, {
+      usage: "roll-back <name> [generation]",
+      summary: "Roll a worker back to an earlier generation",
+      examples: ["portal worker roll-back demo", "portal worker roll-back demo 3"],
+      aliases: ["rollback"],
+      load: async () => (await import("../../worker/worker-actions.ts")).rollBack,
+    }),
   );
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "delete <name>...",
-        summary: "Stop all instances and delete the worker",
-        examples: ["portal worker delete demo"],
-        aliases: ["rm"],
-      },
-      ({ remove }) => remove,
-    ),
+    clientCommand(cli, group, {
+      usage: "delete <name>...",
+      summary: "Stop all instances and delete the worker",
+      examples: ["portal worker delete demo"],
+      aliases: ["rm"],
+      load: async () => (await import("../../worker/worker-actions.ts")).remove,
+    }),
   );
 }
 
 function addOperationCommands(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/operation-actions.ts"));
   withWait(
-    add<WaitFlags>(
-      {
-        usage: "run <name>",
-        summary: "Start a run of a scheduled worker now",
-        details: "The run follows schedule.overlap, and does not shift the regular runs.",
-        examples: ["portal worker run report --wait"],
-      },
-      ({ runNow }) => runNow,
-    ),
+    clientCommand(cli, group, {
+      usage: "run <name>",
+      summary: "Start a run of a scheduled worker now",
+      details: "The run follows schedule.overlap, and does not shift the regular runs.",
+      examples: ["portal worker run report --wait"],
+      load: async () => (await import("../../worker/operation-actions.ts")).runNow,
+    }),
   );
 }
 
 function webhookCommand(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("../../worker/webhook-action.ts"));
-  add<WebhookFlags>(
-    {
-      usage: "webhook [url]",
-      summary: "Send failures, rollbacks and missed runs of all workers to a URL",
-      details: "Without a URL, shows the present webhook and the state of its deliveries.",
-      examples: [
-        "portal worker webhook https://hooks.example.com/portal --test",
-        "portal worker webhook",
-      ],
-    },
-    ({ webhook }) => webhook,
-  )
+  clientCommand(cli, group, {
+    usage: "webhook [url]",
+    summary: "Send failures, rollbacks and missed runs of all workers to a URL",
+    details: "Without a URL, shows the present webhook and the state of its deliveries.",
+    examples: [
+      "portal worker webhook https://hooks.example.com/portal --test",
+      "portal worker webhook",
+    ],
+    load: async () => (await import("../../worker/webhook-action.ts")).webhook,
+  })
     .option("--test", "queue a test alert")
     .option("--off", "remove the webhook and discard its queued alerts");
 }
@@ -425,6 +353,6 @@ export function withWait(command: Command): Command {
 function wholeNumber(flag: string) {
   return (text: string): number => {
     if (/^\d{1,9}$/.test(text)) return Number(text);
-    throw badArguments(`--${flag}: "${text}" is not a whole number`);
+    throw new UsageError(`--${flag}: "${text}" is not a whole number`);
   };
 }

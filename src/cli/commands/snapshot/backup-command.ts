@@ -2,7 +2,6 @@
 
 import type { Command } from "commander";
 import type { StorageFlags } from "../../../operations/backup/storages.ts";
-import type { BackupFlags } from "../../backup/backup-run.ts";
 import { type Cli, clientCommand } from "../command-run.ts";
 
 const tempDirFlag = [
@@ -11,29 +10,24 @@ const tempDirFlag = [
 ] as const;
 
 export function backupCommand(cli: Cli, program: Command): Command {
-  const group = clientCommand<BackupFlags>(
-    cli,
-    program,
-    {
-      usage: "backup <dir|s3-url|file>",
-      summary: "Take a full or incremental backup",
-      details: [
-        "Given a directory, takes a full backup if there is none yet, and otherwise an increment with the changes since the last backup. Run it from a timer or with --every. With --since, takes an increment that follows the given backup or revision.",
-        "`portal restore` creates a data directory from the backups, at any revision that they cover. A full backup is an ordinary etcd snapshot, and both kinds of backup work with Portal and etcd servers. Increments hold keys, values and leases. Only full backups hold users and roles.",
-        "s3://bucket/prefix works wherever a directory does. Credentials, the region and the server come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION, AWS_ENDPOINT_URL and the other usual variables and files.",
-      ].join("\n\n"),
-      examples: [
-        "portal backup ./backups",
-        "portal backup ./backups --every 1m",
-        "portal backup s3://bucket/prefix --every 1m --keep 7",
-        "portal backup full monday.db",
-        "portal backup --since monday.db tuesday.inc",
-        "portal backup verify ./backups",
-      ],
-    },
-    async (run, args, flags) =>
-      (await import("../../backup/backup-run.ts")).backUp(run, args, flags),
-  )
+  const group = clientCommand(cli, program, {
+    usage: "backup <dir|s3-url|file>",
+    summary: "Take a full or incremental backup",
+    details: [
+      "Given a directory, takes a full backup if there is none yet, and otherwise an increment with the changes since the last backup. Run it from a timer or with --every. With --since, takes an increment that follows the given backup or revision.",
+      "`portal restore` creates a data directory from the backups, at any revision that they cover. A full backup is an ordinary etcd snapshot, and both kinds of backup work with Portal and etcd servers. Increments hold keys, values and leases. Only full backups hold users and roles.",
+      "s3://bucket/prefix works wherever a directory does. Credentials, the region and the server come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION, AWS_ENDPOINT_URL and the other usual variables and files.",
+    ].join("\n\n"),
+    examples: [
+      "portal backup ./backups",
+      "portal backup ./backups --every 1m",
+      "portal backup s3://bucket/prefix --every 1m --keep 7",
+      "portal backup full monday.db",
+      "portal backup --since monday.db tuesday.inc",
+      "portal backup verify ./backups",
+    ],
+    load: async () => (await import("../../backup/backup-run.ts")).backUp,
+  })
     .option(
       "--since <backup|revision>",
       "take an increment that follows this backup file or revision",
@@ -59,37 +53,29 @@ export function backupCommand(cli: Cli, program: Command): Command {
       "with --every, serve Prometheus metrics at this address",
     )
     .option(...tempDirFlag);
-  clientCommand<StorageFlags>(
-    cli,
-    group,
-    {
-      usage: "full <file|dir|s3-url>",
-      summary: "Take a full backup",
-      details:
-        "Equivalent to `portal snapshot save`. In a directory, the file is named after its revision.",
-      examples: ["portal backup full monday.db", "portal backup full ./backups"],
-    },
-    async (run, args, flags) =>
+  clientCommand<StorageFlags>(cli, group, {
+    usage: "full <file|dir|s3-url>",
+    summary: "Take a full backup",
+    details:
+      "Equivalent to `portal snapshot save`. In a directory, the file is named after its revision.",
+    examples: ["portal backup full monday.db", "portal backup full ./backups"],
+    action: async (run, args, flags) =>
       (await import("../../backup/backup-run.ts")).backUpFull(run, args, {
         ...group.opts(),
         ...flags,
       }),
-  ).option(...tempDirFlag);
-  clientCommand<StorageFlags>(
-    cli,
-    group,
-    {
-      usage: "verify <dir|s3-url|file...>",
-      summary: "Check backups, and show which revisions they can restore",
-      details:
-        "Reads every file completely, and checks its hash, its pages or block checksums, and that the increments form a chain without gaps.",
-      examples: ["portal backup verify ./backups", "portal backup verify monday.db tuesday.inc"],
-    },
-    async (run, args, flags) =>
+  }).option(...tempDirFlag);
+  clientCommand<StorageFlags>(cli, group, {
+    usage: "verify <dir|s3-url|file...>",
+    summary: "Check backups, and show which revisions they can restore",
+    details:
+      "Reads every file completely, and checks its hash, its pages or block checksums, and that the increments form a chain without gaps.",
+    examples: ["portal backup verify ./backups", "portal backup verify monday.db tuesday.inc"],
+    action: async (run, args, flags) =>
       (await import("../../backup/verify-backups.ts")).verifyBackups(run, args, {
         ...group.opts(),
         ...flags,
       }),
-  ).option(...tempDirFlag);
+  }).option(...tempDirFlag);
   return group;
 }

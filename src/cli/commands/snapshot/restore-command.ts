@@ -2,33 +2,27 @@
 // revision that they cover.
 
 import type { Command } from "commander";
-import type { ChainRestoreFlags } from "../../backup/restore-run.ts";
 import { type Cli, clientCommand } from "../command-run.ts";
 import { addRestoreFlags } from "./snapshot-command.ts";
 
 export function restoreCommand(cli: Cli, program: Command): Command {
-  const command = clientCommand<ChainRestoreFlags>(
-    cli,
-    program,
-    {
-      usage: "restore <dir|s3-url|file...>",
-      summary: "Create a data directory from backups, at any revision",
-      details: [
-        "Finds and verifies the full backup and the increments that lead to the requested revision. Then creates the data",
-        "directory for a member of a new cluster or, with --snapshot, a snapshot that etcdutl can also restore.",
-        "A time in --to selects the last backup taken at or before it, because individual changes have no timestamps.",
-      ].join(" "),
-      examples: [
-        "portal restore ./backups --data-dir ./restored",
-        "portal restore s3://bucket/prefix --data-dir ./restored",
-        "portal restore ./backups --to 4711 --data-dir ./restored",
-        "portal restore ./backups --to 2026-11-21T10:30:00Z --data-dir ./restored",
-        "portal restore monday.db tuesday.inc --snapshot tuesday.db",
-      ],
-    },
-    async (run, args, flags) =>
-      (await import("../../backup/restore-run.ts")).restoreBackups(run, args, flags),
-  )
+  const command = clientCommand(cli, program, {
+    usage: "restore <dir|s3-url|file...>",
+    summary: "Create a data directory from backups, at any revision",
+    details: [
+      "Finds and verifies the full backup and the increments that lead to the requested revision. Then creates the data",
+      "directory for a member of a new cluster or, with --snapshot, a snapshot that etcdutl can also restore.",
+      "A time in --to selects the last backup taken at or before it, because individual changes have no timestamps.",
+    ].join(" "),
+    examples: [
+      "portal restore ./backups --data-dir ./restored",
+      "portal restore s3://bucket/prefix --data-dir ./restored",
+      "portal restore ./backups --to 4711 --data-dir ./restored",
+      "portal restore ./backups --to 2026-11-21T10:30:00Z --data-dir ./restored",
+      "portal restore monday.db tuesday.inc --snapshot tuesday.db",
+    ],
+    load: async () => (await import("../../backup/restore-run.ts")).restoreBackups,
+  })
     .option(
       "--to <revision|time>",
       "revision or time to restore (default: the end of the latest backup)",

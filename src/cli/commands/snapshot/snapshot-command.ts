@@ -1,11 +1,8 @@
 // Defines `portal snapshot save`, `status`, `verify` and `restore`.
 
 import { type Command, Option } from "commander";
-import type { DirectoryFlags } from "../../backup/directory-source.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
-import type { SnapshotRestoreFlags } from "./snapshot-restore.ts";
-import type { SaveCommandFlags } from "./snapshot-save.ts";
 
 export function snapshotCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -13,55 +10,42 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     summary: "Save, check and restore etcd-compatible snapshots",
     examples: ["portal snapshot save backup.db", "portal snapshot status backup.db -w table"],
   });
-  const save = clientCommand<SaveCommandFlags>(
-    cli,
-    group,
-    {
-      usage: "save <file>",
-      summary: "Save a snapshot of one member to a file",
-      details:
-        "The snapshot is written to <file>.part, and renamed once it is complete, synced to disk and verified against its SHA-256.",
-      examples: [
-        "portal snapshot save backup.db",
-        "portal snapshot save backup.db --endpoints=10.0.0.1:2379",
-        "portal snapshot save backup.portal --archive",
-        "portal snapshot save backup.db --data-dir ./stopped.etcd",
-      ],
-    },
-    async (run, args, flags) => (await import("./snapshot-save.ts")).saveSnapshot(run, args, flags),
-  )
+  const save = clientCommand(cli, group, {
+    usage: "save <file>",
+    summary: "Save a snapshot of one member to a file",
+    details:
+      "The snapshot is written to <file>.part, and renamed once it is complete, synced to disk and verified against its SHA-256.",
+    examples: [
+      "portal snapshot save backup.db",
+      "portal snapshot save backup.db --endpoints=10.0.0.1:2379",
+      "portal snapshot save backup.portal --archive",
+      "portal snapshot save backup.db --data-dir ./stopped.etcd",
+    ],
+    load: async () => (await import("./snapshot-save.ts")).saveSnapshot,
+  })
     .option(
       "--archive",
       "save the database's native files, which is much faster for a large store but unreadable by etcd",
     )
     .option("--data-dir <dir>", "read a stopped member's data directory instead of a server");
-  const status = clientCommand<DirectoryFlags>(
-    cli,
-    group,
-    {
-      usage: "status <file|data-dir>",
-      summary: "Show the hash, revision and size of a snapshot or a stopped member's data",
-      details:
-        "The hash covers all records and matches the one that etcdutl prints. For an archive, it is the start of the file's SHA-256.",
-      examples: ["portal snapshot status backup.db -w table"],
-    },
-    async (run, args, flags) => (await import("./snapshot-status.ts")).showStatus(run, args, flags),
-  );
-  const verify = clientCommand<DirectoryFlags>(
-    cli,
-    group,
-    {
-      usage: "verify <file|data-dir>",
-      summary: "Verify a snapshot's hash and every page and row",
-      details: [
-        "In addition to the checks of `status`, verifies that revisions ascend, that each key's versions are consecutive, and that",
-        "leases, users and roles can be decoded. If the file is damaged, prints the location and exits with status 1.",
-      ].join(" "),
-      examples: ["portal snapshot verify backup.db", "portal snapshot verify ./stopped.etcd"],
-    },
-    async (run, args, flags) =>
-      (await import("./snapshot-verify.ts")).verifySnapshot(run, args, flags),
-  );
+  const status = clientCommand(cli, group, {
+    usage: "status <file|data-dir>",
+    summary: "Show the hash, revision and size of a snapshot or a stopped member's data",
+    details:
+      "The hash covers all records and matches the one that etcdutl prints. For an archive, it is the start of the file's SHA-256.",
+    examples: ["portal snapshot status backup.db -w table"],
+    load: async () => (await import("./snapshot-status.ts")).showStatus,
+  });
+  const verify = clientCommand(cli, group, {
+    usage: "verify <file|data-dir>",
+    summary: "Verify a snapshot's hash and every page and row",
+    details: [
+      "In addition to the checks of `status`, verifies that revisions ascend, that each key's versions are consecutive, and that",
+      "leases, users and roles can be decoded. If the file is damaged, prints the location and exits with status 1.",
+    ].join(" "),
+    examples: ["portal snapshot verify backup.db", "portal snapshot verify ./stopped.etcd"],
+    load: async () => (await import("./snapshot-verify.ts")).verifySnapshot,
+  });
   for (const command of [save, status, verify]) addSourceLogFlags(command, "--wal-dir");
   addSourceLogFlags(addRestore(cli, group), "--from-wal-dir");
   return group;
@@ -75,28 +59,23 @@ function addSourceLogFlags(command: Command, walDirFlag: string): void {
 }
 
 function addRestore(cli: Cli, group: Command): Command {
-  const command = clientCommand<SnapshotRestoreFlags>(
-    cli,
-    group,
-    {
-      usage: "restore <file|data-dir>",
-      summary: "Create a data directory from a snapshot or a stopped member's data",
-      details: [
-        "The restored member belongs to a new cluster, whose members are listed in --initial-cluster. Restore each of them from",
-        "the same snapshot, then start it with the --name and --data-dir that you used for the restore.",
-      ].join(" "),
-      examples: [
-        "portal snapshot restore backup.db --data-dir ./restored",
-        "portal snapshot restore backup.db --name m1 --data-dir ./m1 \\\n" +
-          "      --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380 \\\n" +
-          "      --initial-advertise-peer-urls http://10.0.0.1:2380",
-        "portal snapshot restore backup.db --bump-revision 1000000 --mark-compacted",
-        "portal snapshot restore ./stopped.etcd --data-dir ./restored",
-      ],
-    },
-    async (run, args, flags) =>
-      (await import("./snapshot-restore.ts")).restoreSnapshot(run, args, flags),
-  ).option(
+  const command = clientCommand(cli, group, {
+    usage: "restore <file|data-dir>",
+    summary: "Create a data directory from a snapshot or a stopped member's data",
+    details: [
+      "The restored member belongs to a new cluster, whose members are listed in --initial-cluster. Restore each of them from",
+      "the same snapshot, then start it with the --name and --data-dir that you used for the restore.",
+    ].join(" "),
+    examples: [
+      "portal snapshot restore backup.db --data-dir ./restored",
+      "portal snapshot restore backup.db --name m1 --data-dir ./m1 \\\n" +
+        "      --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380 \\\n" +
+        "      --initial-advertise-peer-urls http://10.0.0.1:2380",
+      "portal snapshot restore backup.db --bump-revision 1000000 --mark-compacted",
+      "portal snapshot restore ./stopped.etcd --data-dir ./restored",
+    ],
+    load: async () => (await import("./snapshot-restore.ts")).restoreSnapshot,
+  }).option(
     "--skip-hash-check",
     "accept a file without a SHA-256, such as one copied from etcd's data directory",
   );
@@ -122,13 +101,11 @@ export function addRestoreFlags(command: Command): Command {
         "peer URLs at which the other members reach this member",
         "http://localhost:2380",
       )
-      .addOption(
-        new Option(
-          "--bump-revision <number>",
-          "increase the revision by this amount, so that clients never see it decrease",
-        )
-          .argParser(integerOption("bump-revision"))
-          .default(0),
+      .option(
+        "--bump-revision <number>",
+        "increase the revision by this amount, so that clients never see it decrease",
+        integerOption("bump-revision"),
+        0,
       )
       .option("--mark-compacted", "mark all history as compacted (required with --bump-revision)")
       // This flag is accepted for etcdutl compatibility and ignored, because Portal does not

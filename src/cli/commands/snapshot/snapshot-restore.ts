@@ -3,6 +3,7 @@
 
 import { symlink } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import { StatusError } from "../../../base/status.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { systemHostNames } from "../../../io/dns/host-names.ts";
@@ -19,9 +20,9 @@ import { DatabaseDamagedError } from "../../../store/storage/errors.ts";
 import { LsmDatabaseFiles } from "../../../store/storage/lsm/lsm-database-files.ts";
 import { parseMemberUrls } from "../../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../../backup/directory-source.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import type { CommandRun } from "../command-run.ts";
+import { singleArgument } from "../command-run.ts";
 
 export interface RestoreFlags {
   readonly dataDir?: string;
@@ -45,10 +46,7 @@ export async function restoreSnapshot(
   args: readonly string[],
   flags: SnapshotRestoreFlags,
 ): Promise<void> {
-  const [path] = args;
-  if (path === undefined || args.length > 1) {
-    throw badArguments("snapshot restore requires exactly one argument");
-  }
+  const path = singleArgument(args, "snapshot restore requires exactly one argument");
   const options = restoreOptions(flags);
   const member = await stoppedMemberAt(path, { walDir: flags.fromWalDir, skipWal: flags.skipWal });
   const source: RestoreSource = member
@@ -61,7 +59,7 @@ export async function restoreSnapshot(
 }
 
 /**
- * Creates the data directory. On failure, it leaves nothing behind and rejects with a CommandError.
+ * Creates the data directory. On failure, it leaves nothing behind and rejects with an OperationError.
  */
 export function restoreFile(
   run: CommandRun,
@@ -74,16 +72,16 @@ export function restoreFile(
 /** Validates the flags and converts them to restore options. */
 export function restoreOptions(flags: RestoreFlags): RestoreOptions {
   const { name, bumpRevision } = flags;
-  if (bumpRevision < 0) throw badArguments("--bump-revision cannot be negative");
+  if (bumpRevision < 0) throw new UsageError("--bump-revision cannot be negative");
   if (bumpRevision > 0 !== (flags.markCompacted ?? false)) {
-    throw badArguments(
+    throw new UsageError(
       "--mark-compacted required if --bump-revision > 0",
       "pass both flags or neither, so that clients cannot read a history with a gap",
     );
   }
   const peerUrls = parseMemberUrls(flags.initialAdvertisePeerUrls.split(","));
   if (typeof peerUrls === "string") {
-    throw badArguments(`--initial-advertise-peer-urls: ${peerUrls}`);
+    throw new UsageError(`--initial-advertise-peer-urls: ${peerUrls}`);
   }
   const { initialCluster, walDir } = flags;
   return {
@@ -102,7 +100,7 @@ function membersOf(text: string): RestoreOptions["initialCluster"] {
   try {
     return parseInitialCluster(text);
   } catch (error) {
-    if (error instanceof ConfigError) throw badArguments(error.message, error.hint);
+    if (error instanceof ConfigError) throw new UsageError(error.message, error.hint);
     throw error;
   }
 }
@@ -123,15 +121,11 @@ async function restore(options: RestoreOptions, source: RestoreSource) {
     return restored;
   } catch (error) {
     if (error instanceof DatabaseDamagedError) {
-      throw new CommandError(
-        ExitCode.error,
-        error.finding,
-        "use another copy of the file, or another backup",
-      );
+      throw new OperationError(error.finding, "use another copy of the file, or another backup");
     }
-    if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
+    if (error instanceof StatusError) throw new OperationError(error.message);
     const isSystemError = error instanceof Error && "code" in error;
-    if (isSystemError) throw new CommandError(ExitCode.error, `cannot restore: ${error.message}`);
+    if (isSystemError) throw new OperationError(`cannot restore: ${error.message}`);
     throw error;
   }
 }

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { dirname } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
-import { OperationError } from "../../../base/operation-error.ts";
+import { InterruptedError, OperationError, UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { SnapshotPart } from "../../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
@@ -15,10 +15,10 @@ import {
   snapshotDirectory,
   stoppedMemberAt,
 } from "../../backup/directory-source.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { ProgressBar, withSpinner } from "../../progress-bar.ts";
 import { humanBytes } from "../../text/human-bytes.ts";
 import type { CommandRun } from "../command-run.ts";
+import { singleArgument } from "../command-run.ts";
 
 const hashBytes = 32;
 /** A database's size is a multiple of this, so the remainder shows whether a hash is appended. */
@@ -37,22 +37,18 @@ export async function saveSnapshot(
   args: readonly string[],
   flags: SaveCommandFlags,
 ): Promise<void> {
-  const [path] = args;
-  if (path === undefined || args.length > 1) {
-    throw badArguments("snapshot save expects one argument <filename>");
-  }
+  const path = singleArgument(args, "snapshot save expects one argument <filename>");
   const { archive = false, dataDir } = flags;
   if (dataDir !== undefined) {
     await withSpinner(run.cli, "saving", saveDirectory(run, dataDir, path, flags));
     return run.cli.print(`Snapshot saved at ${path}\n`);
   }
   if (flags.walDir !== undefined || flags.skipWal) {
-    throw badArguments("--wal-dir and --skip-wal require --data-dir");
+    throw new UsageError("--wal-dir and --skip-wal require --data-dir");
   }
   const { endpoints } = run.globals;
   if (endpoints.length !== 1) {
-    throw new CommandError(
-      ExitCode.interrupted,
+    throw new InterruptedError(
       `snapshot must be requested to one selected node, not multiple [${endpoints.join(" ")}]`,
       "members may be at different revisions; choose one with --endpoints",
     );
@@ -72,7 +68,7 @@ async function saveDirectory(
   flags: SaveCommandFlags,
 ): Promise<void> {
   const member = await stoppedMemberAt(dataDir, flags);
-  if (member === undefined) throw badArguments(`--data-dir: ${dataDir} is not a directory`);
+  if (member === undefined) throw new UsageError(`--data-dir: ${dataDir} is not a directory`);
   const partPath = `${path}.part`;
   await withDiskErrors(path, async () => {
     await systemDisk.remove(partPath);
@@ -173,21 +169,17 @@ export class Download {
   }
 }
 
-function damagedSnapshot(message: string): CommandError {
-  return new CommandError(
-    ExitCode.interrupted,
-    message,
-    "the snapshot was damaged in transit; try again",
-  );
+function damagedSnapshot(message: string): OperationError {
+  return new InterruptedError(message, "the snapshot was damaged in transit; try again");
 }
 
-/** Runs `act`, and converts a disk error into a CommandError that names `path`. */
+/** Runs `act`, and converts a disk error into an OperationError that names `path`. */
 async function withDiskErrors<Result>(path: string, act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
   } catch (error) {
     if (error instanceof OperationError) throw error;
     const reason = errorText(error);
-    throw new CommandError(ExitCode.interrupted, `cannot save to ${path}: ${reason}`);
+    throw new InterruptedError(`cannot save to ${path}: ${reason}`);
   }
 }

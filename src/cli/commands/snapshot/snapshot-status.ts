@@ -3,6 +3,7 @@
 
 import { stat } from "node:fs/promises";
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
+import { OperationError } from "../../../base/operation-error.ts";
 import { StatusError } from "../../../base/status.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { checkArchive } from "../../../operations/backup/check-archive.ts";
@@ -16,10 +17,10 @@ import {
   stoppedMemberAt,
   withDirectorySnapshot,
 } from "../../backup/directory-source.ts";
-import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import type { SnapshotStatus } from "../../output/printer.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import type { CommandRun } from "../command-run.ts";
+import { singleArgument } from "../command-run.ts";
 
 const revisionBytes = 17;
 /** Number of sets that the keys are sharded over, because a Set holds at most 2^24 entries. */
@@ -30,15 +31,12 @@ export async function showStatus(
   args: readonly string[],
   flags: DirectoryFlags,
 ): Promise<void> {
-  const [path] = args;
-  if (path === undefined || args.length > 1) {
-    throw badArguments("snapshot status requires exactly one argument");
-  }
+  const path = singleArgument(args, "snapshot status requires exactly one argument");
   const printer = await run.printer();
   const member = await stoppedMemberAt(path, flags);
   const reading = member ? withDirectorySnapshot(run, member, "etcd", readStatus) : readFile(path);
   const status = await withSpinner(run.cli, "reading", reading).catch((error) => {
-    if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
+    if (error instanceof StatusError) throw new OperationError(error.message);
     throw error;
   });
   await run.cli.print(printer.snapshotStatus(status));
@@ -133,7 +131,7 @@ class HistorySummary {
     const length = end - start;
     if (length !== revisionBytes && length !== revisionBytes + 1) {
       const hex = bytes.toString("hex", start, Math.min(end, start + 40));
-      throw new CommandError(ExitCode.error, `row ${hex} in bucket "key" is not a valid revision`);
+      throw new OperationError(`row ${hex} in bucket "key" is not a valid revision`);
     }
     this.revision = Number(bytes.readBigInt64BE(start));
     return length > revisionBytes;

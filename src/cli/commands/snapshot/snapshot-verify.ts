@@ -1,6 +1,7 @@
 // Implements `portal snapshot verify`, which fully checks a database file or an archive and lists
 // the checks.
 
+import { UsageError } from "../../../base/operation-error.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { checkArchive } from "../../../operations/backup/check-archive.ts";
 import {
@@ -17,11 +18,11 @@ import {
   stoppedMemberAt,
   withDirectorySnapshot,
 } from "../../backup/directory-source.ts";
-import { badArguments } from "../../exit-code.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import { humanBytes } from "../../text/human-bytes.ts";
 import type { CommandRun } from "../command-run.ts";
+import { singleArgument } from "../command-run.ts";
 
 /** The result of a check. `sha256` is absent for a data directory. */
 type Report = (SnapshotContents | DatabaseReport) & { readonly sha256?: string };
@@ -31,10 +32,7 @@ export async function verifySnapshot(
   args: readonly string[],
   flags: DirectoryFlags,
 ): Promise<void> {
-  const [path] = args;
-  if (path === undefined || args.length > 1) {
-    throw badArguments("snapshot verify needs the file to check");
-  }
+  const path = singleArgument(args, "snapshot verify needs the file to check");
   const member = await stoppedMemberAt(path, flags);
   await withBackupErrors(async () => {
     if (member) {
@@ -44,7 +42,7 @@ export async function verifySnapshot(
       return printReport(run, path, report);
     }
     if (await isIncrement(systemDisk, path)) {
-      throw badArguments(
+      throw new UsageError(
         `${path} is an increment, not a snapshot`,
         `use \`portal backup verify ${path}\` to check it`,
       );
