@@ -219,7 +219,7 @@ export class BackupSeries {
     this.#verified = undefined;
     const files = expired.map((backup) => backup.path);
     await this.#run.cli.print(
-      this.#run.globals.writeOut === "json"
+      this.#run.isJson
         ? `${goJson({ kind: "deleted", files })}\n`
         : `Deleted ${files.length} expired ${files.length === 1 ? "backup" : "backups"}\n`,
     );

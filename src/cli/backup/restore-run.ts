@@ -151,7 +151,7 @@ async function printResult(
       `warning: ${unknownLeases} leases were granted and ended between backups; they are restored with a TTL of ${unknownLeaseTtlSeconds}s`,
     );
   }
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     const ids =
       "dataDir" in output
         ? {

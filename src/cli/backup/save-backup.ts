@@ -127,14 +127,14 @@ async function publish(
 }
 
 export async function printUnchanged(run: CommandRun, since: number): Promise<void> {
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     return run.cli.print(`${goJson({ kind: "none", revision: since })}\n`);
   }
   await run.cli.print(`Nothing has changed since revision ${since}: no increment is needed\n`);
 }
 
 async function printFull(run: CommandRun, { path, revision, sizeBytes, sha256 }: FullBackup) {
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     return run.cli.print(`${goJson({ kind: "full", file: path, revision, sizeBytes, sha256 })}\n`);
   }
   await run.cli.print(
@@ -144,7 +144,7 @@ async function printFull(run: CommandRun, { path, revision, sizeBytes, sha256 }:
 
 async function printIncrement(run: CommandRun, taken: TakenIncrement): Promise<void> {
   const { path, since, sha256, end, sizeBytes } = taken;
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     const { revision, changes } = end;
     return run.cli.print(
       `${goJson({ kind: "increment", file: path, since, revision, changes, sizeBytes, sha256 })}\n`,

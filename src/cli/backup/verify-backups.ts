@@ -41,7 +41,7 @@ export async function verifyBackups(
 async function report(run: CommandRun, backups: Backups): Promise<void> {
   const chains = chainsOf(backups);
   const orphans = orphansOf(backups);
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     await run.cli.print(`${goJson(asJson(chains, orphans, backups))}\n`);
   } else {
     for (const chain of chains) await printChain(run, chain);

@@ -42,7 +42,7 @@ export async function checkDatascale(
 ): Promise<void> {
   if (args.length > 0) throw new UsageError("check datascale takes no arguments");
   const load = loads[loadSize(flags.load)];
-  const isJson = run.globals.writeOut === "json";
+  const isJson = run.isJson;
   const { times, before, after } = await withConnections(run, load.clients, async (connections) => {
     const [client] = connections as [Client];
     await requireEmptyPrefix(run, client, flags.prefix);

@@ -59,7 +59,7 @@ export async function checkPerf(
     if (signal.aborted) throw new OperationError("interrupted before the check finished");
     return evaluate(times, load);
   });
-  if (run.globals.writeOut === "json") await run.cli.print(`${goJson(verdict.summary)}\n`);
+  if (run.isJson) await run.cli.print(`${goJson(verdict.summary)}\n`);
   else await run.cli.print(verdict.lines.map((line) => `${line}\n`).join(""));
   if (!verdict.passed) throw new OperationError("");
 }

@@ -6,7 +6,8 @@ import { UsageError } from "../../base/operation-error.ts";
 import type { Client, ClientDependencies, ClientOptions } from "../../client/client.ts";
 import { type CliIo, type OutputStream, writeOut } from "../cli-io.ts";
 import { type Colors, colorsFor } from "../output/colors.ts";
-import type { Output, Printer } from "../output/printer.ts";
+import { createPrinter, type Printer } from "../output/printer.ts";
+import type { Output, View } from "../output/view.ts";
 import { spellCommands } from "../tool-name.ts";
 import { addGlobalFlags, type GlobalOptions, resolveGlobalOptions } from "./global-options.ts";
 
@@ -63,10 +64,12 @@ export type Access = Pick<
 export class CommandRun {
   readonly cli: Cli;
   readonly globals: GlobalOptions;
+  readonly #printer: Printer;
 
-  constructor(cli: Cli, globals: GlobalOptions) {
+  constructor(cli: Cli, globals: GlobalOptions, printer: Printer) {
     this.cli = cli;
     this.globals = globals;
+    this.#printer = printer;
   }
 
   static async of(cli: Cli, command: Command): Promise<CommandRun> {
@@ -75,11 +78,13 @@ export class CommandRun {
       levels.unshift(level.opts());
     }
     const globals = resolveGlobalOptions(levels, cli.io.env);
-    if (globals.discovery === undefined) return new CommandRun(cli, globals);
+    const style = { hex: globals.hex, colors: cli.colors(cli.io.stdout) };
+    const printer = await createPrinter(globals.writeOut, style);
+    if (globals.discovery === undefined) return new CommandRun(cli, globals, printer);
     const { discoverEndpoints } = await import("./discover-endpoints.ts");
     const found = await discoverEndpoints(globals.discovery, (line) => cli.note(line));
     const endpointsError = found.endpoints ? undefined : globals.endpointsError;
-    return new CommandRun(cli, { ...globals, ...found, endpointsError });
+    return new CommandRun(cli, { ...globals, ...found, endpointsError }, printer);
   }
 
   /**
@@ -90,7 +95,7 @@ export class CommandRun {
     const { serverName, endpointsError }: Partial<GlobalOptions> =
       endpoints === globals.endpoints ? globals : {};
     const own = { endpoints, serverName, endpointsError };
-    return new CommandRun(this.cli, { ...globals, ...access, ...own });
+    return new CommandRun(this.cli, { ...globals, ...access, ...own }, this.#printer);
   }
 
   /** Options for a short call, which is limited by --command-timeout. */
@@ -103,10 +108,13 @@ export class CommandRun {
     return { timeoutMs: this.globals.hasCommandTimeout ? this.globals.commandTimeoutMs : 0 };
   }
 
-  async printer(): Promise<Printer> {
-    const { createPrinter } = await import("../output/create-printer.ts");
-    const { hex, writeOut: format } = this.globals;
-    return createPrinter(format, { hex, colors: this.cli.colors(this.cli.io.stdout) });
+  get isJson(): boolean {
+    return this.globals.writeOut === "json";
+  }
+
+  /** Prints a result in the selected output format. */
+  print(view: View): Promise<void> {
+    return this.cli.print(this.#printer(view));
   }
 
   /**
@@ -136,10 +144,9 @@ export class CommandRun {
     }
   }
 
-  /** Like `withClient`, but also passes the printer to `use` and prints what `use` returns. */
-  async printResult(use: (client: Client, printer: Printer) => Promise<Output>): Promise<void> {
-    const printer = await this.printer();
-    await this.withClient(async (client) => this.cli.print(await use(client, printer)));
+  /** Like `withClient`, but prints the view that `use` returns. */
+  printResult(use: (client: Client) => Promise<View>): Promise<void> {
+    return this.withClient(async (client) => this.print(await use(client)));
   }
 
   async #clientOptions(endpoints: readonly string[]): Promise<ClientOptions> {

@@ -44,7 +44,7 @@ export async function migrate(
     ...run.globals,
     flagNames,
   });
-  const view = new MigrationView(run.cli, run.globals.writeOut === "json", to.globals.endpoints);
+  const view = new MigrationView(run.cli, run.isJson, to.globals.endpoints);
   await checkBoth(from, to, flags, view);
   await from.withClient((source) =>
     to.withClient(async (destination) => {

@@ -10,7 +10,9 @@ export type GoJson =
   | undefined
   | Uint8Array
   | readonly GoJson[]
-  | { readonly [field: string]: GoJson };
+  | GoStruct;
+
+export type GoStruct = { readonly [field: string]: GoJson };
 
 export function goJson(value: GoJson): string {
   switch (typeof value) {
@@ -27,27 +29,29 @@ export function goJson(value: GoJson): string {
   }
 }
 
-function structure(value: Uint8Array | readonly GoJson[] | { readonly [field: string]: GoJson }) {
+function structure(value: Uint8Array | readonly GoJson[] | GoStruct) {
   if (value instanceof Uint8Array) return `"${Buffer.from(value).toString("base64")}"`;
   if (isList(value)) return `[${value.map(goJson).join(",")}]`;
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-  return `{${fields.map(([name, field]) => `"${name}":${goJson(field)}`).join(",")}}`;
+  const fields: string[] = [];
+  for (const name in value) {
+    if (value[name] !== undefined) fields.push(`"${name}":${goJson(value[name])}`);
+  }
+  return `{${fields.join(",")}}`;
 }
 
 function isList(value: object): value is readonly GoJson[] {
   return Array.isArray(value);
 }
 
-/**
- * Emulates Go's `omitempty` by returning undefined for zero, false, and empty strings, bytes and
- * lists.
- */
-export function nonEmpty<Value extends GoJson>(value: Value): Value | undefined {
-  if (value === 0 || value === 0n || value === false || value === "") return undefined;
-  if (value instanceof Uint8Array || Array.isArray(value)) {
-    return value.length === 0 ? undefined : value;
+/** Emulates Go's `omitempty`, which drops zero, false, and empty strings, bytes and lists. */
+export function omitEmpty(fields: GoStruct): GoStruct {
+  const kept: Record<string, GoJson> = {};
+  for (const name in fields) {
+    const value = fields[name];
+    const isEmpty = value instanceof Uint8Array || Array.isArray(value) ? !value.length : !value;
+    if (!isEmpty) kept[name] = value;
   }
-  return value;
+  return kept;
 }
 
 const escapes: Readonly<Record<string, string>> = {

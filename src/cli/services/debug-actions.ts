@@ -45,7 +45,7 @@ export async function stats(run: CommandRun, args: string[], flags: DebugFlags):
   const found = await queryService(run, args, flags, ({ debug, options }) =>
     debug.stats(undefined, { ...run.callOptions, ...options }),
   );
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     const instances = found.map(({ id, answer }) => ({ id, ...answer }));
     return run.cli.print(`${JSON.stringify({ instances })}\n`);
   }
@@ -73,7 +73,7 @@ export async function trace(run: CommandRun, args: string[], flags: TraceFlags):
   const spans = found
     .flatMap(({ id, answer }) => answer.map((span) => ({ instance: id, ...span })))
     .sort((a, b) => a.startedAt.localeCompare(b.startedAt));
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     return run.cli.print(`${JSON.stringify({ calls: spans })}\n`);
   }
   const columns = ["STARTED", "INSTANCE", "CALL", "TOOK", "CODE", "CALLER", "TRACE"];

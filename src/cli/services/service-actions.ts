@@ -24,7 +24,7 @@ export async function list(run: CommandRun, args: string[]): Promise<void> {
     const names = service === undefined ? await registry.listServices() : [service];
     const found = await Promise.all(names.map((name) => registry.getService(name)));
     const records = found.flat();
-    if (run.globals.writeOut === "json") {
+    if (run.isJson) {
       return run.cli.print(`${JSON.stringify({ services: records })}\n`);
     }
     if (records.length > 0) return run.cli.print(tableOf(run, records, service !== undefined));

@@ -13,7 +13,7 @@ import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal, printText } from "./operation-actions.ts";
-import { isJson, printJson, type WaitFlags } from "./report-changes.ts";
+import { printJson, type WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { screenOf } from "./worker-actions.ts";
 
@@ -30,7 +30,7 @@ export async function list(run: CommandRun): Promise<void> {
   const agents = await withAuthor(run, async ({ store }) =>
     agentViews(await readClusterState(store)),
   );
-  if (isJson(run)) return printJson(run, { agents });
+  if (run.isJson) return printJson(run, { agents });
   if (agents.length > 0) return run.cli.print(agentTable(agents, screenOf(run)));
   run.cli.note(
     run.cli.spell("No agents are registered. Run `portal agent` to start one on this machine."),
@@ -44,7 +44,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
     if (view) return view;
     throw noSuchAgent(name);
   });
-  if (isJson(run)) return printJson(run, agent);
+  if (run.isJson) return printJson(run, agent);
   const screen = screenOf(run);
   const reason = agent.drain?.reason ? ` (${agent.drain.reason})` : "";
   const drain = agent.drain ? `drained by ${agent.drain.by}${reason}\n` : "";
@@ -75,7 +75,7 @@ export async function drain(run: CommandRun, words: string[], flags: DrainFlags)
       const hasWaited = await awaitGoal(run, store, started.goal, { ...flags, wait });
       if (hasWaited) await printText(run, `${name} is drained`);
     }
-    if (isJson(run)) await printJson(run, agentViewOrLost(await readClusterState(store), name));
+    if (run.isJson) await printJson(run, agentViewOrLost(await readClusterState(store), name));
   });
 }
 
@@ -113,7 +113,7 @@ export async function rebalanceAgents(
     else if (!flags.dryRun && (await awaitGoal(run, author.store, goal, flags))) {
       await printText(run, `Moved ${instancesText(moves.length)}.`);
     }
-    if (isJson(run)) await printJson(run, view);
+    if (run.isJson) await printJson(run, view);
   });
 }
 

@@ -20,7 +20,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError, exitCodeFor } from "../exit-code.ts";
 import { humanBytes } from "../text/human-bytes.ts";
 import { type LocalArtifact, readLocalArtifact } from "./local-artifact.ts";
-import { isJson, reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
+import { reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { parseSpecChange, type SetFlags, splitCommand } from "./set-action.ts";
 import { runOf } from "./spec-flags.ts";
@@ -142,7 +142,7 @@ async function awaitRollback(
   const { artifact } = found.record.spec;
   const hasOtherCode = artifact && artifact.sha256 !== record.spec.artifact?.sha256;
   const target = hasOtherCode ? `release ${releaseId(artifact)}` : "its earlier settings";
-  if (!isJson(run)) await run.cli.print(`${name}: rolling back to ${target}\n`);
+  if (!run.isJson) await run.cli.print(`${name}: rolling back to ${target}\n`);
   await waitIfRequested(run, author, [{ ...found, isNew: true }], flags).catch((error) => {
     if (!(error instanceof OperationError)) throw error;
     const message = `${failure.message}\nThe rollback has not finished: ${error.message}`;

@@ -16,13 +16,7 @@ import { withCount } from "../../scheduler/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { commandOf } from "./describe.ts";
-import {
-  appliedText,
-  isJson,
-  printJson,
-  type WaitFlags,
-  waitIfRequested,
-} from "./report-changes.ts";
+import { appliedText, printJson, type WaitFlags, waitIfRequested } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { type ForeignFile, readForeignFile } from "./spec-file.ts";
 
@@ -120,14 +114,14 @@ function report(
   notes: readonly string[],
   applied?: readonly Applied[],
 ): Promise<void> {
-  const describe = isJson(run) ? outcomeValue : outcomeText;
+  const describe = run.isJson ? outcomeValue : outcomeText;
   const views = workers.map(({ spec, isStopped, notes: own }, at) => ({
     spec: applied?.[at]?.record.spec ?? withCount(spec),
     isStopped,
     notes: own,
     outcome: applied?.[at] && describe(applied[at]),
   }));
-  if (isJson(run)) return printJson(run, { workers: views, refused, notes });
+  if (run.isJson) return printJson(run, { workers: views, refused, notes });
   if (!applied) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));
   const lines = views.flatMap(({ spec, notes: own, outcome }) => [
     `${spec.name}: ${outcome}`,

@@ -12,7 +12,7 @@ import { logsQuerySchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
-import { isJson, printJson } from "./report-changes.ts";
+import { printJson } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { usageText } from "./usage-text.ts";
 import { screenOf } from "./worker-actions.ts";
@@ -70,7 +70,7 @@ async function listLogs(run: CommandRun, name: string): Promise<void> {
   const { sources } = logSourceList(
     await withAuthor(run, ({ store }) => readLogSources(store, name)),
   );
-  if (isJson(run)) return printJson(run, { sources });
+  if (run.isJson) return printJson(run, { sources });
   const rows = sources.map(({ slot, agent, isGone, isTailOnly }) => [
     `${name}/${slot}`,
     agent,
@@ -87,7 +87,7 @@ function usageOf(what: string, example: string, read: typeof readWorkerUsage) {
     const name = onlyName(words, what, example);
     const span = flags.day ? "day" : "hour";
     const usage = await withAuthor(run, ({ store }) => read(store, name, span, Date.now()));
-    await (isJson(run)
+    await (run.isJson
       ? printJson(run, usage)
       : run.cli.print(usageText(usage, span, screenOf(run))));
     if (usage.missing.length > 0 && usage.cpuUsed.every((value) => value === null)) {

@@ -10,7 +10,7 @@ import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { isJson, printJson, shouldWait, type WaitFlags } from "./report-changes.ts";
+import { printJson, shouldWait, type WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 
 /** `id` is an instance, such as "demo/0". */
@@ -21,7 +21,7 @@ export async function restartOne(run: CommandRun, id: string, flags: WaitFlags):
     await printText(run, `${id}: restarting`);
     if (await awaitGoal(run, author.store, goal, flags))
       await printText(run, `${id} was restarted`);
-    if (!isJson(run)) return;
+    if (!run.isJson) return;
     await printJson(run, workerView(await readClusterState(author.store), name, Date.now()));
   });
 }
@@ -34,7 +34,7 @@ export async function runNow(run: CommandRun, words: string[], flags: WaitFlags)
     await printText(run, `${id}: requested`);
     const hasWaited = await awaitGoal(run, author.store, goal, flags);
     if (hasWaited) await printText(run, `${id} has succeeded`);
-    if (!isJson(run)) return;
+    if (!run.isJson) return;
     const worker = workerView(await readClusterState(author.store), name, Date.now());
     await printJson(run, worker?.runs?.find(({ slot }) => slot === view.slot) ?? view);
   });
@@ -60,5 +60,5 @@ export async function awaitGoal(
 
 /** Prints a line, unless the output is JSON. */
 export async function printText(run: CommandRun, line: string): Promise<void> {
-  if (!isJson(run)) await run.cli.print(`${line}\n`);
+  if (!run.isJson) await run.cli.print(`${line}\n`);
 }

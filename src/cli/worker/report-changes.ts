@@ -28,7 +28,7 @@ export async function reportChanges(
   changes: readonly (readonly [changed: Changed, done: string])[],
   flags: WaitFlags,
 ): Promise<void> {
-  if (!isJson(run)) {
+  if (!run.isJson) {
     for (const [{ record }, done] of changes) await run.cli.print(`${record.spec.name}: ${done}\n`);
   }
   await waitIfRequested(
@@ -37,7 +37,7 @@ export async function reportChanges(
     changes.map(([changed]) => changed),
     flags,
   );
-  if (!isJson(run)) return;
+  if (!run.isJson) return;
   const cluster = await readClusterState(author.store);
   for (const [{ record }] of changes) {
     await printJson(run, workerView(cluster, record.spec.name, Date.now()));
@@ -52,22 +52,18 @@ export async function waitIfRequested(
 ): Promise<void> {
   if (!shouldWait(run, flags)) return;
   const print = (line: string) => {
-    if (!isJson(run)) void run.cli.print(`${spellQuotedCommands(line, run.cli.name)}\n`);
+    if (!run.isJson) void run.cli.print(`${spellQuotedCommands(line, run.cli.name)}\n`);
   };
   await waitForChanges(store, changes, { print, timeoutMs: flags.waitTimeout });
 }
 
 export function shouldWait(run: CommandRun, { wait }: WaitFlags): boolean {
-  return wait ?? (Boolean(run.cli.io.stdout.isTTY) && !isJson(run));
+  return wait ?? (Boolean(run.cli.io.stdout.isTTY) && !run.isJson);
 }
 
 export function appliedText({ isNew, existed }: Applied): string {
   if (!isNew) return "unchanged";
   return existed ? "changed" : "created";
-}
-
-export function isJson(run: CommandRun): boolean {
-  return run.globals.writeOut === "json";
 }
 
 export function printJson(run: CommandRun, value: unknown): Promise<void> {

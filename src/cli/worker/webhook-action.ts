@@ -12,7 +12,7 @@ import { webhookRequestSchema } from "../../scheduler/transfer/operations-api.ts
 import type { CommandRun } from "../commands/command-run.ts";
 import { age } from "./describe.ts";
 import { printText } from "./operation-actions.ts";
-import { isJson, printJson } from "./report-changes.ts";
+import { printJson } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 
 export interface WebhookFlags {
@@ -32,7 +32,7 @@ export async function webhook(
   await withAuthor(run, async (author) => {
     if (flags.off) {
       await removeWebhook(author);
-      return isJson(run)
+      return run.isJson
         ? printJson(run, { removed: true })
         : printText(run, "The webhook was removed.");
     }
@@ -40,7 +40,7 @@ export async function webhook(
       await setWebhook(author, check(webhookRequestSchema, { url }, "The webhook").url);
     if (flags.test) await testWebhook(author);
     const view = await readWebhook(author.store);
-    if (isJson(run)) return printJson(run, view);
+    if (run.isJson) return printJson(run, view);
     const { origin, changedAt, changedBy, delivered, pending, dropped, lastError } = view;
     const lines = [
       `Alerts go to ${origin}, set ${age(changedAt, Date.now())} ago by ${changedBy}.`,

@@ -43,7 +43,6 @@ import {
 import { restartOne } from "./operation-actions.ts";
 import {
   appliedText,
-  isJson,
   printJson,
   reportChanges,
   type WaitFlags,
@@ -186,14 +185,14 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
     const changes = [];
     for (const name of names) {
       changes.push({ deleted: await deleteWorker(author, name) });
-      if (isJson(run)) continue;
+      if (run.isJson) continue;
       const { entries: claims } = await author.store.read([`${prefixes.claims}${name}/`]);
       await run.cli.print(
         `${name}: deleted${claims.length > 0 ? "; its instances are stopping" : ""}\n`,
       );
     }
     await waitIfRequested(run, author, changes, flags);
-    if (isJson(run)) for (const name of names) await printJson(run, { name, deleted: true });
+    if (run.isJson) for (const name of names) await printJson(run, { name, deleted: true });
   });
 }
 
@@ -201,7 +200,7 @@ export async function list(run: CommandRun): Promise<void> {
   const found = await withAuthor(run, async ({ store }) =>
     workerList(await readClusterState(store), Date.now()),
   );
-  if (isJson(run)) return printJson(run, found);
+  if (run.isJson) return printJson(run, found);
   const { workers, unreadable } = found;
   if (unreadable)
     run.cli.note(`The records of these workers cannot be read: ${unreadable.join(", ")}`);
@@ -218,7 +217,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
   await withAuthor(run, async ({ store }) => {
     const worker = workerView(await readClusterState(store), name, Date.now());
     if (!worker) return rejectMissing(store, name);
-    if (isJson(run)) return printJson(run, worker);
+    if (run.isJson) return printJson(run, worker);
     const isSettled = ["running", "done", "scheduled", "stopped"].includes(worker.status);
     const why = isSettled ? undefined : await readWhy(store, name, Date.now());
     const reasons = (why?.reasons ?? []).map((reason) => spelled(run, reason));
@@ -232,7 +231,7 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
     run,
     async ({ store }) => (await readWhy(store, name, Date.now())) ?? rejectMissing(store, name),
   );
-  if (isJson(run)) return printJson(run, view);
+  if (run.isJson) return printJson(run, view);
   const events = eventLines(view.events, screenOf(run));
   const reasons =
     view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("") +
@@ -243,14 +242,14 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
 export async function history(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "worker", "portal worker history demo");
   const view = await withAuthor(run, ({ store }) => readHistory(store, name).then(orMissing(name)));
-  await (isJson(run) ? printJson(run, view) : run.cli.print(historyTable(view, screenOf(run))));
+  await (run.isJson ? printJson(run, view) : run.cli.print(historyTable(view, screenOf(run))));
 }
 
 export async function jobs(run: CommandRun): Promise<void> {
   const found = await withAuthor(run, async ({ store }) =>
     jobViews(await readClusterState(store), Date.now()),
   );
-  await (isJson(run)
+  await (run.isJson
     ? printJson(run, { jobs: found })
     : run.cli.print(jobTable(found, screenOf(run))));
 }

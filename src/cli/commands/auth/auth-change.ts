@@ -6,6 +6,7 @@ import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import type { Revocation } from "../../../scheduler/control/lockout-warnings.ts";
 import { confirm } from "../../confirm.ts";
+import { doneView } from "../../output/view.ts";
 import type { CommandRun } from "../command-run.ts";
 import { singleArgument } from "../command-run.ts";
 
@@ -25,9 +26,8 @@ export async function changeAuth(
   call: (auth: Auth, client: Client) => Promise<ResponseHeader>,
   sentence: string,
 ): Promise<void> {
-  const printer = await run.printer();
   const header = await run.withClient((client) => call(client.auth, client));
-  await run.cli.print(printer.done(header, sentence));
+  await run.print(doneView(header, sentence));
 }
 
 /**

@@ -6,6 +6,7 @@ import type { Auth } from "../../../client/auth.ts";
 import type { CallOptions } from "../../../client/call-options.ts";
 import { hasReason } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
+import { authStatusView } from "../../output/auth-views.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { changeAuth, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
@@ -71,9 +72,8 @@ async function disable(run: CommandRun, args: string[]): Promise<void> {
 
 async function status(run: CommandRun, args: string[]): Promise<void> {
   requireNoArguments("status", args);
-  const printer = await run.printer();
   const result = await run.withClient(({ auth }) => auth.status(run.callOptions));
-  await run.cli.print(printer.authStatus(result));
+  await run.print(authStatusView(result));
 }
 
 function requireNoArguments(name: string, args: readonly string[]): void {

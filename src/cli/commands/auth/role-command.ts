@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { PermissionType } from "../../../client/auth.ts";
 import { isOpenEnded, prefixEnd, type WireRange } from "../../../client/kv/key-range.ts";
+import { nameListView, rolePermissionsView } from "../../output/auth-views.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
@@ -95,16 +96,14 @@ function deleteRole(run: CommandRun, args: string[], flags: YesFlags): Promise<v
 
 async function getRole(run: CommandRun, args: string[]): Promise<void> {
   const name = oneName("role", "get", args);
-  const printer = await run.printer();
   const result = await run.withClient(({ auth }) => auth.roleGet(name, run.callOptions));
-  await run.cli.print(printer.rolePermissions(name, result));
+  await run.print(rolePermissionsView(name, result));
 }
 
 async function listRoles(run: CommandRun, args: string[]): Promise<void> {
   if (args.length > 0) throw new UsageError("role list command requires no arguments");
-  const printer = await run.printer();
   const { header, roles } = await run.withClient(({ auth }) => auth.roleList(run.callOptions));
-  await run.cli.print(printer.nameList({ header, kind: "roles", names: roles }));
+  await run.print(nameListView(header, "Role", roles));
 }
 
 async function grant(run: CommandRun, args: string[], flags: RangeFlags): Promise<void> {

@@ -5,6 +5,7 @@ import { UsageError } from "../../../base/operation-error.ts";
 import type { NewUser } from "../../../client/auth.ts";
 import { askNewPassword } from "../../ask-password.ts";
 import { readLines } from "../../cli-io.ts";
+import { nameListView, rolePermissionsView, userRolesView } from "../../output/auth-views.ts";
 import {
   type Cli,
   type CommandRun,
@@ -157,24 +158,22 @@ async function getUser(
   flags: { readonly detail?: boolean },
 ): Promise<void> {
   const name = oneName("user", "get", args);
-  const printer = await run.printer();
   await run.withClient(async ({ auth }) => {
     const user = await auth.userGet(name, run.callOptions);
-    if (!flags.detail) return run.cli.print(printer.userRoles(name, user));
+    if (!flags.detail) return run.print(userRolesView(name, user));
     await run.cli.print(`User: ${name}\n`);
     for (const role of user.roles) {
       const result = await auth.roleGet(role, run.callOptions);
       await run.cli.print("\n");
-      await run.cli.print(printer.rolePermissions(role, result));
+      await run.print(rolePermissionsView(role, result));
     }
   });
 }
 
 async function listUsers(run: CommandRun, args: string[]): Promise<void> {
   if (args.length > 0) throw new UsageError("user list command requires no arguments");
-  const printer = await run.printer();
   const { header, users } = await run.withClient(({ auth }) => auth.userList(run.callOptions));
-  await run.cli.print(printer.nameList({ header, kind: "users", names: users }));
+  await run.print(nameListView(header, "User", users));
 }
 
 async function changePassword(

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Alarm } from "../../../client/maintenance.ts";
+import { alarmsView } from "../../output/member-views.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 
 export function alarmCommand(cli: Cli, program: Command): Command {
@@ -35,18 +36,18 @@ export function alarmCommand(cli: Cli, program: Command): Command {
 
 async function list(run: CommandRun, args: string[]): Promise<void> {
   if (args.length > 0) throw new UsageError("alarm list command accepts no arguments");
-  await run.printResult(async ({ maintenance }, printer) =>
-    printer.alarms(await maintenance.alarms(run.callOptions)),
+  await run.printResult(async ({ maintenance }) =>
+    alarmsView(await maintenance.alarms(run.callOptions)),
   );
 }
 
 async function disarm(run: CommandRun, args: string[]): Promise<void> {
   if (args.length > 0) throw new UsageError("alarm disarm command accepts no arguments");
-  await run.printResult(async ({ maintenance }, printer) => {
+  await run.printResult(async ({ maintenance }) => {
     const ended: Alarm[] = [];
     for (const alarm of (await maintenance.alarms(run.callOptions)).alarms) {
       ended.push(...(await maintenance.disarm(alarm, run.callOptions)).alarms);
     }
-    return printer.alarms({ header: undefined, alarms: ended });
+    return alarmsView({ header: undefined, alarms: ended });
   });
 }

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
+import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import {
   type ClusterReport,
@@ -38,23 +39,21 @@ export function clusterCommand(cli: Cli, program: Command): Command {
 }
 
 async function status(run: CommandRun): Promise<void> {
-  const printer = await run.printer();
   const report = await run.withClient((client) => gatherReport(client, endpointQuerier(run)));
-  await run.cli.print(printer.clusterStatus(report));
+  await run.print(clusterStatusView(report));
   if (report.members.every(({ status: answer }) => answer === undefined)) {
     throw new OperationError("no member responded");
   }
 }
 
 async function health(run: CommandRun): Promise<void> {
-  const printer = await run.printer();
   const { report, readResult } = await run.withClient(async (client) => ({
     report: await gatherReport(client, endpointQuerier(run)),
     readResult: await tryRead(client, run),
   }));
   const stuck = readResult === true ? await findStuck(report, run) : [];
   const checks = checkHealth(report, readResult, stuck);
-  await run.cli.print(printer.clusterHealth(checks));
+  await run.print(clusterHealthView(checks));
   if (checks.some(({ verdict }) => verdict === "failed")) {
     throw new OperationError("unhealthy cluster");
   }

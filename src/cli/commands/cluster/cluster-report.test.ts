@@ -2,8 +2,9 @@ import { expect, test } from "vitest";
 import { PortalError } from "../../../client/errors.ts";
 import type { MemberStatus } from "../../../client/maintenance.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
+import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
 import { colorsFor } from "../../output/colors.ts";
-import { createPrinter } from "../../output/create-printer.ts";
+import { createPrinter } from "../../output/printer.ts";
 import { testIo } from "../../testing/test-io.ts";
 import {
   type ClusterReport,
@@ -111,12 +112,14 @@ test("the output fits in 80 columns", async () => {
   const bad = report(member(1, {}), member(2, { raftAppliedIndex: 7 }), member(3, undefined));
   for (const format of ["simple", "table"] as const) {
     const printer = await createPrinter(format, { hex: false, colors });
-    const screens = [printer.clusterStatus(bad), printer.clusterHealth(checkHealth(bad, "no"))];
+    const screens = [clusterStatusView(bad), clusterHealthView(checkHealth(bad, "no"))].map(
+      printer,
+    );
     const lines = screens.join("").split("\n");
     expect(lines.filter((line) => line.length > 80)).toEqual([]);
   }
   const simple = await createPrinter("simple", { hex: false, colors });
-  const screen = String(simple.clusterStatus(bad));
+  const screen = String(simple(clusterStatusView(bad)));
   expect(screen).toContain(
     "cluster 9c223c0285c7c0d6: 3 members, leader m1, term 4, version 3.7.3\n\n" +
       "NAME  ROLE         ENDPOINT",

@@ -40,7 +40,7 @@ async function defrag(run: CommandRun, args: string[], flags: DefragFlags): Prom
       "start the member and run `portal defrag --endpoints=...`",
     );
   }
-  const isJson = run.globals.writeOut === "json";
+  const isJson = run.isJson;
   const results = [];
   for (const endpoint of await chosenEndpoints(run, flags)) {
     const startedMs = performance.now();

@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
+import { downgradeView } from "../../output/member-views.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 
 type Action = "validate" | "enable" | "cancel";
@@ -41,8 +42,8 @@ async function downgrade(run: CommandRun, args: readonly string[], action: Actio
     if (version === "") throw new UsageError("target version not provided", "e.g. 3.6");
   }
   const target = action === "cancel" ? "" : version;
-  await run.printResult(async ({ maintenance }, printer) => {
+  await run.printResult(async ({ maintenance }) => {
     const result = await maintenance.downgrade(action, target, run.callOptions);
-    return printer.downgrade(action, result);
+    return downgradeView(action, result.header, result.version);
   });
 }

@@ -4,7 +4,14 @@ import type { Command } from "commander";
 import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { Alarm } from "../../../client/maintenance.ts";
-import type { EndpointHash, EndpointHealth, EndpointStatus } from "../../output/printer.ts";
+import {
+  type EndpointHash,
+  type EndpointHealth,
+  type EndpointStatus,
+  endpointHashView,
+  endpointHealthView,
+  endpointStatusView,
+} from "../../output/status-views.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { chosenEndpoints } from "./chosen-endpoints.ts";
@@ -52,11 +59,10 @@ export function endpointCommand(cli: Cli, program: Command): Command {
 async function health(run: CommandRun, flags: EndpointFlags): Promise<void> {
   const endpoints = await chosenEndpoints(run, flags);
   const list = await Promise.all(endpoints.map((endpoint) => checkHealth(run, endpoint)));
-  const printer = await run.printer();
-  await run.cli.print(printer.endpointHealth(list));
+  await run.print(endpointHealthView(list));
   const unhealthy = list.filter((entry) => !entry.healthy);
   if (unhealthy.length === 0) return;
-  if (printer.format === "simple") {
+  if (run.globals.writeOut === "simple") {
     const { red } = run.cli.colors(run.cli.io.stderr);
     for (const { endpoint, error } of unhealthy) {
       run.cli.note(`${endpoint} is ${red("unhealthy")}: failed to commit proposal: ${error}`);
@@ -95,8 +101,7 @@ async function status(run: CommandRun, flags: EndpointFlags): Promise<void> {
   const failures = await queryEach(run, flags, "status", async (client, endpoint) => {
     list.push({ endpoint, status: await client.maintenance.status(run.callOptions) });
   });
-  const printer = await run.printer();
-  await run.cli.print(printer.endpointStatus(list));
+  await run.print(endpointStatusView(list));
   if (failures > 0) throw new OperationError("");
 }
 
@@ -109,8 +114,7 @@ async function hashKv(
     const hash = await client.maintenance.hashKv(flags.rev ?? 0, run.callOptions);
     list.push({ endpoint, hash });
   });
-  const printer = await run.printer();
-  await run.cli.print(printer.endpointHash(list));
+  await run.print(endpointHashView(list));
   if (failures > 0) throw new OperationError("");
 }
 

@@ -3,7 +3,12 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Cluster, MemberList } from "../../../client/cluster.ts";
-import type { MemberChange } from "../../output/printer.ts";
+import {
+  type MemberChange,
+  memberAddedView,
+  memberChangedView,
+  memberListView,
+} from "../../output/member-views.ts";
 import { parseHexId } from "../../text/parse-number.ts";
 import {
   type Cli,
@@ -76,9 +81,9 @@ async function list(
   flags: { readonly consistency: string },
 ): Promise<void> {
   const serializable = isSerializable(flags.consistency);
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const members = await client.cluster.memberList({ serializable, ...run.callOptions });
-    return printer.memberList(members);
+    return memberListView(members);
   });
 }
 
@@ -93,23 +98,23 @@ async function add(run: CommandRun, args: string[], flags: UrlFlags): Promise<vo
   }
   const urls = peerUrls(flags);
   const learner = flags.learner ?? false;
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const result = await client.cluster.memberAdd(urls, { learner, ...run.callOptions });
-    return printer.memberChanged({ kind: "added", result, name });
+    return memberAddedView(name, result);
   });
 }
 
 async function change(
   run: CommandRun,
   args: readonly string[],
-  kind: Exclude<MemberChange["kind"], "added">,
+  kind: MemberChange,
   call: (client: Cluster, id: bigint) => Promise<MemberList>,
 ): Promise<void> {
   const text = singleArgument(args, "member ID is not provided");
   const id = parseHexId("member ID arg", text);
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const result = await call(client.cluster, id);
-    return printer.memberChanged({ kind, id, result });
+    return memberChangedView(kind, id, result);
   });
 }
 

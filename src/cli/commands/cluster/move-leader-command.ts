@@ -28,9 +28,11 @@ async function moveLeader(run: CommandRun, args: string[]): Promise<void> {
     (client) => client.maintenance.moveLeader(target, run.callOptions),
     [endpoint],
   );
-  if (run.globals.writeOut === "json") return run.cli.print("{}\n");
   const [from, to] = [status.leader, target].map((id) => id.toString(16));
-  await run.cli.print(`Leadership transferred from ${from} to ${to}\n`);
+  await run.print({
+    simple: () => `Leadership transferred from ${from} to ${to}\n`,
+    json: () => ({}),
+  });
 }
 
 async function findLeader(

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
+import { deleteView } from "../../output/kv-views.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import { goQuote } from "../../text/go-quote.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
@@ -39,12 +40,11 @@ export function delCommand(cli: Cli, program: Command): Command {
 
 async function del(run: CommandRun, args: string[], flags: DelFlags): Promise<void> {
   const selector = keySelector("del", args, flags);
-  const printer = await run.printer();
   if (args.length > 1 && !flags.range) await waitBeforeRange(run.cli, args);
   await run.withClient(async (client) => {
     const options = { prevKv: flags.prevKv ?? false, ...run.callOptions };
     const result = await withSpinner(run.cli, "deleting", client.delete(selector, options));
-    await run.cli.print(printer.delete(result));
+    await run.print(deleteView(result));
   });
 }
 

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
-import { plainRange } from "../../output/printer.ts";
+import { rangeView } from "../../output/kv-views.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
 interface ElectFlags {
@@ -46,12 +46,11 @@ async function elect(run: CommandRun, args: string[], flags: ElectFlags): Promis
 async function observe(run: CommandRun, client: Client, name: string): Promise<void> {
   using interruption = onInterrupt();
   const { signal } = interruption;
-  const printer = await run.printer();
   try {
     for await (const leader of client.election(name).observe({ signal })) {
       const header = { clusterId: 0n, memberId: 0n, revision: leader.modRevision, raftTerm: 0 };
       const result = { header, revision: leader.modRevision, kvs: [leader], count: 0, more: false };
-      await run.cli.print(printer.range(result, plainRange));
+      await run.print(rangeView(result));
     }
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -66,7 +65,6 @@ async function campaign(
 ): Promise<void> {
   using interruption = onInterrupt();
   const { signal } = interruption;
-  const printer = await run.printer();
   const leadership = await client
     .election(name)
     .campaign(proposal, { signal })
@@ -76,7 +74,7 @@ async function campaign(
     });
   try {
     const result = await client.getAll(leadership.key, run.callOptions);
-    await run.cli.print(printer.range(result, plainRange));
+    await run.print(rangeView(result));
     await Promise.race([aborted(signal), leadership.lease.lost]);
     if (!leadership.held) {
       throw new OperationError(

@@ -11,7 +11,7 @@ import {
   toWireRange,
 } from "../../../client/kv/key-range.ts";
 import type { RangeResult } from "../../../client/kv/results.ts";
-import type { Printer, RangePrintOptions } from "../../output/printer.ts";
+import { type RangePrintOptions, rangeView } from "../../output/kv-views.ts";
 import { ProgressBar } from "../../progress-bar.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import { addGetFlags, type GetFlags, type RangeCall, rangeCall } from "./range-flags.ts";
@@ -38,8 +38,7 @@ export function getCommand(cli: Cli, program: Command): Command {
 
 async function get(run: CommandRun, args: string[], flags: GetFlags): Promise<void> {
   const call = rangeCall(args, flags);
-  const printer = await run.printer();
-  if (flags.printValueOnly && printer.format !== "simple") {
+  if (flags.printValueOnly && run.globals.writeOut !== "simple") {
     throw new UsageError("print-value-only is only for `--write-out=simple`");
   }
   const shown: RangePrintOptions = {
@@ -48,9 +47,9 @@ async function get(run: CommandRun, args: string[], flags: GetFlags): Promise<vo
   };
   await run.withClient(async (client) => {
     const chunks = readRange(run, client, call, flags.stream ?? false);
-    const sharesTerminal = printer.format === "simple" && run.cli.io.stdout.isTTY === true;
+    const sharesTerminal = run.globals.writeOut === "simple" && run.cli.io.stdout.isTTY === true;
     using bar = new ProgressBar(run.cli, "get", { sharesTerminal });
-    await printRange(run, printer, shown, withProgress(chunks, bar));
+    await printRange(run, shown, withProgress(chunks, bar));
   });
 }
 
@@ -133,12 +132,11 @@ async function* withProgress(chunks: AsyncIterable<RangeResult>, bar: ProgressBa
 
 async function printRange(
   run: CommandRun,
-  printer: Printer,
   shown: RangePrintOptions,
   chunks: AsyncIterable<RangeResult>,
 ): Promise<void> {
-  if (printer.format === "simple") {
-    for await (const chunk of chunks) await run.cli.print(printer.range(chunk, shown));
+  if (run.globals.writeOut === "simple") {
+    for await (const chunk of chunks) await run.print(rangeView(chunk, shown));
     return;
   }
   // The other formats print a single document that includes the totals.
@@ -149,5 +147,5 @@ async function printRange(
     for (const kv of chunk.kvs) kvs.push(kv);
     whole = { ...whole, more: chunk.more };
   }
-  if (whole) await run.cli.print(printer.range({ ...whole, kvs }, shown));
+  if (whole) await run.print(rangeView({ ...whole, kvs }, shown));
 }

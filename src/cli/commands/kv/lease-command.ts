@@ -2,7 +2,13 @@
 
 import type { Command } from "commander";
 import { hasReason, LeaseLostError } from "../../../client/errors.ts";
-import { leaseHex, type Printer } from "../../output/printer.ts";
+import {
+  leaseGrantedView,
+  leaseListView,
+  leaseRenewedView,
+  leaseTimeToLiveView,
+} from "../../output/lease-views.ts";
+import { doneView, leaseHex } from "../../output/view.ts";
 import { parseHexId, parseInteger } from "../../text/parse-number.ts";
 import {
   type Cli,
@@ -60,21 +66,21 @@ async function grant(run: CommandRun, args: string[]): Promise<void> {
     "TTL",
     singleArgument(args, "lease grant command needs TTL argument", "pass the TTL in seconds"),
   );
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const lease = await client.leases.grant({
       ttlMs: ttlSeconds * 1000,
       keepAlive: false,
       ...run.callOptions,
     });
-    return printer.leaseGranted(lease);
+    return leaseGrantedView(lease);
   });
 }
 
 async function revoke(run: CommandRun, args: string[]): Promise<void> {
   const id = leaseId(args, "lease revoke command needs 1 argument");
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const header = await client.leases.revoke(id, run.callOptions);
-    return printer.leaseRevoked(id, header);
+    return doneView(header, `lease ${leaseHex(id)} revoked`);
   });
 }
 
@@ -85,9 +91,9 @@ async function timeToLive(
 ): Promise<void> {
   const id = leaseId(args, "lease timetolive command needs lease ID as argument");
   const keys = flags.keys ?? false;
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const result = await client.leases.timeToLive(id, { keys, ...run.callOptions });
-    return printer.leaseTimeToLive(result, { keys });
+    return leaseTimeToLiveView(result, { keys });
   });
 }
 
@@ -97,40 +103,32 @@ async function keepAlive(
   flags: { readonly once?: boolean },
 ): Promise<void> {
   const id = leaseId(args, "lease keep-alive command needs lease ID as argument");
-  const printer = await run.printer();
   await run.withClient(async (client) => {
     if (flags.once) {
       const renewal = await client.leases.keepAliveOnce(id, run.callOptions);
-      await run.cli.print(printer.leaseRenewed(renewal));
+      await run.print(leaseRenewedView(renewal));
       return;
     }
     try {
       const lease = await client.leases.keepAlive(id, {
         ...run.callOptions,
-        onRenewed: (renewal) => void run.cli.print(printer.leaseRenewed(renewal)),
+        onRenewed: (renewal) => void run.print(leaseRenewedView(renewal)),
       });
-      await printLost(run, printer, id, await lease.lost);
+      await printLost(run, id, await lease.lost);
     } catch (error) {
       if (!hasReason(error, "leaseNotFound")) throw error;
-      await printLost(run, printer, id, new LeaseLostError(id, "it expired or was revoked"));
+      await printLost(run, id, new LeaseLostError(id, "it expired or was revoked"));
     }
   });
 }
 
 async function list(run: CommandRun): Promise<void> {
-  await run.printResult(async (client, printer) =>
-    printer.leaseList(await client.leases.list(run.callOptions)),
-  );
+  await run.printResult(async (client) => leaseListView(await client.leases.list(run.callOptions)));
 }
 
-async function printLost(
-  run: CommandRun,
-  printer: Printer,
-  id: bigint,
-  error: LeaseLostError,
-): Promise<void> {
+async function printLost(run: CommandRun, id: bigint, error: LeaseLostError): Promise<void> {
   if (run.globals.debug) run.cli.note(`debug: ${error.message}`);
-  if (printer.format !== "simple" && printer.format !== "table") return;
+  if (run.globals.writeOut !== "simple" && run.globals.writeOut !== "table") return;
   await run.cli.print(`lease ${leaseHex(id)} expired or revoked.\n`);
 }
 

@@ -7,7 +7,7 @@ import type { Lock } from "../../../client/recipes/lock.ts";
 import { spawnForeground } from "../../../io/process/foreground.ts";
 import { CommandError } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
-import { plainRange } from "../../output/printer.ts";
+import { rangeView } from "../../output/kv-views.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
@@ -64,10 +64,9 @@ async function holdUntil(
   held: Lock,
   interrupted: AbortSignal,
 ): Promise<void> {
-  const printer = await run.printer();
   const result = await client.getAll(held.key, run.callOptions);
   if (result.kvs.length === 0) throw new OperationError("lock lost on init");
-  await run.cli.print(printer.range(result, plainRange));
+  await run.print(rangeView(result));
   await Promise.race([aborted(interrupted), held.lease.lost]);
   if (!held.held) {
     throw new OperationError(

@@ -5,6 +5,7 @@ import { UsageError } from "../../../base/operation-error.ts";
 import type { Bytes } from "../../../client/bytes.ts";
 import type { PutOptions } from "../../../client/kv/write-requests.ts";
 import { readAll } from "../../cli-io.ts";
+import { putView } from "../../output/kv-views.ts";
 import { parseHexId } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
@@ -54,9 +55,9 @@ async function put(run: CommandRun, args: string[], flags: PutFlags): Promise<vo
   }
   const options = putOptions(args, flags);
   const value = flags.ignoreValue ? "" : (valueArgument ?? (await valueFromStdin(run)));
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const result = await client.put(key, value, { ...options, ...run.callOptions });
-    return printer.put(result);
+    return putView(result);
   });
 }
 

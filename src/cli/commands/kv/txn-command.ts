@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Operation } from "../../../client/kv/operation.ts";
 import { readLines } from "../../cli-io.ts";
-import type { TxnStep } from "../../output/printer.ts";
+import { type TxnStep, txnView } from "../../output/kv-views.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import type { ParsedStep } from "./txn-syntax.ts";
 
@@ -41,7 +41,7 @@ async function txn(run: CommandRun, args: string[], flags: TxnFlags): Promise<vo
   const conditions = await section("compares:", parseCondition);
   const success = await section("success requests (get, put, del):", parseStep);
   const failure = await section("failure requests (get, put, del):", parseStep);
-  await run.printResult(async (client, printer) => {
+  await run.printResult(async (client) => {
     const result = await client
       .txn()
       .when(...conditions)
@@ -50,7 +50,7 @@ async function txn(run: CommandRun, args: string[], flags: TxnFlags): Promise<vo
       .commit(run.callOptions);
     const parsed = result.succeeded ? success : failure;
     const steps = parsed.map(({ kind }, index) => ({ kind, result: result.results[index] }));
-    return printer.txn({
+    return txnView({
       header: result.header,
       succeeded: result.succeeded,
       steps: steps as TxnStep[],

@@ -14,7 +14,7 @@ import type { Bytes } from "../../../client/bytes.ts";
 import { type Comparison, compare, type Relation } from "../../../client/kv/compare.ts";
 import { type Operation, op } from "../../../client/kv/operation.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
-import type { TxnStep } from "../../output/printer.ts";
+import type { TxnStep } from "../../output/kv-views.ts";
 import { goUnquote } from "../../text/go-quote.ts";
 import { splitWords } from "../../text/split-words.ts";
 import { addDelFlags, type DelFlags } from "./del-command.ts";

@@ -6,7 +6,7 @@ import type { Client } from "../../../client/client.ts";
 import type { Watcher } from "../../../client/watch/watcher.ts";
 import { readLines } from "../../cli-io.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
-import type { Printer } from "../../output/printer.ts";
+import { watchView } from "../../output/kv-views.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import {
   addWatchFlags,
@@ -43,9 +43,8 @@ async function watch(
   args: string[],
   flags: WatchFlags & { readonly interactive?: boolean },
 ): Promise<void> {
-  const printer = await run.printer();
   if (flags.interactive) {
-    await run.withClient((client) => watchLines(run, printer, client));
+    await run.withClient((client) => watchLines(run, client));
     return;
   }
   const { argv, io } = run.cli;
@@ -54,7 +53,7 @@ async function watch(
   const own = exec === undefined ? args : args.slice(0, args.length - exec.length);
   const call = watchCall({ words: own, exec }, flags, io.env);
   await run.withClient(async (client) => {
-    await printEvents(run, printer, open(run, client, call), call);
+    await printEvents(run, open(run, client, call), call);
     throw new InterruptedError("watch is canceled by the server");
   });
 }
@@ -63,7 +62,7 @@ async function watch(
  * Runs interactive mode. Each line can start another watch, and all watches print to the same
  * output.
  */
-async function watchLines(run: CommandRun, printer: Printer, client: Client): Promise<void> {
+async function watchLines(run: CommandRun, client: Client): Promise<void> {
   const { env, stdin } = run.cli.io;
   let failed: (error: unknown) => void = () => {};
   const failure = new Promise<never>((_, reject) => {
@@ -78,7 +77,7 @@ async function watchLines(run: CommandRun, printer: Printer, client: Client): Pr
         run.cli.note(request);
       } else {
         const watcher = open(run, client, request);
-        printEvents(run, printer, watcher, request).catch((error: Error) => {
+        printEvents(run, watcher, request).catch((error: Error) => {
           run.cli.note(`watch was canceled (${error.message})`);
           if (error instanceof OperationError) failed(error);
         });
@@ -101,14 +100,9 @@ function open(run: CommandRun, client: Client, call: WatchCall): Watcher {
   });
 }
 
-async function printEvents(
-  run: CommandRun,
-  printer: Printer,
-  watcher: Watcher,
-  call: WatchCall,
-): Promise<void> {
+async function printEvents(run: CommandRun, watcher: Watcher, call: WatchCall): Promise<void> {
   for await (const batch of watcher.batches()) {
-    await run.cli.print(printer.watch(batch));
+    await run.print(watchView(batch));
     if (!call.exec) continue;
     for (const event of batch.events) await runForEvent(call.exec, event, batch, run.cli.io.env);
   }

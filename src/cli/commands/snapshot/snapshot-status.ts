@@ -17,7 +17,7 @@ import {
   stoppedMemberAt,
   withDirectorySnapshot,
 } from "../../backup/directory-source.ts";
-import type { SnapshotStatus } from "../../output/printer.ts";
+import { type SnapshotStatus, snapshotStatusView } from "../../output/status-views.ts";
 import { withSpinner } from "../../progress-bar.ts";
 import type { CommandRun } from "../command-run.ts";
 import { singleArgument } from "../command-run.ts";
@@ -32,14 +32,13 @@ export async function showStatus(
   flags: DirectoryFlags,
 ): Promise<void> {
   const path = singleArgument(args, "snapshot status requires exactly one argument");
-  const printer = await run.printer();
   const member = await stoppedMemberAt(path, flags);
   const reading = member ? withDirectorySnapshot(run, member, "etcd", readStatus) : readFile(path);
   const status = await withSpinner(run.cli, "reading", reading).catch((error) => {
     if (error instanceof StatusError) throw new OperationError(error.message);
     throw error;
   });
-  await run.cli.print(printer.snapshotStatus(status));
+  await run.print(snapshotStatusView(status));
 }
 
 async function readFile(path: string): Promise<SnapshotStatus> {

@@ -58,7 +58,7 @@ async function check(path: string): Promise<Report> {
 }
 
 async function printReport(run: CommandRun, path: string, report: Report): Promise<void> {
-  if (run.globals.writeOut === "json") {
+  if (run.isJson) {
     return run.cli.print(`${goJson({ file: path, sound: true, ...report })}\n`);
   }
   const { green, yellow } = run.cli.colors(run.cli.io.stdout);

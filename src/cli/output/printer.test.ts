@@ -3,9 +3,13 @@
 import { createColors } from "picocolors";
 import { describe, expect, test } from "vitest";
 import { KeyValue } from "../../client/kv/key-value.ts";
-import { createPrinter } from "./create-printer.ts";
+import { rolePermissionsView, userRolesView } from "./auth-views.ts";
 import { goJson } from "./go-json.ts";
-import { plainRange } from "./printer.ts";
+import { rangeView, txnView } from "./kv-views.ts";
+import { leaseTimeToLiveView } from "./lease-views.ts";
+import { alarmsView } from "./member-views.ts";
+import { createPrinter } from "./printer.ts";
+import type { View } from "./view.ts";
 
 const header = {
   clusterId: 10144879847569953045n,
@@ -26,26 +30,21 @@ const kv = new KeyValue({
 const range = { header, revision: 9, kvs: [kv], count: 1, more: false };
 const colors = createColors(false);
 
-const printed = async (
-  format: "simple" | "json" | "fields" | "table",
-  print: (printer: Awaited<ReturnType<typeof createPrinter>>) => string | Uint8Array,
-  hex = false,
-) => Buffer.from(print(await createPrinter(format, { hex, colors }))).toString();
+const printed = async (format: "simple" | "json" | "fields" | "table", view: View, hex = false) =>
+  Buffer.from((await createPrinter(format, { hex, colors }))(view)).toString();
 
 describe("the simple format", () => {
   test("prints a range as text, as hex or as values only", async () => {
-    expect(await printed("simple", (p) => p.range(range, plainRange))).toBe("a\n<1>\n");
-    expect(await printed("simple", (p) => p.range(range, plainRange), true)).toBe(
-      "\\x61\n\\x3c\\x31\\x3e\n",
-    );
+    expect(await printed("simple", rangeView(range))).toBe("a\n<1>\n");
+    expect(await printed("simple", rangeView(range), true)).toBe("\\x61\n\\x3c\\x31\\x3e\n");
     const valueOnly = { valueOnly: true, countOnly: false };
-    expect(await printed("simple", (p) => p.range(range, valueOnly))).toBe("<1>\n");
+    expect(await printed("simple", rangeView(range, valueOnly))).toBe("<1>\n");
   });
 
   test("prints arbitrary bytes unchanged", async () => {
     const printer = await createPrinter("simple", { hex: false, colors });
     const raw = new KeyValue({ ...kv, value: Uint8Array.of(0xff, 0x00) } as never);
-    const output = printer.range({ ...range, kvs: [raw] }, plainRange);
+    const output = printer(rangeView({ ...range, kvs: [raw] }));
     expect([...(output as Uint8Array)]).toEqual([0x61, 10, 0xff, 0x00, 10]);
   });
 
@@ -60,7 +59,7 @@ describe("the simple format", () => {
         { kind: "delete", result: { header, revision: 9, deleted: 0, previous: [] } },
       ],
     } as const;
-    expect(await printed("simple", (p) => p.txn(report))).toBe("FAILURE\n\nOK\n\na\n<1>\n\n0\n");
+    expect(await printed("simple", txnView(report))).toBe("FAILURE\n\nOK\n\na\n<1>\n\n0\n");
   });
 
   test("prints the TTL of a live lease and of an expired one", async () => {
@@ -73,9 +72,9 @@ describe("the simple format", () => {
       grantedTtlSeconds: 100,
     };
     const keys = [Buffer.from("x"), Buffer.from("y")];
-    expect(
-      await printed("simple", (p) => p.leaseTimeToLive({ ...result, keys }, { keys: true })),
-    ).toBe("lease 0000000000000123 granted with TTL(100s), remaining(99s), attached keys([x y])\n");
+    expect(await printed("simple", leaseTimeToLiveView({ ...result, keys }, { keys: true }))).toBe(
+      "lease 0000000000000123 granted with TTL(100s), remaining(99s), attached keys([x y])\n",
+    );
     const gone = {
       ...result,
       ttlMs: -1000,
@@ -84,14 +83,14 @@ describe("the simple format", () => {
       grantedTtlSeconds: 0,
       keys: [],
     };
-    expect(await printed("simple", (p) => p.leaseTimeToLive(gone, { keys: false }))).toBe(
+    expect(await printed("simple", leaseTimeToLiveView(gone, { keys: false }))).toBe(
       "lease 0000000000000123 already expired\n",
     );
   });
 });
 
 test("the json format matches Go's encoder", async () => {
-  expect(await printed("json", (p) => p.range(range, plainRange))).toBe(
+  expect(await printed("json", rangeView(range))).toBe(
     '{"header":{"cluster_id":10144879847569953045,"member_id":12428976124636271536,"revision":9,' +
       '"raft_term":2},"kvs":[{"key":"YQ==","create_revision":8,"mod_revision":9,"version":2,' +
       '"value":"PDE+"}],"count":1}\n',
@@ -102,7 +101,7 @@ test("the json format matches Go's encoder", async () => {
 });
 
 test("the fields format prints one field per line", async () => {
-  expect(await printed("fields", (p) => p.range(range, plainRange))).toBe(
+  expect(await printed("fields", rangeView(range))).toBe(
     [
       '"ClusterID" : 10144879847569953045',
       '"MemberID" : 12428976124636271536',
@@ -122,11 +121,11 @@ test("the fields format prints one field per line", async () => {
 });
 
 test("the table format prints key-value pairs and escapes control characters", async () => {
-  const output = await printed("table", (p) => p.range(range, plainRange));
+  const output = await printed("table", rangeView(range));
   expect(output).toContain("│ KEY │ VALUE │ CREATED │ MODIFIED │ VERSION │ LEASE │");
   expect(output).toContain("│ a   │ <1>   │       8 │        9 │       2 │       │");
   const nasty = new KeyValue({ ...kv, value: Buffer.from("\x1b[31m") } as never);
-  const tamed = await printed("table", (p) => p.range({ ...range, kvs: [nasty] }, plainRange));
+  const tamed = await printed("table", rangeView({ ...range, kvs: [nasty] }));
   expect(tamed).toContain("\\x1b[31m");
 });
 
@@ -139,7 +138,7 @@ test("prints users, roles and alarms", async () => {
       { type: "write", key: Buffer.from("c"), rangeEnd: Buffer.alloc(0) },
     ],
   } as const;
-  expect(await printed("simple", (p) => p.rolePermissions("r", role))).toBe(
+  expect(await printed("simple", rolePermissionsView("r", role))).toBe(
     [
       "Role r",
       "KV Read:",
@@ -151,21 +150,19 @@ test("prints users, roles and alarms", async () => {
       "",
     ].join("\n"),
   );
-  const json = JSON.parse(await printed("json", (p) => p.rolePermissions("r", role)));
+  const json = JSON.parse(await printed("json", rolePermissionsView("r", role)));
   expect(json.perm).toEqual([
     { permType: 2, key: "YS8=", range_end: "YTA=" },
     { key: "Yg==", range_end: "AA==" },
     { permType: 1, key: "Yw==" },
   ]);
-  const table = await printed("table", (p) => p.rolePermissions("r", role));
+  const table = await printed("table", rolePermissionsView("r", role));
   for (const words of ["prefix a/", "from b", "readwrite"]) expect(table).toContain(words);
-  expect(await printed("simple", (p) => p.userRoles("u", { header, roles: ["x", "y"] }))).toBe(
+  expect(await printed("simple", userRolesView("u", { header, roles: ["x", "y"] }))).toBe(
     "User: u\nRoles: x y\n",
   );
   const alarms = { header: undefined, alarms: [{ memberId: 7n, alarm: "nospace" as const }] };
-  expect(await printed("json", (p) => p.alarms(alarms))).toBe(
-    '{"alarms":[{"memberID":7,"alarm":1}]}\n',
-  );
-  expect(await printed("simple", (p) => p.alarms(alarms))).toBe("memberID:7 alarm:NOSPACE\n");
-  expect(await printed("json", (p) => p.alarms({ header: undefined, alarms: [] }))).toBe("{}\n");
+  expect(await printed("json", alarmsView(alarms))).toBe('{"alarms":[{"memberID":7,"alarm":1}]}\n');
+  expect(await printed("simple", alarmsView(alarms))).toBe("memberID:7 alarm:NOSPACE\n");
+  expect(await printed("json", alarmsView({ header: undefined, alarms: [] }))).toBe("{}\n");
 });

@@ -10,21 +10,50 @@ import {
 import { humanBytes } from "../text/human-bytes.ts";
 import type { Colors } from "./colors.ts";
 import type { GoJson } from "./go-json.ts";
+import { fieldLines, paragraphs, type View } from "./view.ts";
 
-export const clusterColumns = [
-  "NAME",
-  "ROLE",
-  "ENDPOINT",
-  "INDEX",
-  "LAG",
-  "DB SIZE",
-  "RTT",
-] as const;
+const clusterColumns = ["NAME", "ROLE", "ENDPOINT", "INDEX", "LAG", "DB SIZE", "RTT"] as const;
 
 /** Index of the first numeric column. Numeric columns are right-aligned. */
-export const clusterFirstNumericColumn = 3;
+const clusterFirstNumericColumn = 3;
 
-export function clusterRows(report: ClusterReport): string[][] {
+export function clusterStatusView(report: ClusterReport): View {
+  const rows = clusterRows(report);
+  const rowFields = (row: string[]) =>
+    clusterColumns.map((column, at) => fieldLines({ [column]: row[at] ?? "" })).join("");
+  return {
+    simple: ({ colors }) => clusterStatusText(report, colors),
+    json: () => clusterStatusJson(report),
+    fields: () => paragraphs(rows, rowFields),
+    table({ colors, draw }) {
+      const painted = rows.map((row) => row.with(1, paintRole(row[1] ?? "", colors)));
+      const table = draw(clusterColumns, painted, clusterFirstNumericColumn);
+      const problems = clusterProblems(report).map((problem) => `${colors.red(problem)}\n`);
+      return `${clusterTitle(report)}\n${table}${problems.join("")}`;
+    },
+  };
+}
+
+export function clusterHealthView(checks: readonly HealthCheck[]): View {
+  const healthy = checks.every(({ verdict }) => verdict !== "failed");
+  return {
+    simple: ({ colors }) => clusterHealthText(checks, colors),
+    json: () => ({ healthy, checks: checks.map((check) => ({ ...check })) }),
+    fields: () =>
+      checks.map((one) => fieldLines({ [one.name]: `${one.verdict}: ${one.text}` })).join(""),
+    table({ colors, draw }) {
+      const paint = { ok: colors.green, warning: colors.yellow, failed: colors.red };
+      const rows = checks.map(({ name, verdict, text, details = [] }) => [
+        name,
+        paint[verdict](verdict),
+        [text, ...details].join("\n"),
+      ]);
+      return draw(["CHECK", "VERDICT", "WHY"], rows);
+    },
+  };
+}
+
+function clusterRows(report: ClusterReport): string[][] {
   return report.members.map((entry) => {
     const { member, role, endpoint, status, roundTripMs } = entry;
     const number = (value: number | undefined) => (value === undefined ? "-" : String(value));
@@ -41,7 +70,7 @@ export function clusterRows(report: ClusterReport): string[][] {
 }
 
 /** Returns a title such as "cluster 1a2b: 3 members, leader m1, term 2, version 3.7.3". */
-export function clusterTitle(report: ClusterReport): string {
+function clusterTitle(report: ClusterReport): string {
   const leader = leaderOf(report);
   const count = report.members.length;
   const learners = report.members.filter(({ member }) => member.isLearner).length;
@@ -58,7 +87,7 @@ export function clusterTitle(report: ClusterReport): string {
 }
 
 /** Returns one line for each member error and alarm. */
-export function clusterProblems(report: ClusterReport): string[] {
+function clusterProblems(report: ClusterReport): string[] {
   return [
     ...report.members.flatMap(({ member, problem, status }) => [
       ...(problem ? [`${member.name}: ${problem}`] : []),
@@ -71,7 +100,7 @@ export function clusterProblems(report: ClusterReport): string[] {
   ];
 }
 
-export function clusterStatusText(report: ClusterReport, colors: Colors): string {
+function clusterStatusText(report: ClusterReport, colors: Colors): string {
   const rows = [[...clusterColumns], ...clusterRows(report)];
   const widths = clusterColumns.map((_, column) =>
     Math.max(...rows.map((row) => (row[column] ?? "").length)),
@@ -89,7 +118,7 @@ export function clusterStatusText(report: ClusterReport, colors: Colors): string
   return `${[clusterTitle(report), "", ...lines, ...problems].join("\n")}\n`;
 }
 
-export function paintRole(role: string, colors: Colors): string {
+function paintRole(role: string, colors: Colors): string {
   switch (role.trim()) {
     case "leader":
       return colors.green(role);
@@ -103,7 +132,7 @@ export function paintRole(role: string, colors: Colors): string {
   }
 }
 
-export function clusterHealthText(checks: readonly HealthCheck[], colors: Colors): string {
+function clusterHealthText(checks: readonly HealthCheck[], colors: Colors): string {
   const width = Math.max(...checks.map(({ name }) => name.length));
   const marks = {
     ok: colors.green("ok      "),
@@ -118,7 +147,7 @@ export function clusterHealthText(checks: readonly HealthCheck[], colors: Colors
 }
 
 /** Returns the report as JSON. IDs are numbers, as in the other JSON output. */
-export function clusterStatusJson(report: ClusterReport): GoJson {
+function clusterStatusJson(report: ClusterReport): GoJson {
   const leader = leaderOf(report);
   return {
     clusterId: report.clusterId,
