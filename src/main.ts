@@ -71,7 +71,7 @@ async function serve(program: Program, argv: readonly string[]): Promise<void> {
   ]);
   const { GOFAIL_HTTP, GOFAIL_FAILPOINTS } = process.env;
   if (GOFAIL_HTTP || GOFAIL_FAILPOINTS) {
-    const { serveFailpoints } = await import("./cli/server/failpoint-endpoint.ts");
+    const { serveFailpoints } = await import("./store/server/failpoint-endpoint.ts");
     await serveFailpoints(process.env, {
       kill: () => process.kill(process.pid, "SIGKILL"),
       write: (line) => process.stderr.write(line),

@@ -3,6 +3,7 @@
 // member's status decides.
 
 import type { MemberStatus } from "../client/maintenance.ts";
+import { hasFullDisk } from "../operations/check/cluster-report.ts";
 
 type Space = Pick<MemberStatus, "errors" | "dbSizeBytes" | "dbQuotaBytes">;
 
@@ -14,14 +15,6 @@ const maxRequestBytes = 10 * 1024 * 1024;
 const forQuota = "compact and defragment the store, or raise the server's --quota-backend-bytes";
 const forDisk = "free space on the disk that holds the member's data directory";
 export const fullDiskHint = `the disk is full (the quota is not the cause): ${forDisk}; writes then resume automatically`;
-
-/**
- * Reports whether the member's disk is full. The Status RPC carries errors only as strings, so this
- * has to match the text.
- */
-export function hasFullDisk(status: Pick<MemberStatus, "errors"> | undefined): boolean {
-  return status?.errors.some((error) => error.startsWith("the disk is full")) ?? false;
-}
 
 /** Returns the hint for a member's status. `space` is undefined if the status is unavailable. */
 export function noSpaceHint(space: Space | undefined): string {

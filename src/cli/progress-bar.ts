@@ -8,10 +8,12 @@ const redrawMs = 100;
 const barWidth = 24;
 const spinnerFrames = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"];
 
+type Format = (amount: number) => string;
+
 export class ProgressBar implements Disposable {
   readonly #cli: Cli;
   readonly #label: string;
-  readonly #format: (amount: number) => string;
+  readonly #format: Format;
   readonly #startedMs = performance.now();
   #timer: NodeJS.Timeout | undefined;
   #shown = false;
@@ -27,8 +29,8 @@ export class ProgressBar implements Disposable {
     cli: Cli,
     label: string,
     options: {
-      readonly sharesTerminal: boolean;
-      readonly format?: (amount: number) => string;
+      readonly sharesTerminal?: boolean;
+      readonly format?: Format | undefined;
     },
   ) {
     this.#cli = cli;
@@ -80,12 +82,22 @@ export class ProgressBar implements Disposable {
   }
 }
 
-/** Shows a spinner while `work` is pending, and erases it before returning the result. */
-export async function withSpinner<Result>(
+/** Shows the progress that `work` reports, and erases it before returning the result. */
+export async function withProgress<Result>(
+  cli: Cli,
+  label: string,
+  work: (onProgress: (done: number, total: number) => void) => Promise<Result>,
+  format?: Format,
+): Promise<Result> {
+  using bar = new ProgressBar(cli, label, { format });
+  return await work((done, total) => bar.update(done, total));
+}
+
+/** Shows a spinner while `work` is pending. */
+export function withSpinner<Result>(
   cli: Cli,
   label: string,
   work: Promise<Result>,
 ): Promise<Result> {
-  using _bar = new ProgressBar(cli, label, { sharesTerminal: false });
-  return await work;
+  return withProgress(cli, label, () => work);
 }

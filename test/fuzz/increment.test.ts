@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import type { Random } from "../../src/base/random.ts";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../src/io/time/clock.ts";
+import { BackupError } from "../../src/operations/backup/backup-errors.ts";
 import { type Chain, chainsOf, restorePoints } from "../../src/operations/backup/chain.ts";
 import {
   BlockKind,
@@ -13,7 +14,7 @@ import {
   encodeRowKey,
   incrementMagic,
 } from "../../src/operations/backup/increment-format.ts";
-import { BackupError, readIncrement } from "../../src/operations/backup/increment-reader.ts";
+import { readIncrement } from "../../src/operations/backup/increment-reader.ts";
 import { mergeBackups } from "../../src/operations/backup/merge-backups.ts";
 import { confStateOf } from "../../src/store/member/membership/conf-state.ts";
 import { buildDatabase } from "../../src/store/member/snapshot/build-database.ts";

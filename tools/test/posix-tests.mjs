@@ -24,7 +24,7 @@ export const posixTests = {
     ["src/store/config/tls/server-tls.", "--auto-tls generates a certificate once"],
   ],
   "they replace or remove a file that is open": [
-    ["src/cli/server/rotating-file."],
+    ["src/io/log/rotating-file."],
     ["src/io/disk/gradual-remover."],
     ["test/micro/no-silent-loss.", "keeps a record that replaces an expired one"],
   ],

@@ -61,6 +61,7 @@ export const layers = {
     "rpc",
     "io",
   ],
+  "operations/check": ["client", "io"],
   "operations/mirror": ["client", "io"],
   "operations/statefulset": [
     "store/server",
@@ -71,7 +72,7 @@ export const layers = {
     "rpc",
     "io",
   ],
-  "operations/key-files": ["client", "scheduler"],
+  "operations/key-files": ["client", "scheduler", "io"],
   dashboard: ["operations/key-files", "client", "scheduler", "io"],
   "store/proxy": ["store/api", "client", "store/config", "rpc", "io"],
   cli: "*",
@@ -125,7 +126,7 @@ export const impureNames = [
 /** Node modules that only the listed folders may import. Type-only imports are unrestricted. */
 export const nodeModuleOwners = [
   [/^node:http2$/, [], "use the implementation in src/rpc/http2"],
-  [/^node:(net|tls|dgram|dns)(\/|$)/, ["io", "cli"], "use the Network of src/io/net/network.ts"],
+  [/^node:(net|tls|dgram|dns)(\/|$)/, ["io"], "use the Network of src/io/net/network.ts"],
   [
     /^node:https?$/,
     [
@@ -135,7 +136,7 @@ export const nodeModuleOwners = [
       "micro",
       "operations/backup",
       "operations/statefulset",
-      "cli",
+      "store/server",
     ],
     "HTTP/1.1 is served by src/rpc/http2/listener.ts",
   ],
@@ -148,6 +149,7 @@ export const nodeModuleOwners = [
       "launch",
       "operations/backup",
       "operations/statefulset",
+      "operations/key-files",
       "scheduler/import",
       "cli",
       "",

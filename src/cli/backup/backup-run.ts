@@ -1,32 +1,36 @@
 // Implements `portal backup` and `portal backup full`: checks the flags, and takes one backup or
 // keeps taking them.
 
+import { unreachable } from "../../base/assert.ts";
 import { orAborted } from "../../base/async/or-aborted.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { type HostPort, parseAddress } from "../../base/text/address.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { withBackupErrors } from "../../operations/backup/backup-errors.ts";
 import { backupMetrics, serveMetrics } from "../../operations/backup/backup-metrics.ts";
+import { BackupSeries, type SeriesOptions } from "../../operations/backup/backup-series.ts";
 import { readBackup } from "../../operations/backup/read-backups.ts";
 import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
+import {
+  type BackupContext,
+  type BackupResult,
+  baseOf,
+  type Destination,
+  saveFull,
+  saveIncrement,
+} from "../../operations/backup/save-backup.ts";
 import { localStorage } from "../../operations/backup/storage.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { IncrementBase } from "../../operations/backup/take-increment.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { singleArgument } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
+import { withProgress } from "../progress-bar.ts";
 import { parseDurationMs } from "../text/duration.ts";
-import { withBackupErrors } from "./backup-errors.ts";
-import { BackupSeries, type SeriesOptions } from "./backup-series.ts";
-import {
-  baseOf,
-  type Destination,
-  printUnchanged,
-  saveFull,
-  saveIncrement,
-} from "./save-backup.ts";
 import { withStorages } from "./with-storages.ts";
 
 export interface BackupFlags extends StorageFlags {
@@ -72,7 +76,7 @@ export async function backUpFull(
   await withStorages([target], flags, (storages) =>
     withBackupErrors(async () => {
       const to = await destinationOf(storages, target, "full-backup.tmp");
-      await run.withClient((client) => saveFull(run, client, to));
+      await run.withClient((client) => saveFull(contextOf(run), client, to));
     }),
   );
 }
@@ -93,8 +97,9 @@ async function backUpSince(
     withBackupErrors(async () => {
       const base = await resolveSince(storages, since);
       const to = await destinationOf(storages, target, `since-${base.since}.tmp`);
-      const taken = await run.withClient((client) => saveIncrement(run, client, base, to));
-      if (taken === undefined) await printUnchanged(run, base.since);
+      const context = contextOf(run);
+      const taken = await run.withClient((client) => saveIncrement(context, client, base, to));
+      if (taken === undefined) await context.report({ kind: "none", revision: base.since });
     }),
   );
 }
@@ -149,11 +154,40 @@ async function openSeries(
   options: SeriesOptions,
 ): Promise<BackupSeries> {
   const storage = await storages.of(options.folder);
-  if (await storage.isFolder(options.folder)) return new BackupSeries(options, { run, storage });
+  if (await storage.isFolder(options.folder))
+    return new BackupSeries(options, storage, contextOf(run));
   throw new UsageError(
     `${options.folder} is not a directory`,
     "to write to a file, use `portal backup full <file>`, or --since <backup> <file> for an increment",
   );
+}
+
+function contextOf(run: CommandRun): BackupContext {
+  return {
+    snapshotTimeoutMs: run.longCallOptions.timeoutMs,
+    withClient: (use) => run.withClient(use),
+    withProgress: (what, work) =>
+      withProgress(run.cli, what, work, what === "snapshot" ? humanBytes : undefined),
+    report: (result) => run.print({ simple: () => `${resultText(result)}\n`, json: () => result }),
+    note: (line) => run.cli.note(line),
+  };
+}
+
+function resultText(result: BackupResult): string {
+  switch (result.kind) {
+    case "full":
+      return `Full backup ${result.file}: the store at revision ${result.revision}, ${humanBytes(result.sizeBytes)}`;
+    case "increment": {
+      const { file, since, revision, changes, sizeBytes } = result;
+      return `Increment ${file}: revisions ${since + 1} to ${revision}, ${changes} ${changes === 1 ? "change" : "changes"}, ${humanBytes(sizeBytes)}`;
+    }
+    case "none":
+      return `Nothing has changed since revision ${result.revision}: no increment is needed`;
+    case "deleted":
+      return `Deleted ${result.files.length} expired ${result.files.length === 1 ? "backup" : "backups"}`;
+    default:
+      return unreachable(result);
+  }
 }
 
 async function destinationOf(

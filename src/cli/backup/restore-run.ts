@@ -3,16 +3,15 @@
 
 import { utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
+import { withBackupErrors } from "../../operations/backup/backup-errors.ts";
 import {
   type MergedBackup,
-  type MergeRequest,
-  mergeBackups,
   unknownLeaseTtlSeconds,
 } from "../../operations/backup/merge-backups.ts";
 import { readBackups } from "../../operations/backup/read-backups.ts";
+import { restoreDataDir } from "../../operations/backup/restore-data-dir.ts";
 import {
   chooseTarget,
   type RestoreTarget,
@@ -20,24 +19,17 @@ import {
   timeOfTarget,
 } from "../../operations/backup/restore-target.ts";
 import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
-import { diskWithCopies } from "../../operations/backup/storage.ts";
 import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
+import { mergeStored } from "../../operations/backup/stored-backups.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import {
-  type RestoreFlags,
-  restoreFile,
-  restoreOptions,
-} from "../commands/snapshot/snapshot-restore.ts";
+import { type RestoreFlags, restoreOptions } from "../commands/snapshot/snapshot-restore.ts";
 import { goJson } from "../output/go-json.ts";
-import { ProgressBar } from "../progress-bar.ts";
-import { withBackupErrors } from "./backup-errors.ts";
+import { withProgress, withSpinner } from "../progress-bar.ts";
 import { withStorages } from "./with-storages.ts";
 
 export interface ChainRestoreFlags extends RestoreFlags, TargetFlags, StorageFlags {
   readonly snapshot?: string;
 }
-
-const maxConcurrentDownloads = 4;
 
 export async function restoreBackups(
   run: CommandRun,
@@ -82,8 +74,12 @@ async function restore(
   const inScratch = () => storages.scratch.newPath();
   if (snapshot !== undefined) {
     if (await systemDisk.exists(snapshot)) throw new UsageError(`${snapshot} already exists`);
-    const merged = await withProgress(run, (onProgress) =>
-      merge(storages, { ...target, path: snapshot, onProgress }, inScratch),
+    const merged = await withProgress(run.cli, "changes", (show) =>
+      mergeStored(
+        storages,
+        { ...target, path: snapshot, onProgress: (done) => show(done, 0) },
+        inScratch,
+      ),
     );
     // A full backup's time is its file's. In a backup directory, this one must not count as new.
     const time = new Date(timeOfTarget(target));
@@ -94,40 +90,19 @@ async function restore(
   }
   const options = restoreOptions(flags);
   let merged: MergedBackup | undefined;
-  const member = await restoreFile(run, options, async (scratchFolder) => {
+  const restoring = restoreDataDir(options, async (scratchFolder) => {
     const path = join(scratchFolder, "snapshot");
     let copies = 0;
     const inDataDir = async () => join(scratchFolder, `backup-${++copies}`);
-    merged = await merge(storages, { ...target, path }, flags.tempDir ? inScratch : inDataDir);
+    merged = await mergeStored(
+      storages,
+      { ...target, path },
+      flags.tempDir ? inScratch : inDataDir,
+    );
     return path;
   });
+  const member = await withSpinner(run.cli, "restoring", restoring);
   await printResult(run, target, merged as MergedBackup, { dataDir: options.dataDir, ...member });
-}
-
-/** Merges a chain. Backups that are not local are first downloaded to the paths that `copy` gives. */
-function merge(
-  storages: Storages,
-  request: MergeRequest,
-  copy: () => Promise<string>,
-): Promise<MergedBackup> {
-  return withBackupErrors(async () => {
-    const { full, increments } = request.chain;
-    const copies = new Map<string, string>();
-    await mapConcurrently([full, ...increments], maxConcurrentDownloads, async ({ path }) => {
-      copies.set(path, await (await storages.of(path)).fetch(path, copy));
-    });
-    const merged = await mergeBackups(diskWithCopies(copies), request);
-    for (const [path, local] of copies) if (local !== path) await systemDisk.remove(local);
-    return merged;
-  });
-}
-
-async function withProgress(
-  run: CommandRun,
-  work: (onProgress: (changes: number) => void) => Promise<MergedBackup>,
-): Promise<MergedBackup> {
-  using bar = new ProgressBar(run.cli, "changes", { sharesTerminal: false });
-  return await work((changes) => bar.update(changes, 0));
 }
 
 type RestoreOutput =

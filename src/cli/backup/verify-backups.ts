@@ -3,7 +3,8 @@
 
 import { basename } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { systemDisk } from "../../io/disk/disk.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
+import { withBackupErrors } from "../../operations/backup/backup-errors.ts";
 import {
   type Backups,
   type Chain,
@@ -11,17 +12,11 @@ import {
   endRevision,
   orphansOf,
 } from "../../operations/backup/chain.ts";
-import { checkDatabase } from "../../operations/backup/check-database.ts";
-import { type FullBackup, readFullBackup } from "../../operations/backup/full-backup.ts";
-import { BackupError } from "../../operations/backup/increment-reader.ts";
-import { readBackups } from "../../operations/backup/read-backups.ts";
-import { diskWithCopies } from "../../operations/backup/storage.ts";
-import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
+import type { StorageFlags } from "../../operations/backup/storages.ts";
+import { readAndCheck } from "../../operations/backup/stored-backups.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { goJson } from "../output/go-json.ts";
 import { withSpinner } from "../progress-bar.ts";
-import { humanBytes } from "../text/human-bytes.ts";
-import { withBackupErrors } from "./backup-errors.ts";
 import { withStorages } from "./with-storages.ts";
 
 export async function verifyBackups(
@@ -57,34 +52,6 @@ async function report(run: CommandRun, backups: Backups): Promise<void> {
     throw new OperationError(`${files} unusable, see above`, "take a full backup now");
   }
   if (chains.length === 0) throw new OperationError("no full backup found");
-}
-
-async function readAndCheck(storages: Storages, paths: readonly string[]): Promise<Backups> {
-  const backups = await readBackups(await storages.list(paths));
-  const fulls: FullBackup[] = [];
-  const damaged = [...backups.damaged];
-  for (const full of backups.fulls) {
-    try {
-      await checkFull(storages, full.path);
-      fulls.push(full);
-    } catch (error) {
-      if (!(error instanceof BackupError)) throw error;
-      damaged.push({ path: full.path, error });
-    }
-  }
-  return { ...backups, fulls, damaged };
-}
-
-/** Checks a local copy, because the check reads the pages several times and out of order. */
-async function checkFull(storages: Storages, path: string): Promise<void> {
-  const local = await (await storages.of(path)).fetch(path, () => storages.scratch.newPath());
-  try {
-    const disk = diskWithCopies(new Map([[path, local]]));
-    await readFullBackup(disk, path, { verify: true });
-    await checkDatabase(disk, path);
-  } finally {
-    if (local !== path) await systemDisk.remove(local);
-  }
 }
 
 async function printChain(run: CommandRun, chain: Chain): Promise<void> {

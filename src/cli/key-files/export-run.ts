@@ -1,23 +1,17 @@
 // Implements `portal export`. Standard output receives only the export, or the list of a dry run.
 
-import { createWriteStream } from "node:fs";
-import { realpath, stat } from "node:fs/promises";
-import { dirname } from "node:path";
-import { pipeline } from "node:stream/promises";
-import { errorText } from "../../base/error-text.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { isCompacted, PortalError } from "../../client/errors.ts";
-import { systemDisk } from "../../io/disk/disk.ts";
-import { withFile } from "../../io/disk/with-file.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
+import { isCompacted } from "../../client/errors.ts";
 import { platform } from "../../io/platform/platform.ts";
 import { type ExportChunk, exportKeys } from "../../operations/key-files/export-keys.ts";
 import { keyCount } from "../../operations/key-files/import-report.ts";
 import { maxFileBytes, maxFileKeys } from "../../operations/key-files/key-file.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
+import { saveExport } from "../../operations/key-files/save-export.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { singleArgument } from "../commands/command-run.ts";
 import { ProgressBar } from "../progress-bar.ts";
-import { humanBytes } from "../text/human-bytes.ts";
 
 export interface ExportFlags {
   readonly output?: string;
@@ -53,7 +47,7 @@ export async function runExport(run: CommandRun, args: string[], flags: ExportFl
       exportKeys(client, Buffer.from(prefix), { revision: flags.rev, isAsciiOnly }),
     );
     try {
-      if (path !== undefined) await save(path, texts);
+      if (path !== undefined) await saveExport(path, texts);
       else for await (const text of texts) await cli.print(text);
     } catch (error) {
       if (!isCompacted(error) || totals.keys === 0) throw error;
@@ -74,38 +68,5 @@ export async function runExport(run: CommandRun, args: string[], flags: ExportFl
     cli.note(
       `Warning: an import accepts at most ${keyCount(maxFileKeys)} and ${maxFileBytes / 2 ** 20} MiB. Export longer prefixes separately.`,
     );
-  }
-}
-
-/** Replaces the file only with a complete export. Only the file's owner can read it. */
-async function save(path: string, texts: AsyncIterable<string>): Promise<void> {
-  try {
-    // Renaming would replace a device, a named pipe or a symbolic link instead of writing to it.
-    const existing = await stat(path).catch(() => undefined);
-    if (existing && !existing.isFile()) await pipeline(texts, createWriteStream(path));
-    else await replaceFile(existing ? await realpath(path) : path, texts);
-  } catch (error) {
-    if (error instanceof PortalError) throw error;
-    throw new OperationError(`cannot save to ${path}: ${errorText(error)}`);
-  }
-}
-
-async function replaceFile(path: string, texts: AsyncIterable<string>): Promise<void> {
-  const partPath = `${path}.part`;
-  await systemDisk.remove(partPath);
-  try {
-    await withFile(systemDisk, partPath, "create-exclusive", async (file) => {
-      let position = 0;
-      for await (const text of texts) {
-        const bytes = Buffer.from(text);
-        await file.write(bytes, 0, bytes.length, position);
-        position += bytes.length;
-      }
-      await file.datasync();
-    });
-    await systemDisk.rename(partPath, path);
-    await systemDisk.syncFolder(dirname(path));
-  } finally {
-    await systemDisk.remove(partPath);
   }
 }

@@ -32,7 +32,7 @@ import { singleArgument } from "../commands/command-run.ts";
 import { confirm } from "../confirm.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { ProgressBar } from "../progress-bar.ts";
+import { withProgress } from "../progress-bar.ts";
 
 export interface ImportFlags {
   readonly dryRun?: boolean;
@@ -169,13 +169,4 @@ async function write(cli: Cli, target: StoreTarget, plan: ImportPlan): Promise<v
       "review the differences with --dry-run, and import the file again to overwrite them",
     );
   }
-}
-
-async function withProgress<Result>(
-  cli: Cli,
-  label: string,
-  work: (onProgress: (done: number, total: number) => void) => Promise<Result>,
-): Promise<Result> {
-  using bar = new ProgressBar(cli, label, { sharesTerminal: false });
-  return await work((done, total) => bar.update(done, total));
 }

@@ -1,13 +1,10 @@
 // Implements `portal migrate`: starts the copy, shows its progress, and cuts over on request.
 
 import { InterruptedError, OperationError, UsageError } from "../../base/operation-error.ts";
-import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
-import { systemClock } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
-import { differences, digestOf, pairsOf } from "../../operations/mirror/compare-stores.ts";
+import { awaitCutover } from "../../operations/mirror/cutover.ts";
 import { Migration } from "../../operations/mirror/migration.ts";
-import { onSide, SideError } from "../../operations/mirror/retry-transient.ts";
+import { SideError } from "../../operations/mirror/retry-transient.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { globalFlagNames } from "../commands/global-options.ts";
@@ -21,11 +18,6 @@ export interface MigrateFlags {
   readonly cutOver?: boolean;
   readonly replace?: boolean;
 }
-
-/** How long the source must be free of writes before the two sides are compared. */
-const quietMs = 1_000;
-const pollMs = 500;
-const maxShownDifferences = 5;
 
 export async function migrate(
   run: CommandRun,
@@ -57,7 +49,14 @@ export async function migrate(
       try {
         const running = migration.run();
         running.catch(() => {}); // The race below reports the error.
-        const cutOver = follow({ migration, source, destination, view, request, signal });
+        const cutOver = awaitCutover({
+          migration,
+          source,
+          destination,
+          events: view,
+          request,
+          signal,
+        });
         await Promise.race([cutOver, running.then(() => cutOver)]);
       } catch (error) {
         if (error instanceof SideError) throw new OperationError(error.message, hintFor(error));
@@ -129,81 +128,6 @@ function watchCutoverRequest(run: CommandRun, flags: MigrateFlags): { readonly c
     }
   })();
   return request;
-}
-
-interface CutoverDependencies {
-  readonly migration: Migration;
-  readonly source: Client;
-  readonly destination: Client;
-  readonly view: MigrationView;
-  readonly request: { readonly cutOver: boolean };
-  readonly signal: AbortSignal;
-}
-
-/**
- * Polls the lag and performs the cutover. Resolves after the cutover, or when the signal aborts.
- */
-async function follow(dependencies: CutoverDependencies): Promise<void> {
-  const { migration, view, request, signal } = dependencies;
-  let quietSinceMs = 0;
-  let quietRevision = -1;
-  while (!signal.aborted) {
-    await delay(systemClock, pollMs, signal);
-    if (signal.aborted || !migration.isFollowing) continue;
-    const sourceRevision = await migration.sourceRevision();
-    const lag = Math.max(0, sourceRevision - migration.revision);
-    view.onLag(sourceRevision, lag, request.cutOver);
-    if (sourceRevision !== quietRevision || lag > 0) {
-      quietRevision = sourceRevision;
-      quietSinceMs = performance.now();
-      continue;
-    }
-    if (!request.cutOver || performance.now() - quietSinceMs < quietMs) continue;
-    if (await verifyAndFinish(dependencies, sourceRevision)) return;
-    quietSinceMs = performance.now();
-  }
-}
-
-/**
- * Compares both sides and completes the cutover if they match. Returns false if the source changed
- * during the comparison.
- */
-async function verifyAndFinish(
-  dependencies: CutoverDependencies,
-  revision: number,
-): Promise<boolean> {
-  const { migration, source, destination, view } = dependencies;
-  view.onVerifying();
-  const [ours, theirs] = await Promise.all([
-    onSide("source", () => digestOf(source)),
-    onSide("destination", () => digestOf(destination)),
-  ]);
-  const isUnchanged = (await migration.sourceRevision()) === revision && ours.revision === revision;
-  if (!isUnchanged) {
-    view.note(
-      "the source changed during the comparison; stop the clients that write to it (the migration continues)",
-    );
-    return false;
-  }
-  if (ours.keys !== theirs.keys || ours.sha256 !== theirs.sha256) {
-    const found = await someDifferences(source, destination);
-    throw new OperationError(
-      `the two sides differ: ${ours.keys} keys at the source, ${theirs.keys} at the destination; ${found.join(", ")}`,
-      "stop any other clients that write to the destination, then rerun the command with --replace",
-    );
-  }
-  await migration.handOver();
-  view.onDone(ours, revision);
-  return true;
-}
-
-async function someDifferences(source: Client, destination: Client): Promise<string[]> {
-  const found: string[] = [];
-  for await (const { kind, key } of differences(pairsOf(source), pairsOf(destination))) {
-    found.push(`${kind}: ${JSON.stringify(Buffer.from(key).toString())}`);
-    if (found.length === maxShownDifferences) return [...found, "..."];
-  }
-  return found;
 }
 
 function hintFor(error: SideError): string | undefined {

@@ -62,7 +62,7 @@ export class MigrationView implements MigrationEvents {
     this.note(`${again} ${count(keys, "key")} as of revision ${revision}`);
   }
 
-  onBaseProgress(keys: number, _changed: number): void {
+  onBaseProgress(keys: number): void {
     if (this.#base) this.#base.keys = keys;
   }
 

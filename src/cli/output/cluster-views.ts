@@ -1,13 +1,13 @@
 // Formats the output of `portal cluster`: a table of members that fits in 80 columns, and a list of
 // health checks.
 
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import {
   type ClusterReport,
   type HealthCheck,
   lagOf,
   leaderOf,
-} from "../commands/cluster/cluster-report.ts";
-import { humanBytes } from "../text/human-bytes.ts";
+} from "../../operations/check/cluster-report.ts";
 import type { Colors } from "./colors.ts";
 import type { GoJson } from "./go-json.ts";
 import { fieldLines, paragraphs, type View } from "./view.ts";

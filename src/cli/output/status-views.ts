@@ -1,9 +1,10 @@
 // The views of the health, status and hash of endpoints, and of the status of a snapshot.
 
 import { formatDuration } from "../../base/text/durations.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import type { KvHash, MemberStatus } from "../../client/maintenance.ts";
+import type { SnapshotStatus } from "../../operations/backup/snapshot-status.ts";
 import { goQuote } from "../text/go-quote.ts";
-import { humanBytes } from "../text/human-bytes.ts";
 import { type GoJson, omitEmpty } from "./go-json.ts";
 import {
   fieldLines,
@@ -33,17 +34,6 @@ export interface EndpointStatus {
 export interface EndpointHash {
   readonly endpoint: string;
   readonly hash: KvHash;
-}
-
-/** A summary of a snapshot file. */
-export interface SnapshotStatus {
-  /** CRC-32C of all bucket names, keys and values. */
-  readonly hash: number;
-  readonly revision: number;
-  readonly totalKeys: number;
-  readonly totalSizeBytes: number;
-  /** The storage version. Empty for a snapshot from etcd before 3.6. */
-  readonly version: string;
 }
 
 /** The simple format omits unhealthy endpoints, which the command reports on standard error. */

@@ -5,6 +5,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { serverVersion } from "../../base/versions.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
+import { serveHealthSocket } from "../../io/net/health-socket.ts";
 import { releaseMemoryWhenIdle, thisProcess } from "../../io/runtime/idle-memory.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -16,11 +17,10 @@ import {
   parseServerConfig,
   type ServerConfig,
 } from "../../store/config/server-config.ts";
+import { giveUpOnHungDisk } from "../../store/server/hung-stop.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
 import { spellCommands } from "../tool-name.ts";
-import { serveHealthSocket } from "./health-socket.ts";
-import { giveUpOnHungDisk } from "./hung-stop.ts";
 import { type LogStreams, openServerLog } from "./server-log.ts";
 
 export type StartServer = (

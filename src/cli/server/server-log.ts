@@ -6,11 +6,11 @@ import { createLogger, type Logger, type LogOptions } from "../../base/log/logge
 import { FileSink } from "../../io/log/file-sink.ts";
 import { stallMs } from "../../io/log/log-output.ts";
 import { LogOutputs } from "../../io/log/log-outputs.ts";
+import { RotatingFile } from "../../io/log/rotating-file.ts";
 import { Watchdog } from "../../io/log/watchdog.ts";
 import { preciseWallClock, systemClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { LogSettings } from "../../store/config/log-settings.ts";
-import { RotatingFile } from "./rotating-file.ts";
 
 interface Writer {
   write(text: string): unknown;

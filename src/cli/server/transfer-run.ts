@@ -7,6 +7,7 @@ import { createLogger, type Logger } from "../../base/log/logger.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import type { Client } from "../../client/client.ts";
+import { serveHealthSocket } from "../../io/net/health-socket.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { type Clock, preciseWallClock } from "../../io/time/clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
@@ -18,7 +19,6 @@ import { aborted, onInterrupt } from "../interrupt.ts";
 import { loadTlsFiles } from "../tls-files.ts";
 import { portalVersion } from "../versions.ts";
 import { accessOf } from "../worker/agent-access.ts";
-import { serveHealthSocket } from "./health-socket.ts";
 import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
 
 export interface TransferFlags {

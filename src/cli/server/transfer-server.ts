@@ -15,9 +15,9 @@ import { RejectionLog } from "../../io/net/rejection-log.ts";
 import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { limitBodies } from "../../scheduler/transfer/request-bodies.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
 import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
-import { limitBodies } from "./request-bodies.ts";
 
 export interface TransferServerOptions {
   readonly host: string;

@@ -4,6 +4,7 @@
 import { OperationError } from "../../base/operation-error.ts";
 import { Status, StatusError, statusName } from "../../base/status.ts";
 import { formatDuration } from "../../base/text/durations.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import type { ClientMethods } from "../../micro/client/client.ts";
 import { createClient } from "../../micro/client/create-client.ts";
 import { NetworkClient } from "../../micro/client/network-client.ts";
@@ -14,7 +15,6 @@ import { standardTransports } from "../../micro/transport/standard-transports.ts
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
-import { humanBytes } from "../text/human-bytes.ts";
 import { parseHeaders, tableOptions, withRegistry } from "./service-actions.ts";
 
 export interface DebugFlags {

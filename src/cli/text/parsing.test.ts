@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { formatDuration } from "../../base/text/durations.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import { Keyspace } from "../../client/kv/keyspace.ts";
 import { resolveGlobalOptions } from "../commands/global-options.ts";
 import { rangeCall } from "../commands/kv/range-flags.ts";
@@ -8,7 +9,6 @@ import { parseCondition, parseStep } from "../commands/kv/txn-syntax.ts";
 import { parseWatchLine, watchCall } from "../commands/kv/watch-arguments.ts";
 import { parseDurationMs } from "./duration.ts";
 import { goQuote, goUnquote } from "./go-quote.ts";
-import { humanBytes } from "./human-bytes.ts";
 import { splitWords } from "./split-words.ts";
 
 const everywhere = new Keyspace();

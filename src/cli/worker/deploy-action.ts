@@ -2,6 +2,7 @@
 // creates the worker if necessary. An existing worker keeps the settings that are not mentioned.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import { check } from "../../scheduler/control/check.ts";
 import {
   type Author,
@@ -11,6 +12,7 @@ import {
   findWorker,
   restartWorker,
 } from "../../scheduler/control/worker-changes.ts";
+import { type LocalArtifact, readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
 import { type Artifact, releaseId } from "../../scheduler/model/artifact.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { deploymentRecordSchema } from "../../scheduler/model/records.ts";
@@ -18,8 +20,6 @@ import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-
 import { recordOf } from "../../scheduler/store/record.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError, exitCodeFor } from "../exit-code.ts";
-import { humanBytes } from "../text/human-bytes.ts";
-import { type LocalArtifact, readLocalArtifact } from "./local-artifact.ts";
 import { reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { parseSpecChange, type SetFlags, splitCommand } from "./set-action.ts";

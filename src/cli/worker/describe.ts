@@ -1,6 +1,7 @@
 // Formats workers, instances and agents for the terminal.
 
 import { formatAddress } from "../../base/text/address.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import { releaseId } from "../../scheduler/model/artifact.ts";
 import { stableAddress } from "../../scheduler/model/ports.ts";
 import type {
@@ -14,7 +15,6 @@ import type {
 } from "../../scheduler/transfer/api.ts";
 import type { Colors } from "../output/colors.ts";
 import { plainTable } from "../output/plain-table.ts";
-import { humanBytes } from "../text/human-bytes.ts";
 
 export interface Screen {
   readonly colors: Colors;

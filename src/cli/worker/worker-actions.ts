@@ -94,7 +94,7 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
     return importParsedFiles(run, [content], { ...flags, replace: true });
   }
   await withAuthor(run, async (author) => {
-    const { resolveArtifactPaths } = await import("./local-artifact.ts");
+    const { resolveArtifactPaths } = await import("../../scheduler/import/local-artifact.ts");
     const { requests, artifacts } = await resolveArtifactPaths(content, file);
     // Validate every worker before changing any of them.
     const specs = requests.map((request, index) => {

@@ -1,6 +1,7 @@
 // Writes and deletes keys, using compare-and-swap for single keys, and restores deleted keys from
 // history.
 
+import { type BatchLimits, batchesOf } from "../../base/collections/batches.ts";
 import {
   type Client,
   compare,
@@ -20,8 +21,11 @@ const maxRestoredKeys = 10_000;
  * Limits of one restore transaction. By default, etcd allows 128 operations per transaction and 1.5
  * MiB per request.
  */
-const maxBatchKeys = 50;
-const maxBatchBytes = 512 * 1024;
+const restoreLimits: BatchLimits<KeyValue> = {
+  maxItems: 50,
+  maxBytes: 512 * 1024,
+  sizeOf: (kv) => kv.value.length,
+};
 const defaultMaxRequestBytes = 1.5 * 1024 * 1024;
 
 export async function putKey(
@@ -120,11 +124,15 @@ export async function restore(
       hint: "Restore them in parts by using longer prefixes, or restore a backup.",
     });
   }
-  const reply = { revision: 0, count: 0, skipped: 0 };
-  let batch: KeyValue[] = [];
-  let bytes = 0;
-  const flush = async () => {
-    if (batch.length === 0) return;
+  const reply = { revision: 0, count: 0 };
+  const selected =
+    keys instanceof Uint8Array
+      ? [await client.getAll(keys, before)]
+      : client.kv.pages(keys, before);
+  async function* withoutLease() {
+    for await (const { kvs } of selected) yield* kvs.filter((kv) => kv.lease === 0n);
+  }
+  for await (const batch of batchesOf(withoutLease(), restoreLimits)) {
     const steps = batch.map((kv) =>
       client.txn().when(compare.missing(kv.key)).do(op.put(kv.key, kv.value)),
     );
@@ -132,28 +140,10 @@ export async function restore(
       .txn()
       .do(...steps)
       .commit();
-    if (!result.succeeded) return;
     reply.revision = result.revision;
-    for (const step of result.results) step.succeeded ? reply.count++ : reply.skipped++;
-    [batch, bytes] = [[], 0];
-  };
-  const selected =
-    keys instanceof Uint8Array
-      ? [await client.getAll(keys, before)]
-      : client.kv.pages(keys, before);
-  for await (const page of selected) {
-    for (const kv of page.kvs) {
-      if (kv.lease !== 0n) {
-        reply.skipped++;
-        continue;
-      }
-      if (batch.length === maxBatchKeys || bytes + kv.value.length > maxBatchBytes) await flush();
-      batch.push(kv);
-      bytes += kv.value.length;
-    }
+    reply.count += result.results.filter((step) => step.succeeded).length;
   }
-  await flush();
-  return reply;
+  return { ...reply, skipped: count - reply.count };
 }
 
 function conflictError(key: Uint8Array, expected: number, now: KeyValue | undefined): RequestError {

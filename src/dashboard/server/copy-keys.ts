@@ -10,6 +10,7 @@
 // therefore has its own comparison too, or a key deleted meanwhile would reappear under its new name.
 
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
+import { batchesOf } from "../../base/collections/batches.ts";
 import { type Client, compare, hasReason, type KeyValue, op } from "../../client/index.ts";
 import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
@@ -141,21 +142,20 @@ async function readBatch(
   limit: number,
 ): Promise<Batch> {
   const { kvs: names, more, revision } = await client.getAll(rest, { keysOnly: true, limit });
-  const kvs: KeyValue[] = [];
-  if (names.length === 0) return { revision, kvs, span: rest, isLast: true };
-  const partial = () => {
-    const span = { from: rest.from, to: keyAfter(kvs.at(-1)!.key) };
-    return { revision, kvs, span, isLast: false };
-  };
-  let bytes = 0;
-  for await (const chunk of scanKeys(client, spanOf(names.map((kv) => kv.key)), { revision })) {
-    for (const kv of chunk) {
-      bytes += 2 * kv.key.length + paths.to.length + kv.value.length + overheadBytesPerKey;
-      if (bytes > maxBatchBytes && kvs.length > 0) return partial();
-      kvs.push(kv);
-    }
+  async function* withValues() {
+    if (names.length === 0) return;
+    const span = spanOf(names.map((kv) => kv.key));
+    for await (const chunk of scanKeys(client, span, { revision })) yield* chunk;
   }
-  return more ? partial() : { revision, kvs, span: rest, isLast: true };
+  const sizeOf = ({ key, value }: KeyValue) =>
+    2 * key.length + paths.to.length + value.length + overheadBytesPerKey;
+  const limits = { maxItems: limit, maxBytes: maxBatchBytes, sizeOf };
+  for await (const kvs of batchesOf(withValues(), limits)) {
+    const isLast = !more && kvs.length === names.length;
+    const to = isLast ? rest.to : keyAfter(kvs.at(-1)!.key);
+    return { revision, kvs, span: { from: rest.from, to }, isLast };
+  }
+  return { revision, kvs: [], span: rest, isLast: true };
 }
 
 async function writeBatch(

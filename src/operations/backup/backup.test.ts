@@ -3,10 +3,11 @@ import { Random } from "../../base/random.ts";
 import { KeyValue } from "../../client/kv/key-value.ts";
 import type { WatchBatch, WatchEvent } from "../../client/watch/watch-event.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
+import { BackupError } from "./backup-errors.ts";
 import { type Backups, chainFor, chainsOf, endRevision, restorePoints } from "./chain.ts";
 import type { FullBackup } from "./full-backup.ts";
 import { decodeRowKey, encodeRowKey } from "./increment-format.ts";
-import { BackupError, type IncrementInfo, readIncrement } from "./increment-reader.ts";
+import { type IncrementInfo, readIncrement } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 
 function event(revision: number, key: string, value?: string): WatchEvent {

@@ -2,9 +2,10 @@
 // continues from the previous backup. An increment identifies its predecessor by SHA-256, so
 // backups from different servers or histories are never mixed.
 
+import type { BackupError } from "./backup-errors.ts";
 import { parseBackupName } from "./backup-names.ts";
 import type { FullBackup } from "./full-backup.ts";
-import type { BackupError, IncrementInfo } from "./increment-reader.ts";
+import type { IncrementInfo } from "./increment-reader.ts";
 
 export interface Backups {
   readonly fulls: readonly FullBackup[];

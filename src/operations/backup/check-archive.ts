@@ -15,10 +15,10 @@ import { readMetadata } from "../../store/mvcc/tables/meta-table.ts";
 import type { TableName, Tables } from "../../store/storage/backend.ts";
 import { DatabaseDamagedError } from "../../store/storage/errors.ts";
 import { inspectArchive } from "../../store/storage/lsm/archive.ts";
+import { BackupError } from "./backup-errors.ts";
 import type { SnapshotContents } from "./check-database.ts";
 import { storedHash } from "./full-backup.ts";
 import { sha256Bytes } from "./increment-format.ts";
-import { BackupError } from "./increment-reader.ts";
 
 export interface ArchiveReport extends SnapshotContents {
   readonly sha256: string;

@@ -9,9 +9,9 @@ import type { BboltFile, Entries } from "../../store/storage/bbolt/bbolt-file.ts
 import { Permission, Role, User } from "../../wire/generated/auth.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
+import { BackupError } from "./backup-errors.ts";
 import { withDatabase } from "./full-backup.ts";
 import { decodeRowKey } from "./increment-format.ts";
-import { BackupError } from "./increment-reader.ts";
 
 /** A summary of a snapshot, independent of its format. */
 export interface SnapshotContents {

@@ -18,8 +18,9 @@ import {
 import { snapshotFormatOf } from "../../store/member/snapshot/snapshot-format.ts";
 import { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
+import { BackupError } from "./backup-errors.ts";
 import { decodeRowKey, encodeRowKey, type RowKey, sha256Bytes } from "./increment-format.ts";
-import { BackupError, openBackup } from "./increment-reader.ts";
+import { openBackup } from "./increment-reader.ts";
 
 export interface FullBackup {
   readonly path: string;

@@ -3,9 +3,9 @@
 // names the offset.
 
 import { createHash } from "node:crypto";
-import { OperationError } from "../../base/operation-error.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
+import { BackupError } from "./backup-errors.ts";
 import {
   type BackupLease,
   BlockKind,
@@ -20,18 +20,6 @@ import {
   sha256Bytes,
 } from "./increment-format.ts";
 import { fieldsOf, toEnd, toHeader, toLeases } from "./increment-json.ts";
-
-/** A backup cannot be taken or used. The message gives the cause and the hint suggests a remedy. */
-export class BackupError extends OperationError {
-  override readonly name: string = "BackupError";
-}
-
-/**
- * The server has compacted history that no backup contains, so the next backup must be a full one.
- */
-export class HistoryCompactedError extends BackupError {
-  override readonly name = "HistoryCompactedError";
-}
 
 /** One change, given as offsets into `bytes`. The buffer is valid only during the callback. */
 export interface IncrementRow {

@@ -11,10 +11,11 @@ import type { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
 import { type BboltBucket, BboltWriter } from "../../store/storage/bbolt/bbolt-writer.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
+import { BackupError } from "./backup-errors.ts";
 import type { Chain } from "./chain.ts";
 import { withDatabase } from "./full-backup.ts";
 import { type BackupLease, decodeRowKey } from "./increment-format.ts";
-import { BackupError, readIncrement } from "./increment-reader.ts";
+import { readIncrement } from "./increment-reader.ts";
 
 export interface MergedBackup {
   readonly revision: number;

@@ -1,9 +1,10 @@
 // Reads the metadata of stored backups, and sorts them into full backups, increments and damaged files.
 
 import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { BackupError } from "./backup-errors.ts";
 import type { Backups, DamagedBackup } from "./chain.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";
-import { BackupError, type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
+import { type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
 import type { StoredFile } from "./storage.ts";
 
 export type Backup = FullBackup | IncrementInfo;

@@ -8,9 +8,9 @@ import { CompactedError } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
+import { BackupError, HistoryCompactedError } from "./backup-errors.ts";
 import type { Sample } from "./full-backup.ts";
 import type { BackupLease, IncrementEnd, Predecessor } from "./increment-format.ts";
-import { BackupError, HistoryCompactedError } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 
 /** The backup or revision that an increment continues from. */

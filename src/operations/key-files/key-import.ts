@@ -7,12 +7,17 @@
 // the file itself, because the dashboard's server may share its thread with a member and must keep
 // no state between the preview and the writes. This file must not use Node's modules.
 
+import { type BatchLimits, batchesOf } from "../../base/collections/batches.ts";
 import { type ByteString, displayText } from "./byte-string.ts";
 import { ImportError, type KeyFile } from "./key-file.ts";
 
 /** Limits of one call to an ImportTarget. A batch of one key may exceed the size. */
 export const maxBatchKeys = 1_024;
-const maxBatchBytes = 1024 * 1024;
+export const pairLimits: BatchLimits<Pair> = {
+  maxItems: maxBatchKeys,
+  maxBytes: 1024 * 1024,
+  sizeOf,
+};
 
 export interface Pair {
   readonly key: ByteString;
@@ -135,7 +140,7 @@ export async function planImport(
   const writes: PlannedWrite[] = [];
   const conflicts: ByteString[] = [];
   let [revision, done] = [0, 0];
-  for (const batch of batchesOf(pairs(), maxBatchKeys, maxBatchBytes)) {
+  for await (const batch of batchesOf(pairs(), pairLimits)) {
     options.signal?.throwIfAborted();
     const reply = await target.compare(batch);
     revision ||= reply.revision;
@@ -171,7 +176,7 @@ export async function applyImport<Failure>(
   };
   let failure: Failure | undefined = await probeLargest(target, writes);
   let done = 0;
-  for (const batch of batchesOf(writes, maxBatchKeys, maxBatchBytes)) {
+  for await (const batch of batchesOf(writes, pairLimits)) {
     const isStopped = failure !== undefined || signal?.aborted;
     const reply = isStopped ? undefined : await target.write(batch);
     failure ??= reply?.failure;
@@ -182,24 +187,6 @@ export async function applyImport<Failure>(
     if (!isStopped) onProgress?.(done, writes.length);
   }
   return { keys, failure };
-}
-
-/** Splits pairs into consecutive batches. A pair that exceeds `maxBytes` gets its own batch. */
-export function* batchesOf<Item extends Pair>(
-  items: Iterable<Item>,
-  maxItems: number,
-  maxBytes: number,
-): Generator<Item[], void> {
-  let [batch, bytes]: [Item[], number] = [[], 0];
-  for (const item of items) {
-    if (batch.length === maxItems || (batch.length > 0 && bytes + sizeOf(item) > maxBytes)) {
-      yield batch;
-      [batch, bytes] = [[], 0];
-    }
-    batch.push(item);
-    bytes += sizeOf(item);
-  }
-  if (batch.length > 0) yield batch;
 }
 
 /**

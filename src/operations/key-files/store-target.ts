@@ -2,6 +2,7 @@
 // the default limits of etcd and Portal, and shrink if the server's limits are lower.
 
 import { latin1, latin1Bytes } from "../../base/bytes.ts";
+import { batchesOf } from "../../base/collections/batches.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason, PortalError } from "../../client/errors.ts";
@@ -10,18 +11,17 @@ import type { KeyValue } from "../../client/kv/key-value.ts";
 import { op } from "../../client/kv/operation.ts";
 import { displayText, excerpt } from "./byte-string.ts";
 import {
-  batchesOf,
   type CompareReply,
   type Comparison,
   type ImportTarget,
   type Outcome,
   type Pair,
+  pairLimits,
   type Write,
   type WriteReply,
 } from "./key-import.ts";
 
 const maxTxnOperations = 128;
-const maxTxnBytes = 1024 * 1024;
 /** gRPC's limit is this much above the store's request limit. */
 const minMessageLimitBytes = 512 * 1024;
 
@@ -128,7 +128,8 @@ export class StoreTarget implements ImportTarget<PortalError> {
     send: (part: readonly Item[]) => Promise<void>,
     maxItems = this.#maxOperations,
   ): Promise<void> {
-    for (const part of batchesOf(items, Math.min(maxItems, this.#maxOperations), maxTxnBytes)) {
+    const limits = { ...pairLimits, maxItems: Math.min(maxItems, this.#maxOperations) };
+    for await (const part of batchesOf(items, limits)) {
       try {
         await send(part);
       } catch (error) {

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import type { KeyValue } from "../../client/kv/key-value.ts";
-import type { Change } from "./change-batch.ts";
+import type { Change } from "./commit-changes.ts";
 
 export interface Pair {
   readonly key: Uint8Array;
@@ -57,10 +57,7 @@ export interface StoreDigest {
 }
 
 /** Hashes the current contents of a store. */
-export async function digestOf(
-  client: Client,
-  onKeys: (keys: number) => void = () => {},
-): Promise<StoreDigest> {
+export async function digestOf(client: Client): Promise<StoreDigest> {
   const hash = createHash("sha256");
   const lengths = Buffer.alloc(16);
   let keys = 0;
@@ -74,7 +71,6 @@ export async function digestOf(
       hash.update(lengths).update(key).update(value);
     }
     keys += page.kvs.length;
-    onKeys(keys);
   }
   return { revision, keys, sha256: hash.digest("hex") };
 }

@@ -5,6 +5,7 @@
 // ended at the source. In that case the source has deleted the key, and the watch will deliver the
 // deletion.
 
+import { mapConcurrently } from "../../base/async/map-concurrently.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import type { Lease } from "../../client/lease/lease.ts";
@@ -40,9 +41,7 @@ export class LeaseMirror {
     const { ids } = await onSide("source", () => this.#source.leases.list());
     const sourceIds = new Set(ids);
     const fresh = ids.filter((id) => !this.#held.has(id));
-    for (let first = 0; first < fresh.length; first += concurrency) {
-      await Promise.all(fresh.slice(first, first + concurrency).map((id) => this.ensure(id)));
-    }
+    await mapConcurrently(fresh, concurrency, (id) => this.ensure(id));
     for (const [id, lease] of this.#held) {
       if (sourceIds.has(id)) continue;
       this.#held.delete(id);
@@ -77,14 +76,10 @@ export class LeaseMirror {
   async handOver(): Promise<void> {
     const leases = [...this.#held.values()];
     this.#held.clear();
-    for (let first = 0; first < leases.length; first += concurrency) {
-      await Promise.all(
-        leases.slice(first, first + concurrency).map(async (lease) => {
-          await onSide("destination", () => lease.renew());
-          lease.release();
-        }),
-      );
-    }
+    await mapConcurrently(leases, concurrency, async (lease) => {
+      await onSide("destination", () => lease.renew());
+      lease.release();
+    });
   }
 
   async #grantOrAdopt(id: bigint, ttlMs: number): Promise<Lease> {

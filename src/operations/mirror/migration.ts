@@ -5,30 +5,29 @@
 // Invariant: the destination has every change to keys, values and lease IDs up to the source's
 // `revision`. Later changes may be in flight.
 
+import { batchesOf } from "../../base/collections/batches.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { type Change, ChangeBatch, changeOf } from "./change-batch.ts";
-import { commitChanges } from "./commit-changes.ts";
+import { type Change, changeLimits, changeOf, commitChanges } from "./commit-changes.ts";
 import { differences, type Pair, pairsOf } from "./compare-stores.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
-import { readInBatches } from "./read-in-batches.ts";
+import { maxBatchesAhead, readInBatches } from "./read-in-batches.ts";
 import { iterateOnSide, onSide, retryTransient, type Side, SideError } from "./retry-transient.ts";
 
 /** Progress callbacks. They are called frequently and must not throw. */
 export interface MigrationEvents {
   onBaseStarted(revision: number, keys: number, why: string | undefined): void;
-  onBaseProgress(keys: number, changed: number): void;
+  onBaseProgress(keys: number): void;
   onBaseDone(revision: number, changed: number): void;
   onUnavailable(side: Side, error: Error): void;
   onRecovered(side: Side): void;
 }
 
 const leaseSyncMs = 1_000;
-const maxBatchesAhead = 1_000;
 
 export class Migration {
   readonly #source: Client;
@@ -127,7 +126,7 @@ export class Migration {
       const seen = async function* (pairs: AsyncIterable<Pair>) {
         for await (const pair of pairs) {
           keys += 1;
-          if (keys % 256 === 0) events.onBaseProgress(keys, changed);
+          if (keys % 256 === 0) events.onBaseProgress(keys);
           yield pair;
         }
       };
@@ -135,16 +134,18 @@ export class Migration {
         revision = at;
         events.onBaseStarted(at, count, why);
       });
-      const batch = new ChangeBatch();
       const theirs = iterateOnSide("destination", pairsOf(this.#destination));
-      for await (const { change } of differences(seen(iterateOnSide("source", ours)), theirs)) {
-        if (this.#signal.aborted) throw this.#signal.reason;
-        changed += 1;
-        await this.#add(batch, change);
+      const signal = this.#signal;
+      async function* changes() {
+        for await (const { change } of differences(seen(iterateOnSide("source", ours)), theirs)) {
+          signal.throwIfAborted();
+          changed += 1;
+          yield change;
+        }
       }
-      await this.#send(batch);
+      for await (const batch of batchesOf(changes(), changeLimits)) await this.#send(batch);
       this.#revision = revision;
-      events.onBaseProgress(keys, changed);
+      events.onBaseProgress(keys);
       events.onBaseDone(revision, changed);
       return revision;
     });
@@ -167,25 +168,15 @@ export class Migration {
   }
 
   async #apply(watched: readonly WatchBatch[]): Promise<void> {
-    const batch = new ChangeBatch();
-    for (const { events } of watched) {
-      for (const event of events) await this.#add(batch, changeOf(event));
-      this.#changes += events.length;
+    const changes = watched.flatMap(({ events }) => events.map((event) => changeOf(event)));
+    for await (const batch of batchesOf(changes, changeLimits)) {
+      this.#changes += batch.length;
+      await this.#send(batch);
     }
-    await this.#send(batch);
     this.#revision = watched.at(-1)?.revision ?? this.#revision;
   }
 
-  async #add(batch: ChangeBatch, change: Change): Promise<void> {
-    if (batch.add(change)) return;
-    await this.#send(batch);
-    batch.add(change);
-  }
-
-  async #send(batch: ChangeBatch): Promise<void> {
-    if (batch.size === 0) return;
-    const changes = batch.changes;
-    batch.clear();
+  async #send(changes: readonly Change[]): Promise<void> {
     await this.#retry(async () => {
       // A lease can end on either side between the check and the transaction. If so, check again.
       for (let tries = 0; ; tries++) {

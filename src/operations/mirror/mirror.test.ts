@@ -1,8 +1,9 @@
 import { describe, expect, test } from "vitest";
+import { batchesOf } from "../../base/collections/batches.ts";
 import { Random } from "../../base/random.ts";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
-import { type Change, ChangeBatch } from "./change-batch.ts";
+import { type Change, changeLimits } from "./commit-changes.ts";
 import { differences, type Pair } from "./compare-stores.ts";
 import { readInBatches } from "./read-in-batches.ts";
 import { onSide, retryTransient } from "./retry-transient.ts";
@@ -15,25 +16,27 @@ const put = (key: string, value = "", lease = 0n): Change & { kind: "put" } => (
 });
 
 describe("a batch", () => {
-  test("rejects a second change to the same key", () => {
-    const batch = new ChangeBatch();
-    expect(batch.add(put("a"))).toBe(true);
-    expect(batch.add(put("b"))).toBe(true);
-    expect(batch.add({ kind: "delete", key: Buffer.from("a") })).toBe(false);
-    batch.clear();
-    expect(batch.add({ kind: "delete", key: Buffer.from("a") })).toBe(true);
-    expect(batch.changes).toHaveLength(1);
+  async function keysOf(changes: readonly Change[], limits = changeLimits) {
+    const batches: string[] = [];
+    for await (const batch of batchesOf(changes, limits))
+      batches.push(batch.map(({ key }) => key).join(""));
+    return batches;
+  }
+
+  test("rejects a second change to the same key", async () => {
+    const deletion: Change = { kind: "delete", key: Buffer.from("a") };
+    expect(await keysOf([put("a"), put("b"), deletion, put("b")])).toEqual(["ab", "ab"]);
   });
 
-  test("enforces the limits, except for its first change", () => {
-    const batch = new ChangeBatch({ operations: 2, bytes: 1_000 });
-    expect(batch.add(put("a", "x".repeat(5_000)))).toBe(true);
-    expect(batch.add(put("b"))).toBe(false);
-    batch.clear();
-    expect(batch.add(put("a"))).toBe(true);
-    expect(batch.add(put("b", "x".repeat(990)))).toBe(false);
-    expect(batch.add(put("c"))).toBe(true);
-    expect(batch.add(put("d"))).toBe(false);
+  test("enforces the limits, except for its first change", async () => {
+    const limits = { ...changeLimits, maxItems: 2, maxBytes: 1_000 };
+    expect(await keysOf([put("a", "x".repeat(5_000)), put("b"), put("c")], limits)).toEqual([
+      "a",
+      "bc",
+    ]);
+    expect(await keysOf([put("a"), put("b", "x".repeat(990))], limits)).toEqual(["a", "b"]);
+    expect(await keysOf([put("a"), put("c"), put("d")], limits)).toEqual(["ac", "d"]);
+    expect(await keysOf([], limits)).toEqual([]);
   });
 });
 

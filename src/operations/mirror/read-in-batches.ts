@@ -3,6 +3,9 @@
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 
+/** The number of watch responses that a copy reads ahead of its writes. */
+export const maxBatchesAhead = 1_000;
+
 /**
  * Yields batches, reading at most `max` items ahead. The end or error of `items` is passed on after
  * all earlier items.
@@ -16,7 +19,7 @@ export async function* readInBatches<Item>(
   const writer = new Wakeup();
   let end: { readonly error?: unknown } | undefined;
   let isClosed = false;
-  const reading = (async () => {
+  void (async () => {
     try {
       for await (const item of items) {
         queue.push(item);
@@ -49,6 +52,5 @@ export async function* readInBatches<Item>(
   } finally {
     isClosed = true;
     writer.wake();
-    void reading;
   }
 }

@@ -1,20 +1,9 @@
 // Resolves the logging flags: level, format, outputs and rotation.
 
+import type { LogRotation } from "../../io/log/rotating-file.ts";
 import { ConfigError } from "./config-error.ts";
 import type { FlagSettings } from "./flags/flag-table.ts";
 import { defaultLogSizeMiB } from "./flags/log-flags.ts";
-
-/** Settings for when a log file is rotated and how its backups are kept. */
-export interface LogRotation {
-  readonly maxBytes: number;
-  /** Age at which a backup is deleted, in days. 0 means no limit. */
-  readonly maxAgeDays: number;
-  /** Number of backups to keep. 0 means no limit. */
-  readonly maxBackups: number;
-  /** Whether the timestamps in backup names use local time instead of UTC. */
-  readonly isLocalTime: boolean;
-  readonly isCompressed: boolean;
-}
 
 export interface LogSettings
   extends Omit<FlagSettings["log"], "rotates" | "rotationJson" | "logger"> {

@@ -17,7 +17,7 @@ export function checkCommand(cli: Cli, program: Command): Command {
     details:
       "Writes 1 KiB key-value pairs. --load s writes 10,000 pairs from 50 clients, m 100,000 from 200, l 1,000,000 from 500, and xl 3,000,000 from 1,000.",
     examples: ["portal check datascale", "portal check datascale --load m"],
-    load: async () => (await import("../../check/check-datascale.ts")).checkDatascale,
+    load: async () => (await import("./check-run.ts")).checkDatascale,
   });
   withLoadFlags(datascale, "/etcdctl-check-datascale/");
   return group;
@@ -34,7 +34,7 @@ export function perfCommand(cli: Cli, parent: Command, name = "portal perf"): Co
       "of the latency exceeds 100 ms. The cluster keeps serving other clients, and the test keys are deleted afterwards.",
     ].join(" "),
     examples: [name, `${name} --load m --auto-compact`],
-    load: async () => (await import("../../check/check-perf.ts")).checkPerf,
+    load: async () => (await import("./check-run.ts")).checkPerf,
   });
   return withLoadFlags(perf, "/etcdctl-check-perf/").option(
     "--duration <duration>",

@@ -3,15 +3,15 @@
 import type { Command } from "commander";
 import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
-import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import {
   type ClusterReport,
   checkHealth,
   gatherReport,
+  healthRead,
   type QueryEndpoint,
-} from "./cluster-report.ts";
-import { healthRead } from "./health-read.ts";
+} from "../../../operations/check/cluster-report.ts";
+import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
+import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -79,7 +79,7 @@ function endpointQuerier(run: CommandRun): QueryEndpoint {
 
 /** Resolves to true if the read succeeds, and otherwise to the error message. */
 function tryRead(client: Client, run: CommandRun): Promise<true | string> {
-  return healthRead(client, run).then(
+  return healthRead(client, run.callOptions).then(
     () => true,
     (error: Error) => error.message,
   );

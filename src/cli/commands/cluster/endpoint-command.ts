@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { Alarm } from "../../../client/maintenance.ts";
+import { healthRead } from "../../../operations/check/cluster-report.ts";
 import {
   type EndpointHash,
   type EndpointHealth,
@@ -15,7 +16,6 @@ import {
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { chosenEndpoints } from "./chosen-endpoints.ts";
-import { healthRead } from "./health-read.ts";
 
 interface EndpointFlags {
   readonly cluster?: boolean;
@@ -78,7 +78,7 @@ async function checkHealth(run: CommandRun, endpoint: string): Promise<EndpointH
   try {
     await run.withClient(
       async (client) => {
-        await healthRead(client, run);
+        await healthRead(client, run.callOptions);
         tookMs = performance.now() - startedMs;
         error = alarmProblem((await client.maintenance.alarms(run.callOptions)).alarms);
       },

@@ -18,7 +18,7 @@ export function healthcheckCommand(cli: Cli, program: Command): Command {
 
 async function checkReadiness(run: CommandRun, args: readonly string[]): Promise<void> {
   if (args.length > 0) throw new UsageError("healthcheck takes no arguments");
-  const { askHealthSocket } = await import("../../server/health-socket.ts");
+  const { askHealthSocket } = await import("../../../io/net/health-socket.ts");
   const failures = await askHealthSocket(run.globals.commandTimeoutMs).catch((error) => {
     // The system's message would quote the socket's name, which starts with a NUL byte.
     throw new OperationError(

@@ -1,23 +1,14 @@
 // Implements `portal snapshot restore`, which creates a member's data directory from a Portal or
 // etcd snapshot.
 
-import { symlink } from "node:fs/promises";
-import { join, resolve } from "node:path";
-import { OperationError, UsageError } from "../../../base/operation-error.ts";
-import { StatusError } from "../../../base/status.ts";
-import { systemDisk } from "../../../io/disk/disk.ts";
-import { systemHostNames } from "../../../io/dns/host-names.ts";
-import { systemClock } from "../../../io/time/clock.ts";
+import { UsageError } from "../../../base/operation-error.ts";
+import { restoreDataDir } from "../../../operations/backup/restore-data-dir.ts";
 import { ConfigError } from "../../../store/config/config-error.ts";
 import { parseInitialCluster } from "../../../store/config/initial-cluster.ts";
-import {
-  type RestoredMember,
-  type RestoreOptions,
-  type RestoreSource,
-  restoreMember,
+import type {
+  RestoreOptions,
+  RestoreSource,
 } from "../../../store/member/snapshot/restore-member.ts";
-import { DatabaseDamagedError } from "../../../store/storage/errors.ts";
-import { LsmDatabaseFiles } from "../../../store/storage/lsm/lsm-database-files.ts";
 import { parseMemberUrls } from "../../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../../backup/directory-source.ts";
 import { withSpinner } from "../../progress-bar.ts";
@@ -52,21 +43,11 @@ export async function restoreSnapshot(
   const source: RestoreSource = member
     ? (scratchFolder) => snapshotDirectory(run, member, "archive", scratchFolder)
     : path;
-  const { memberId, clusterId } = await restoreFile(run, options, source);
+  const restoring = restoreDataDir(options, source);
+  const { memberId, clusterId } = await withSpinner(run.cli, "restoring", restoring);
   await run.cli.print(
     `Snapshot restored to ${options.dataDir}\nMember ${memberId.toString(16)} of cluster ${clusterId.toString(16)}\n`,
   );
-}
-
-/**
- * Creates the data directory. On failure, it leaves nothing behind and rejects with an OperationError.
- */
-export function restoreFile(
-  run: CommandRun,
-  options: RestoreOptions,
-  source: RestoreSource,
-): Promise<RestoredMember> {
-  return withSpinner(run.cli, "restoring", restore(options, source));
 }
 
 /** Validates the flags and converts them to restore options. */
@@ -101,31 +82,6 @@ function membersOf(text: string): RestoreOptions["initialCluster"] {
     return parseInitialCluster(text);
   } catch (error) {
     if (error instanceof ConfigError) throw new UsageError(error.message, error.hint);
-    throw error;
-  }
-}
-
-async function restore(options: RestoreOptions, source: RestoreSource) {
-  const { dataDir, walDir } = options;
-  try {
-    const restored = await restoreMember(source, options, {
-      disk: systemDisk,
-      databases: new LsmDatabaseFiles(),
-      clock: systemClock,
-      lookUpHost: async (name) => (await systemHostNames.addressesOf(name))[0] as string,
-    });
-    // Link the WAL into the data directory, so that the server finds it without --wal-dir. On
-    // Windows, a junction needs no privilege. Other systems ignore the type.
-    if (walDir !== undefined)
-      await symlink(resolve(walDir), join(dataDir, "member", "wal"), "junction");
-    return restored;
-  } catch (error) {
-    if (error instanceof DatabaseDamagedError) {
-      throw new OperationError(error.finding, "use another copy of the file, or another backup");
-    }
-    if (error instanceof StatusError) throw new OperationError(error.message);
-    const isSystemError = error instanceof Error && "code" in error;
-    if (isSystemError) throw new OperationError(`cannot restore: ${error.message}`);
     throw error;
   }
 }

@@ -2,7 +2,9 @@
 // the checks.
 
 import { UsageError } from "../../../base/operation-error.ts";
+import { humanBytes } from "../../../base/text/human-bytes.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
+import { withBackupErrors } from "../../../operations/backup/backup-errors.ts";
 import { checkArchive } from "../../../operations/backup/check-archive.ts";
 import {
   checkDatabase,
@@ -12,7 +14,6 @@ import {
 import { readFullBackup } from "../../../operations/backup/full-backup.ts";
 import { isIncrement } from "../../../operations/backup/increment-reader.ts";
 import { isArchive } from "../../../store/storage/lsm/archive.ts";
-import { withBackupErrors } from "../../backup/backup-errors.ts";
 import {
   type DirectoryFlags,
   stoppedMemberAt,
@@ -20,7 +21,6 @@ import {
 } from "../../backup/directory-source.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withSpinner } from "../../progress-bar.ts";
-import { humanBytes } from "../../text/human-bytes.ts";
 import type { CommandRun } from "../command-run.ts";
 import { singleArgument } from "../command-run.ts";
 

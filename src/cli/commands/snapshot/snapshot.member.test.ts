@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { Download } from "../../../operations/backup/fetch-snapshot.ts";
 import { Portal } from "../../../portal.ts";
 import { runCommandLine } from "../../cli.ts";
 import { testIo } from "../../testing/test-io.ts";
-import { Download } from "./snapshot-save.ts";
 
 let folder: string;
 let saved: string;

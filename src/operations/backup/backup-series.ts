@@ -4,8 +4,9 @@
 
 import { errorText } from "../../base/error-text.ts";
 import type { Client } from "../../client/client.ts";
-import type { LastBackup } from "../../operations/backup/backup-metrics.ts";
-import { Catalog } from "../../operations/backup/catalog.ts";
+import { BackupError, HistoryCompactedError, withBackupErrors } from "./backup-errors.ts";
+import type { LastBackup } from "./backup-metrics.ts";
+import { Catalog } from "./catalog.ts";
 import {
   type Chain,
   type ClusterIdentity,
@@ -16,29 +17,17 @@ import {
   isSameCluster,
   latestChain,
   startTime,
-} from "../../operations/backup/chain.ts";
-import { BackupError, HistoryCompactedError } from "../../operations/backup/increment-reader.ts";
+} from "./chain.ts";
+import { mayHaveExpired, planRetention, type RetentionRule } from "./retention.ts";
 import {
-  mayHaveExpired,
-  planRetention,
-  type RetentionRule,
-} from "../../operations/backup/retention.ts";
-import type { Storage } from "../../operations/backup/storage.ts";
-import {
-  checkSameStore,
-  type IncrementBase,
-  OtherStoreError,
-} from "../../operations/backup/take-increment.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { goJson } from "../output/go-json.ts";
-import { withBackupErrors } from "./backup-errors.ts";
-import {
+  type BackupContext,
   baseOf,
   type Destination,
-  printUnchanged,
   saveFull,
   saveIncrement,
 } from "./save-backup.ts";
+import type { Storage } from "./storage.ts";
+import { checkSameStore, type IncrementBase, OtherStoreError } from "./take-increment.ts";
 
 export interface SeriesOptions extends RetentionRule {
   readonly folder: string;
@@ -63,7 +52,7 @@ const reverifyIntervalMs = 60 * 60 * 1_000;
 
 export class BackupSeries {
   readonly #options: SeriesOptions;
-  readonly #run: CommandRun;
+  readonly #context: BackupContext;
   readonly #storage: Storage;
   readonly #catalog: Catalog;
   readonly #destination: Destination;
@@ -74,9 +63,9 @@ export class BackupSeries {
   /** The full backup that was verified for a deletion that has not finished. */
   #verified: { path: string; sha256: string; timeMs: number } | undefined;
 
-  constructor(options: SeriesOptions, { run, storage }: { run: CommandRun; storage: Storage }) {
+  constructor(options: SeriesOptions, storage: Storage, context: BackupContext) {
     this.#options = options;
-    this.#run = run;
+    this.#context = context;
     this.#storage = storage;
     this.#catalog = new Catalog(storage, options.folder, (message) => this.#warn(message));
     this.#destination = { storage, path: options.folder, temporaryName: "next-backup.tmp" };
@@ -103,7 +92,7 @@ export class BackupSeries {
       const lock = await this.#storage.lock(this.#options.folder);
       try {
         await this.#catalog.refresh();
-        await this.#run.withClient((client) => this.#round(client));
+        await this.#context.withClient((client) => this.#round(client));
       } catch (error) {
         this.#mayHaveUploads = true;
         throw error;
@@ -126,15 +115,17 @@ export class BackupSeries {
     const from = await this.#continuation(client);
     if (from !== undefined && !(await this.#isFullDue(client, from.chain))) {
       try {
-        const taken = await saveIncrement(this.#run, client, from.base, this.#destination);
-        if (!taken && !this.#hasSucceeded) await printUnchanged(this.#run, from.base.since);
+        const taken = await saveIncrement(this.#context, client, from.base, this.#destination);
+        if (!taken && !this.#hasSucceeded) {
+          await this.#context.report({ kind: "none", revision: from.base.since });
+        }
         return { full: from.chain.full, revision: taken?.end.revision ?? from.base.since };
       } catch (error) {
         if (!(error instanceof HistoryCompactedError)) throw error;
-        this.#run.cli.note(`${error.message}; starting a new chain with a full backup`);
+        this.#context.note(`${error.message}; starting a new chain with a full backup`);
       }
     }
-    const full = await saveFull(this.#run, client, this.#destination);
+    const full = await saveFull(this.#context, client, this.#destination);
     this.#mayHaveUploads = true;
     return { full, revision: full.revision };
   }
@@ -218,11 +209,7 @@ export class BackupSeries {
     for (const backup of expired) await this.#storage.remove(backup.path);
     this.#verified = undefined;
     const files = expired.map((backup) => backup.path);
-    await this.#run.cli.print(
-      this.#run.isJson
-        ? `${goJson({ kind: "deleted", files })}\n`
-        : `Deleted ${files.length} expired ${files.length === 1 ? "backup" : "backups"}\n`,
-    );
+    await this.#context.report({ kind: "deleted", files });
   }
 
   async #verifyNewest({ path, sha256 }: Chain["full"], nowMs: number): Promise<void> {
@@ -239,7 +226,7 @@ export class BackupSeries {
   }
 
   #warn(message: string): void {
-    this.#run.cli.note(`warning: ${message}`);
+    this.#context.note(`warning: ${message}`);
   }
 }
 

@@ -1,11 +1,10 @@
 // Queries every member of a cluster directly for its status, and derives health checks from the
 // results. All calls are read-only.
 
-import type { Client } from "../../../client/client.ts";
-import type { Member } from "../../../client/cluster.ts";
-import type { Alarm, MemberStatus } from "../../../client/maintenance.ts";
-import { hasFullDisk } from "../../explain-no-space.ts";
-import { humanBytes } from "../../text/human-bytes.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
+import type { Client } from "../../client/client.ts";
+import type { Member } from "../../client/cluster.ts";
+import type { Alarm, MemberStatus } from "../../client/maintenance.ts";
 
 export type MemberRole = "leader" | "follower" | "learner" | "unstarted" | "unreachable";
 
@@ -74,7 +73,7 @@ async function queryMember(member: Member, query: QueryEndpoint): Promise<Member
 
 /** A learner refuses to check passwords. That refusal still shows that it is running. */
 async function unlessLearner(error: unknown): Promise<undefined> {
-  const { hasReason } = await import("../../../client/errors.ts");
+  const { hasReason } = await import("../../client/errors.ts");
   if (!hasReason(error, "notSupportedForLearner")) throw error;
 }
 
@@ -261,4 +260,25 @@ function checkDisks({ members }: ClusterReport): HealthCheck[] {
       details: problems.map(({ name, detail }) => `${name}: ${detail}`),
     },
   ];
+}
+
+/**
+ * Reports whether the member's disk is full. The Status RPC carries errors only as strings, so this
+ * has to match the text.
+ */
+export function hasFullDisk(status: Pick<MemberStatus, "errors"> | undefined): boolean {
+  return status?.errors.some((error) => error.startsWith("the disk is full")) ?? false;
+}
+
+/**
+ * Performs a linearizable read, which needs a leader and a quorum. "Permission denied" counts as
+ * success, and other errors are thrown.
+ */
+export async function healthRead(client: Client, options: { timeoutMs: number }): Promise<void> {
+  const { hasReason } = await import("../../client/errors.ts");
+  try {
+    await client.get("health", options);
+  } catch (error) {
+    if (!hasReason(error, "permissionDenied")) throw error;
+  }
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createLogger } from "../../base/log/logger.ts";
-import { runCommandLine } from "../cli.ts";
-import { testIo } from "../testing/test-io.ts";
+import { runCommandLine } from "../../cli/cli.ts";
+import { testIo } from "../../cli/testing/test-io.ts";
 import { serveHealthSocket } from "./health-socket.ts";
 
 async function healthcheck(...flags: string[]) {

@@ -10,9 +10,20 @@ import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
-import { systemDisk } from "../../io/disk/disk.ts";
-import { FileSink } from "../../io/log/file-sink.ts";
-import type { LogRotation } from "../../store/config/log-settings.ts";
+import { systemDisk } from "../disk/disk.ts";
+import { FileSink } from "./file-sink.ts";
+
+/** Settings for when a log file is rotated and how its backups are kept. */
+export interface LogRotation {
+  readonly maxBytes: number;
+  /** Age at which a backup is deleted, in days. 0 means no limit. */
+  readonly maxAgeDays: number;
+  /** Number of backups to keep. 0 means no limit. */
+  readonly maxBackups: number;
+  /** Whether the timestamps in backup names use local time instead of UTC. */
+  readonly isLocalTime: boolean;
+  readonly isCompressed: boolean;
+}
 
 const dayMs = 24 * 3_600_000;
 const stampPattern = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$/;

@@ -5,10 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { LogOutputs } from "../../io/log/log-outputs.ts";
-import { ManualClock } from "../../io/testing/manual-clock.ts";
-import type { LogRotation } from "../../store/config/log-settings.ts";
-import { RotatingFile } from "./rotating-file.ts";
+import { ManualClock } from "../testing/manual-clock.ts";
+import { LogOutputs } from "./log-outputs.ts";
+import { type LogRotation, RotatingFile } from "./rotating-file.ts";
 
 vi.mock("node:fs/promises", async (original) => {
   const fs = await original<typeof import("node:fs/promises")>();

@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
-import { PortalError } from "../../../client/errors.ts";
-import type { MemberStatus } from "../../../client/maintenance.ts";
-import { EtcdErrors } from "../../../wire/errors.ts";
-import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
-import { colorsFor } from "../../output/colors.ts";
-import { createPrinter } from "../../output/printer.ts";
-import { testIo } from "../../testing/test-io.ts";
+import { clusterHealthView, clusterStatusView } from "../../cli/output/cluster-views.ts";
+import { colorsFor } from "../../cli/output/colors.ts";
+import { createPrinter } from "../../cli/output/printer.ts";
+import { testIo } from "../../cli/testing/test-io.ts";
+import { PortalError } from "../../client/errors.ts";
+import type { MemberStatus } from "../../client/maintenance.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
 import {
   type ClusterReport,
   checkHealth,

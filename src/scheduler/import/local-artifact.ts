@@ -7,11 +7,11 @@ import { dirname, resolve } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
-import { type StoredArtifact, storeArtifact } from "../../scheduler/artifacts/stored-artifacts.ts";
-import { check } from "../../scheduler/control/check.ts";
-import { isFields } from "../../scheduler/import/draft.ts";
-import { artifactLimits, localArtifactSchema } from "../../scheduler/model/artifact.ts";
-import type { Store } from "../../scheduler/store/store.ts";
+import { type StoredArtifact, storeArtifact } from "../artifacts/stored-artifacts.ts";
+import { check } from "../control/check.ts";
+import { artifactLimits, localArtifactSchema } from "../model/artifact.ts";
+import type { Store } from "../store/store.ts";
+import { isFields } from "./draft.ts";
 
 export interface LocalArtifact {
   readonly sha256: string;

@@ -1,0 +1,29 @@
+// The expected failures of backups.
+
+import { OperationError } from "../../base/operation-error.ts";
+import { StatusError } from "../../base/status.ts";
+
+/** A backup cannot be taken or used. The message gives the cause and the hint suggests a remedy. */
+export class BackupError extends OperationError {
+  override readonly name: string = "BackupError";
+}
+
+/**
+ * The server has compacted history that no backup contains, so the next backup must be a full one.
+ */
+export class HistoryCompactedError extends BackupError {
+  override readonly name = "HistoryCompactedError";
+}
+
+/** Runs `act`, and converts a system error into an OperationError. */
+export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
+  try {
+    return await act();
+  } catch (error) {
+    const isExpected = error instanceof OperationError || error instanceof StatusError;
+    if (!isExpected && error instanceof Error && "code" in error) {
+      throw new OperationError(`cannot write the backup: ${error.message}`);
+    }
+    throw error;
+  }
+}
