@@ -1,5 +1,6 @@
 // The environment and standard streams that commands use. Tests substitute in-memory versions.
 
+import picocolors from "picocolors";
 import type { Logger } from "../base/log/logger.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
 
@@ -70,4 +71,13 @@ export async function* readLines(stdin: CliIo["stdin"]): AsyncGenerator<string, 
   }
   rest += decode(new Uint8Array(), false);
   if (rest !== "") yield rest;
+}
+
+export type Colors = ReturnType<typeof picocolors.createColors>;
+
+/** Enables colours on a terminal or with FORCE_COLOR, unless NO_COLOR is set. */
+export function colorsFor(stream: OutputStream, env: CliIo["env"]): Colors {
+  const forced = env.FORCE_COLOR;
+  const wanted = forced ? forced !== "0" : stream.isTTY === true && env.TERM !== "dumb";
+  return picocolors.createColors(wanted && !env.NO_COLOR);
 }

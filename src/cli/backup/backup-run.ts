@@ -30,7 +30,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { singleArgument } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { withProgress } from "../progress-bar.ts";
-import { parseDurationMs } from "../text/duration.ts";
+import { parseDurationMs } from "../text/parse-number.ts";
 import { withStorages } from "./with-storages.ts";
 
 export interface BackupFlags extends StorageFlags {

@@ -2,10 +2,16 @@
 // command declaration.
 
 import type { Command } from "commander";
-import { UsageError } from "../../base/operation-error.ts";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Client, ClientDependencies, ClientOptions } from "../../client/client.ts";
-import { type CliIo, type OutputStream, writeOut } from "../cli-io.ts";
-import { type Colors, colorsFor } from "../output/colors.ts";
+import {
+  type CliIo,
+  type Colors,
+  colorsFor,
+  type OutputStream,
+  readLines,
+  writeOut,
+} from "../cli-io.ts";
 import { createPrinter, type Printer } from "../output/printer.ts";
 import type { Output, View } from "../output/view.ts";
 import { spellCommands } from "../tool-name.ts";
@@ -265,4 +271,31 @@ function helpFooter(cli: Cli, examples: readonly string[]): string {
     "",
     dim("See `portal --help` for global options such as --endpoints and --write-out."),
   ].join("\n");
+}
+
+/**
+ * Asks for confirmation on a terminal, and throws an OperationError unless the user agrees. Scripts
+ * are not prompted. The command must have a --yes flag.
+ */
+export async function confirm(cli: Cli): Promise<void> {
+  const { stdin, stderr } = cli.io;
+  if (!stdin.isTTY || !stderr.isTTY) return;
+  stderr.write("Continue? [y/N] ");
+  for await (const answer of readLines(stdin)) {
+    if (/^y(es)?$/i.test(answer.trim())) return;
+    break;
+  }
+  throw new OperationError("nothing was changed", "pass --yes to skip the confirmation");
+}
+
+/** Returns the endpoints in --endpoints, or those of every member with --cluster. */
+export async function chosenEndpoints(
+  run: CommandRun,
+  flags: { readonly cluster?: boolean },
+): Promise<readonly string[]> {
+  if (!flags.cluster) return run.globals.endpoints;
+  return run.withClient(async (client) => {
+    const { members } = await client.cluster.memberList(run.callOptions);
+    return members.flatMap((member) => member.clientUrls);
+  });
 }

@@ -2,8 +2,7 @@
 
 import type { Command } from "commander";
 import { UsageError } from "../../base/operation-error.ts";
-import { parseDurationMs } from "../text/duration.ts";
-import { integerOption } from "../text/parse-number.ts";
+import { integerOption, parseDurationMs } from "../text/parse-number.ts";
 import { type Cli, clientCommand, commandGroup } from "./command-run.ts";
 
 export function servicesCommand(cli: Cli, program: Command): Command {

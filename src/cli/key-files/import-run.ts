@@ -28,8 +28,7 @@ import {
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
 import type { Cli, CommandRun } from "../commands/command-run.ts";
-import { singleArgument } from "../commands/command-run.ts";
-import { confirm } from "../confirm.ts";
+import { confirm, singleArgument } from "../commands/command-run.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { withProgress } from "../progress-bar.ts";

@@ -8,7 +8,7 @@ import {
   lagOf,
   leaderOf,
 } from "../../operations/check/cluster-report.ts";
-import type { Colors } from "./colors.ts";
+import type { Colors } from "../cli-io.ts";
 import type { GoJson } from "./go-json.ts";
 import { fieldLines, paragraphs, type View } from "./view.ts";
 

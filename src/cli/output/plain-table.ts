@@ -1,6 +1,6 @@
 // Formats tables without borders, which suits tools such as grep and cut.
 
-import type { Colors } from "./colors.ts";
+import type { Colors } from "../cli-io.ts";
 
 /** Formats the rows. The last column is truncated to the remainder of `width`. */
 export function plainTable(

@@ -2,7 +2,7 @@
 // formats `simple`, `json` and `fields` match etcdctl's output byte for byte.
 
 import type { ResponseHeader } from "../../client/kv/results.ts";
-import type { Colors } from "./colors.ts";
+import type { Colors } from "../cli-io.ts";
 import { type GoJson, type GoStruct, omitEmpty } from "./go-json.ts";
 
 export type Output = string | Uint8Array;

@@ -101,19 +101,25 @@ export async function runServer(
     giveUpOnHungDisk(() => monitor, { clock: systemClock, log: log.named("cli/server") }),
   );
   const end = await Promise.race([
-    serve(config, log, watchedStart, stopped, io),
+    serve({ config, log, io }, watchedStart, stopped),
     givenUp.then(() => ({ exitCode: 1 })),
   ]);
   return monitor?.hasStuckThread && "exitCode" in end ? { ...end, isDiskStalled: true } : end;
 }
 
+/** The settings and outputs of one run of the server. */
+interface ServerRun {
+  readonly config: ServerConfig;
+  readonly log: Logger;
+  readonly io: ServerIo;
+}
+
 async function serve(
-  config: ServerConfig,
-  log: Logger,
+  run: ServerRun,
   start: StartServer,
   stopped: Promise<Signal>,
-  io: ServerIo,
 ): Promise<ServerExit> {
+  const { config, log, io } = run;
   let server: RunningServer;
   const starting = new AbortController();
   let signalDuringStart: Signal | undefined;
@@ -121,21 +127,21 @@ async function serve(
     signalDuringStart = signal;
     starting.abort();
   });
-  const stopWaiting = reportSlowQuorum(config, log, io);
+  const stopWaiting = reportSlowQuorum(run);
   try {
     server = await start(config, log, {
       signal: starting.signal,
       openRegistry: openRegistryLazily,
     });
   } catch (error) {
-    if (signalDuringStart) return reportShutdown(signalDuringStart, config, log, io);
-    if (error instanceof MemberRemovedError) return reportRemoval(error, config, log, io);
-    return await reportFailure("failed to start", error, config, log, io);
+    if (signalDuringStart) return reportShutdown(signalDuringStart, run);
+    if (error instanceof MemberRemovedError) return reportRemoval(error, run);
+    return await reportFailure("failed to start", error, run);
   } finally {
     stopWaiting();
   }
   using _health = serveHealthSocket(io.environment, server.failedChecks, log.named("cli/server"));
-  announce(server, config, log, io);
+  announce(server, run);
   const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();
   io.notifyReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
@@ -147,22 +153,22 @@ async function serve(
   releasing.cancel();
   if (typeof outcome !== "object") {
     const notified = notices.stopping();
-    return stop(server, outcome, config, log, io).finally(() => notified);
+    return stop(server, outcome, run).finally(() => notified);
   }
   if (outcome.failure instanceof MemberRemovedError) {
     await server.close().catch((error: unknown) => {
       log.named("cli/server").warn("failed to shut down cleanly", { error });
     });
-    return reportRemoval(outcome.failure, config, log, io);
+    return reportRemoval(outcome.failure, run);
   }
-  return await reportFailure("stopping after a fatal error", outcome.failure, config, log, io);
+  return await reportFailure("stopping after a fatal error", outcome.failure, run);
 }
 
 /**
  * Reports the other members if startup is slow, because a member is not ready until a quorum is
  * running. Returns a function that cancels the report.
  */
-function reportSlowQuorum(config: ServerConfig, log: Logger, io: ServerIo): () => void {
+function reportSlowQuorum({ config, log, io }: ServerRun): () => void {
   const others = config.member.initialCluster.filter(
     (member) => member.name !== config.member.name,
   );
@@ -238,7 +244,7 @@ async function reportConfigError(
   return { exitCode };
 }
 
-function announce(server: RunningServer, config: ServerConfig, log: Logger, io: ServerIo): void {
+function announce(server: RunningServer, { config, log, io }: ServerRun): void {
   if (!config.log.isStructured) {
     void printBanner(server, config, io);
     return;
@@ -273,33 +279,21 @@ async function printBanner(
   io.stdout.write(bannerText(banner));
 }
 
-async function stop(
-  server: RunningServer,
-  signal: Signal,
-  config: ServerConfig,
-  log: Logger,
-  io: ServerIo,
-): Promise<ServerExit> {
-  const serverLog = log.named("cli/server");
-  serverLog.info("received signal; shutting down", { signal });
+async function stop(server: RunningServer, signal: Signal, run: ServerRun): Promise<ServerExit> {
+  run.log.named("cli/server").info("received signal; shutting down", { signal });
   try {
     await server.close();
   } catch (error) {
-    return reportFailure("failed to shut down cleanly", error, config, log, io);
+    return reportFailure("failed to shut down cleanly", error, run);
   }
-  return reportShutdown(signal, config, log, io);
+  return reportShutdown(signal, run);
 }
 
 /**
  * Reports a clean shutdown. Like etcd, the etcd replacement then exits by the signal. `portal
  * server` exits with status 0.
  */
-function reportShutdown(
-  signal: Signal,
-  config: ServerConfig,
-  log: Logger,
-  io: ServerIo,
-): ServerExit {
+function reportShutdown(signal: Signal, { config, log, io }: ServerRun): ServerExit {
   const { dataDir } = config;
   const { name } = config.member;
   log.named("cli/server").info("closed the member", { name, "data-dir": dataDir });
@@ -313,9 +307,7 @@ function reportShutdown(
  */
 function reportRemoval(
   { message }: MemberRemovedError,
-  config: ServerConfig,
-  log: Logger,
-  io: ServerIo,
+  { config, log, io }: ServerRun,
 ): ServerExit {
   const { dataDir } = config;
   const { name } = config.member;
@@ -331,9 +323,7 @@ function reportRemoval(
 async function reportFailure(
   what: string,
   error: unknown,
-  config: ServerConfig,
-  log: Logger,
-  io: ServerIo,
+  { config, log, io }: ServerRun,
 ): Promise<ServerExit> {
   const { explainServerFailure } = await import("./server-failure.ts");
   const { message, hint: advice, stack } = explainServerFailure(error, config.dataDir);

@@ -1,18 +1,16 @@
 // Generates the output of `portal server --help` and `etcd --help` from the flag table.
 
+import { serverVersion } from "../../base/versions.ts";
 import type { Flag } from "../../store/config/flags/flag.ts";
 import { flagGroups } from "../../store/config/flags/flag-table.ts";
 import { isIgnoredFlag } from "../../store/config/flags/ignored-flags.ts";
 import { defaultDataDirs } from "../../store/config/flags/server-flags.ts";
 import type { Program } from "../../store/config/server-config.ts";
 
-/** The etcd release whose flags, files and API this server is compatible with. */
-const etcdVersion = "3.7.3";
-
 /** Returns the output of `etcd --version`. bin/etcd prints the same text without starting Node. */
 export function versionText(): string {
   return [
-    `etcd Version: ${etcdVersion}`,
+    `etcd Version: ${serverVersion}`,
     "Git SHA: Portal",
     "Go Version: none (Node.js)",
     `Go OS/Arch: ${process.platform}/${process.arch === "x64" ? "amd64" : process.arch}`,
@@ -54,7 +52,7 @@ export function helpText(program: Program): string {
   return [
     ...head,
     "",
-    `The flags match etcd ${etcdVersion}. Each can also be set by an environment variable`,
+    `The flags match etcd ${serverVersion}. Each can also be set by an environment variable`,
     "(ETCD_DATA_DIR for --data-dir) or by a key in the YAML file of --config-file.",
     "Flags marked * have no effect. They are accepted so that etcd scripts run.",
     ...Object.values(flagGroups).flatMap(({ title, flags }) => [

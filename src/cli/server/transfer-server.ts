@@ -5,7 +5,7 @@ import type { SecureContextOptions, Server as TlsServer } from "node:tls";
 import fastify, { type FastifyInstance } from "fastify";
 import type { Logger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/client.ts";
-import { dashboardPlugin } from "../../dashboard/index.ts";
+import { dashboardPlugin } from "../../dashboard/server/plugin.ts";
 import { addressToBind } from "../../io/dns/host-names.ts";
 import { followClusterWorker } from "../../io/net/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/net/descriptor-reserve.ts";

@@ -123,11 +123,7 @@ async function queryService<Answer>(
   flags: DebugFlags,
   query: (instance: Instance) => Promise<Answer>,
 ): Promise<readonly InstanceReply<Answer>[]> {
-  let answers: readonly InstanceReply<Answer>[] = [];
-  await withInstances(run, args, flags, async (instances) => {
-    answers = await queryInstances(run, instances, query);
-  });
-  return answers;
+  return withInstances(run, args, flags, (instances) => queryInstances(run, instances, query));
 }
 
 interface InstanceReply<Answer> {
@@ -167,14 +163,14 @@ function failureOf(id: string, { code, message }: StatusError): OperationError {
   return new OperationError(text, "start the service with `debug: new Debug()`");
 }
 
-async function withInstances(
+async function withInstances<Result>(
   run: CommandRun,
   [service = ""]: string[],
   flags: DebugFlags,
-  use: (instances: readonly Instance[]) => Promise<void>,
-): Promise<void> {
+  use: (instances: readonly Instance[]) => Promise<Result>,
+): Promise<Result> {
   const headers = parseHeaders(flags.header);
-  await withRegistry(run, async (registry) => {
+  return withRegistry(run, async (registry) => {
     const nodes = (await registry.getService(service)).flatMap((record) => record.nodes);
     if (nodes.length === 0) throw await serviceNotFound(registry, service);
     const clients = new Map<string, NetworkClient>();
@@ -193,7 +189,7 @@ async function withInstances(
       return client;
     };
     try {
-      await use(
+      return await use(
         nodes.map((node) => ({
           id: node.id,
           debug: createClient(debugContract, clientFor(node)),

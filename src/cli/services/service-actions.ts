@@ -126,15 +126,15 @@ async function callOnce(
   }
 }
 
-export async function withRegistry(
+export async function withRegistry<Result>(
   run: CommandRun,
-  use: (registry: Registry, client: NetworkClient) => Promise<void>,
-): Promise<void> {
-  await run.withClient(async (store) => {
+  use: (registry: Registry, client: NetworkClient) => Promise<Result>,
+): Promise<Result> {
+  return run.withClient(async (store) => {
     const registry = new PortalRegistry(store);
     const client = new NetworkClient({ registry });
     try {
-      await use(registry, client);
+      return await use(registry, client);
     } catch (error) {
       throw toDisplayError(error);
     } finally {

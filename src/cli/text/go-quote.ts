@@ -96,3 +96,26 @@ function runeWidth(bytes: Uint8Array, index: number): number {
 function hexByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
+
+const wordPattern = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
+
+/**
+ * Splits a line into words as etcdctl does in its interactive modes. Whitespace separates words,
+ * double quotes allow Go's escapes, and single quotes are literal.
+ *
+ * Returns the words as bytes, because escapes can produce any byte. Returns undefined if a quoted
+ * word is malformed.
+ */
+export function splitWords(line: string): Uint8Array[] | undefined {
+  const words: Uint8Array[] = [];
+  for (const [word] of line.matchAll(wordPattern)) {
+    if (word.startsWith('"')) {
+      const bytes = goUnquote(word);
+      if (!bytes) return undefined;
+      words.push(bytes);
+    } else {
+      words.push(Buffer.from(word.startsWith("'") ? word.slice(1, -1) : word));
+    }
+  }
+  return words;
+}

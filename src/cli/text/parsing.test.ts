@@ -7,9 +7,8 @@ import { resolveGlobalOptions } from "../commands/global-options.ts";
 import { rangeCall } from "../commands/kv/range-flags.ts";
 import { parseCondition, parseStep } from "../commands/kv/txn-syntax.ts";
 import { parseWatchLine, watchCall } from "../commands/kv/watch-arguments.ts";
-import { parseDurationMs } from "./duration.ts";
-import { goQuote, goUnquote } from "./go-quote.ts";
-import { splitWords } from "./split-words.ts";
+import { goQuote, goUnquote, splitWords } from "./go-quote.ts";
+import { parseDurationMs } from "./parse-number.ts";
 
 const everywhere = new Keyspace();
 const text = (bytes: unknown) => Buffer.from(bytes as Uint8Array).toString();

@@ -13,7 +13,7 @@ import type {
   WorkerStatus,
   WorkerView,
 } from "../../scheduler/transfer/api.ts";
-import type { Colors } from "../output/colors.ts";
+import type { Colors } from "../cli-io.ts";
 import { plainTable } from "../output/plain-table.ts";
 
 export interface Screen {

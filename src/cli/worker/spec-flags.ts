@@ -7,8 +7,7 @@ import { parseAddress } from "../../base/text/address.ts";
 import { resolveKeepingLinks } from "../../io/disk/directory-access.ts";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
-import { parseDurationMs } from "../text/duration.ts";
-import { parseSize } from "../text/parse-size.ts";
+import { parseDurationMs, sizeOption } from "../text/parse-number.ts";
 
 type Pairs = Readonly<Record<string, string>>;
 
@@ -113,8 +112,12 @@ export function addSpecFlags(command: Command): Command {
   add("-l, --label <name=value>", "run only on agents with this label", pairs("label"));
   add("--cpu <cores>", "cores to reserve for each instance, e.g. 0.5", number("cpu"));
   add("--cpu-max <cores>", "CPU limit; an instance is throttled above it", number("cpu-max"));
-  add("--memory <size>", "memory to reserve for each instance, e.g. 256MiB", size("memory"));
-  add("--memory-max <size>", "memory limit; an instance is restarted above it", size("memory-max"));
+  add("--memory <size>", "memory to reserve for each instance, e.g. 256MiB", sizeOption("memory"));
+  add(
+    "--memory-max <size>",
+    "memory limit; an instance is restarted above it",
+    sizeOption("memory-max"),
+  );
   add("--apart", "run at most one instance on each machine");
   add("--depends-on <names>", "start only after these workers are ready or done", list);
   add("--priority <number>", "workers with a higher priority are placed first", whole("priority"));
@@ -346,14 +349,6 @@ function number(flag: string) {
   return (text: string): number => {
     if (/^\d{1,9}(\.\d+)?$/.test(text)) return Number(text);
     throw new UsageError(`--${flag}: "${text}" is not a number`, "0.5 is half a core");
-  };
-}
-
-function size(flag: string) {
-  return (text: string): number => {
-    const bytes = parseSize(text);
-    if (bytes !== undefined) return bytes;
-    throw new UsageError(`--${flag}: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
   };
 }
 

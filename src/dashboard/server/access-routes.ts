@@ -13,9 +13,9 @@ import { sessionCookie } from "../../scheduler/transfer/session.ts";
 import { confirmedName } from "../../scheduler/transfer/user-names.ts";
 import type { AccessChange, AccessPreview, RolesView, UsersView } from "../admin-api.ts";
 import { grantedRangeOf, rangeOf, scopeOf } from "./key-scopes.ts";
-import { parseInput } from "./parse-input.ts";
-import { RequestError } from "./request-error.ts";
+import { parseInput, RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
+import { keySchema as key } from "./values.ts";
 
 /** Maximum number of users or roles in a list. Each takes one call to the store. */
 const maxListed = 200;
@@ -27,7 +27,6 @@ const password = z
   .string()
   .min(1)
   .refine((text) => Buffer.byteLength(text) <= 72, "bcrypt accepts at most 72 bytes");
-const key = z.string().max(64 * 1024);
 const scope = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("all") }),
   z.strictObject({ kind: z.enum(["key", "prefix", "from"]), key }),

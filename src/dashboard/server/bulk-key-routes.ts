@@ -6,16 +6,14 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { CopyPreview, CopyReply, CopyRequest, SearchView } from "../api.ts";
 import { maxSearchLength } from "../limits.ts";
 import { copyKeys, previewCopy } from "./copy-keys.ts";
-import { parseInput } from "./parse-input.ts";
-import { RequestError } from "./request-error.ts";
+import { invalidRequest, parseInput, RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 import { searchKeys } from "./search-keys.ts";
-import { keyOf } from "./values.ts";
+import { keySchema as key, keyOf } from "./values.ts";
 
 /** Maximum number of these requests in flight, because each of them scans a range. */
 const maxScans = 16;
 
-const key = z.string().max(64 * 1024);
 const searchQuery = z.strictObject({
   prefix: key.default(""),
   from: key.optional(),
@@ -51,7 +49,7 @@ export async function bulkKeyRoutes(server: FastifyInstance, context: RouteConte
     const from = query.from ? keyOf(query.from) : undefined;
     if (from && compareBytes(from.subarray(0, prefix.length), prefix) !== 0) {
       const message = '"from" is invalid: it must start with the prefix.';
-      throw new RequestError(400, { code: "invalid", message });
+      throw invalidRequest(message);
     }
     const client = await context.clientOf(request);
     return limited(async () => {

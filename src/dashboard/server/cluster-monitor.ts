@@ -5,7 +5,7 @@
 import { inRootContext } from "../../base/async/call-context.ts";
 import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
-import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { systemClock, type Timer } from "../../io/time/clock.ts";
 import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.ts";
 import { historyTicks } from "./history-ticks.ts";
 import { leaseText as idText } from "./values.ts";
@@ -24,7 +24,6 @@ export interface MonitorDependencies {
   readonly client: Client;
   /** Fetches a URL from a member as text. Rejects on failure or timeout. */
   readonly fetchText: (url: string, timeoutMs: number) => Promise<string>;
-  readonly clock?: Clock;
 }
 
 interface MonitoredMember {
@@ -56,7 +55,6 @@ const emptySample: MemberSample = {
 export class ClusterMonitor {
   readonly #client: Client;
   readonly #fetchText: MonitorDependencies["fetchText"];
-  readonly #clock: Clock;
   readonly #members = new Map<string, MonitoredMember>();
   #ticks: ClusterTick[] = [];
   #token = "";
@@ -68,7 +66,6 @@ export class ClusterMonitor {
   constructor(dependencies: MonitorDependencies) {
     this.#client = dependencies.client;
     this.#fetchText = dependencies.fetchText;
-    this.#clock = dependencies.clock ?? systemClock;
   }
 
   /**
@@ -83,7 +80,7 @@ export class ClusterMonitor {
       this.#client.maintenance.status({ token }),
     ]);
     this.#token = token;
-    this.#lastViewedMs = this.#clock.now();
+    this.#lastViewedMs = systemClock.now();
     await this.#syncMembers(members);
     if (!this.#timer) await this.#poll();
     const monitored = [...this.#members.values()];
@@ -151,13 +148,13 @@ export class ClusterMonitor {
     // started it.
     this.#round ??= inRootContext(() => this.#pollAll()).finally(() => {
       this.#round = undefined;
-      const isWanted = this.#clock.now() - this.#lastViewedMs < idleTimeoutMs && !this.#isClosed;
+      const isWanted = systemClock.now() - this.#lastViewedMs < idleTimeoutMs && !this.#isClosed;
       if (!isWanted) {
         // Drop the last readings, or the next rates would be averaged over the whole idle period.
         for (const monitored of this.#members.values()) monitored.reading = undefined;
       }
       this.#timer = isWanted
-        ? this.#clock.setTimer(
+        ? systemClock.setTimer(
             this.#ticks.length < 2 ? firstIntervalMs : intervalMs,
             () => this.#poll(),
             {
@@ -183,7 +180,7 @@ export class ClusterMonitor {
         ...(status && { dbBytes: status.dbSizeBytes, lag: maxApplied - status.raftAppliedIndex }),
       };
     }
-    this.#ticks.push({ at: this.#clock.wallNow(), members });
+    this.#ticks.push({ at: systemClock.wallNow(), members });
     if (this.#ticks.length > maxTicks) this.#ticks = this.#ticks.slice(-maxTicks);
   }
 
@@ -200,7 +197,7 @@ export class ClusterMonitor {
     monitored.problem =
       status.status === "fulfilled" ? undefined : String((status.reason as Error).message);
     monitored.reading =
-      metrics.status === "fulfilled" ? readMetrics(metrics.value, this.#clock.now()) : undefined;
+      metrics.status === "fulfilled" ? readMetrics(metrics.value, systemClock.now()) : undefined;
   }
 }
 

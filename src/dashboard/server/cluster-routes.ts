@@ -10,7 +10,7 @@ import type {
   LocksView,
 } from "../api.ts";
 import { readLeases, readLocks } from "./leases.ts";
-import { parseInput } from "./parse-input.ts";
+import { parseInput } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 
 const clusterQuery = z.strictObject({ after: z.coerce.number().min(0).default(0) });

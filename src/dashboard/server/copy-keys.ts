@@ -16,7 +16,7 @@ import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { CopyPreview, CopyReply, CopyRequest } from "../api.ts";
-import { RequestError, toRequestError } from "./request-error.ts";
+import { invalidRequest, RequestError, toRequestError } from "./request-error.ts";
 import { type KeySpan, scanKeys } from "./scan-keys.ts";
 
 const maxKeys = 100_000;
@@ -98,7 +98,8 @@ export async function copyKeys(client: Client, options: CopyOptions): Promise<Co
 
 /** Lists the source keys without their values, and the destination keys that already exist. */
 async function survey(client: Client, paths: CopyPaths) {
-  if (equalBytes(paths.from, paths.to)) throw invalid("The new name is the same as the old one.");
+  if (equalBytes(paths.from, paths.to))
+    throw invalidRequest("The new name is the same as the old one.");
   const { count, revision } = await client.kv.count(sourceOf(paths));
   if (count === 0) throw notFoundError(paths);
   if (count > maxKeys) throw tooManyError();
@@ -200,7 +201,7 @@ function destinationOf(kv: KeyValue, { from, to, isPrefix }: CopyPaths): Uint8Ar
   const key = Buffer.concat([to, kv.key.subarray(from.length)]);
   // A later batch would pick up such a key and process it a second time.
   if (isPrefix && equalBytes(key.subarray(0, from.length), from)) {
-    throw invalid(
+    throw invalidRequest(
       `${keyText(kv.key)} would become ${keyText(key)}, which also starts with ${keyText(from)}.`,
       "Choose a destination outside the source prefix.",
     );
@@ -218,10 +219,6 @@ function rejectOverwrites(existing: readonly KeyValue[], { overwriteUpTo = 0 }: 
     message: `${keyText(kv.key)} ${state}.`,
     hint: "Choose another name, or confirm that it may be overwritten.",
   });
-}
-
-function invalid(message: string, hint?: string): RequestError {
-  return new RequestError(400, { code: "invalid", message, ...(hint && { hint }) });
 }
 
 function notFoundError({ from, isPrefix }: CopyPaths): RequestError {

@@ -13,8 +13,7 @@ import { keyText } from "../../operations/key-files/key-text.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
 import type { ExportPreview, SecretsReply } from "../admin-api.ts";
 import type { ErrorReply } from "../api.ts";
-import { parseInput } from "./parse-input.ts";
-import { toRequestError } from "./request-error.ts";
+import { parseInput, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 import { keyOf } from "./values.ts";
 

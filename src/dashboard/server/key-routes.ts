@@ -3,9 +3,13 @@
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { asBuffer } from "../../base/bytes.ts";
-import { type Client, hasReason } from "../../client/index.ts";
+import type { Client } from "../../client/index.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
-import { noSecrets, type Secrets } from "../../operations/key-files/secret-keys.ts";
+import {
+  noSecrets,
+  type Secrets,
+  undefinedIfDenied,
+} from "../../operations/key-files/secret-keys.ts";
 import type {
   ChangeReply,
   DeleteKeyRequest,
@@ -22,10 +26,9 @@ import { readLevel } from "./browse-keys.ts";
 import { deleteKey, deletePrefix, putKey, readExisting, restore } from "./change-keys.ts";
 import { EventStream } from "./event-stream.ts";
 import { readEarlier, readVersions } from "./key-history.ts";
-import { parseInput } from "./parse-input.ts";
-import { RequestError } from "./request-error.ts";
+import { parseInput, RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
-import { keyOf, keyVersion } from "./values.ts";
+import { keySchema as key, keyOf, keyVersion } from "./values.ts";
 import { watchKeys } from "./watch-keys.ts";
 
 /** Leaves room for the largest upload in base64, and for its key. */
@@ -33,7 +36,6 @@ const maxBodyBytes = 1.5 * maxUploadBytes;
 const maxStreams = 200;
 const historyTimeoutMs = 10_000;
 
-const key = z.string().max(64 * 1024);
 const revision = z.coerce.number().int().min(0);
 const flag = z.stringbool().default(false);
 const levelQuery = z.strictObject({
@@ -149,10 +151,7 @@ async function readKey(request: FastifyRequest, context: RouteContext): Promise<
   if (!kv) return view;
   const current = keyVersion(kv, await secretsToMask(context, client, query.mask));
   if (kv.lease === 0n) return { ...view, current };
-  const lease = await client.leases.timeToLive(kv.lease).catch((error: unknown) => {
-    if (hasReason(error, "permissionDenied")) return undefined;
-    throw error;
-  });
+  const lease = await client.leases.timeToLive(kv.lease).catch(undefinedIfDenied);
   return {
     ...view,
     current,

@@ -5,7 +5,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { isOpenEnded, toWireRange, type WireRange } from "../../client/kv/key-range.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import type { KeyScope } from "../admin-api.ts";
-import { RequestError } from "./request-error.ts";
+import { invalidRequest } from "./request-error.ts";
 import { keyOf } from "./values.ts";
 
 export function scopeOf(range: WireRange): KeyScope {
@@ -33,8 +33,5 @@ export function grantedRangeOf(scope: KeyScope): WireRange {
   if (scope.kind !== "all") keyOf(scope.key);
   const range = rangeOf(scope);
   if (scope.kind !== "range" || Buffer.compare(range.key, range.rangeEnd) < 0) return range;
-  throw new RequestError(400, {
-    code: "invalid",
-    message: "The range is empty, because its end does not sort after its first key.",
-  });
+  throw invalidRequest("The range is empty, because its end does not sort after its first key.");
 }

@@ -4,13 +4,13 @@
 // of the key space.
 
 import { mapConcurrently } from "../../base/async/map-concurrently.ts";
-import { type Client, hasReason, type LeaseTimeToLive } from "../../client/index.ts";
+import type { Client, LeaseTimeToLive } from "../../client/index.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
+import { maxConcurrentReads, undefinedIfDenied } from "../../operations/key-files/secret-keys.ts";
 import type { Contender, LeasesView, LeaseView, LocksView, LockView } from "../api.ts";
 import { leaseText, valueView } from "./values.ts";
 
 const maxLeases = 2_000;
-const maxConcurrentReads = 32;
 const maxKeysPerLease = 100;
 const maxPreviewBytes = 256;
 
@@ -88,10 +88,6 @@ async function inspectLeases(client: Client) {
 
 /** Returns a lease's TTL and keys. The keys are omitted if the user may not read all of them. */
 async function timeToLive(client: Client, id: bigint): Promise<LeaseTimeToLive> {
-  try {
-    return await client.leases.timeToLive(id, { keys: true });
-  } catch (error) {
-    if (!hasReason(error, "permissionDenied")) throw error;
-    return client.leases.timeToLive(id);
-  }
+  const withKeys = await client.leases.timeToLive(id, { keys: true }).catch(undefinedIfDenied);
+  return withKeys ?? client.leases.timeToLive(id);
 }

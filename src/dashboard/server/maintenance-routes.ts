@@ -7,8 +7,7 @@ import { isDeadlineExceeded } from "../../client/errors.ts";
 import { hasReason } from "../../client/index.ts";
 import type { SnapshotPart } from "../../client/maintenance.ts";
 import type { DisarmRequest } from "../admin-api.ts";
-import { parseInput } from "./parse-input.ts";
-import { RequestError } from "./request-error.ts";
+import { invalidRequest, parseInput, RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 import { leaseText as idText } from "./values.ts";
 
@@ -60,7 +59,7 @@ export async function maintenanceRoutes(
       const message = hasReason(error, "compacted")
         ? `The history before revision ${revision} has already been discarded.`
         : `The store has not reached revision ${revision}.`;
-      throw new RequestError(400, { code: "invalid", message });
+      throw invalidRequest(message);
     });
     return reply.code(204).send();
   });

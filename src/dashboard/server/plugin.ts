@@ -29,11 +29,6 @@ export interface DashboardOptions {
    */
   readonly client: Client;
   /**
-   * Whether this server also has the Transfer routes, in which case the page shows workers and
-   * agents. The default is true.
-   */
-  readonly hasScheduler?: boolean;
-  /**
    * Host names under which the dashboard may be opened, in addition to IP addresses and the
    * machine's own name.
    */
@@ -75,7 +70,6 @@ export async function dashboardPlugin(
     client,
     tokens,
     downloads: new Downloads(),
-    hasScheduler: options.hasScheduler ?? true,
     tool: options.tool,
     monitor,
     secrets: new SecretKeys(),

@@ -1,6 +1,7 @@
 // Converts failures to error responses, with an HTTP status, a code for programs and a message for
 // the user.
 
+import type { z } from "zod";
 import { Status } from "../../base/status.ts";
 import { type ErrorReason, PortalError } from "../../client/index.ts";
 import type { ErrorReply } from "../api.ts";
@@ -84,4 +85,22 @@ function fromStoreError(error: PortalError): RequestError {
 function storeErrorMessage(text: string): string {
   const bare = text.replace(/^(?:etcdserver|portal|auth): (?:mvcc: )?/, "");
   return `The store returned an error: ${bare}.`;
+}
+
+/** Validates request input. Invalid input causes a 400 error that names the field. */
+export function parseInput<Schema extends z.ZodType>(
+  schema: Schema,
+  input: unknown,
+): z.output<Schema> {
+  const result = schema.safeParse(input ?? {});
+  if (result.success) return result.data;
+  const [issue] = result.error.issues;
+  const where = issue?.path.join(".") ?? "";
+  throw invalidRequest(
+    `${where === "" ? "The request" : `"${where}"`} is invalid: ${issue?.message}`,
+  );
+}
+
+export function invalidRequest(message: string, hint?: string): RequestError {
+  return new RequestError(400, { code: "invalid", message, ...(hint && { hint }) });
 }

@@ -11,7 +11,6 @@ export interface RouteContext {
   readonly client: Client;
   readonly tokens: RequestTokens;
   readonly downloads: Downloads;
-  readonly hasScheduler: boolean;
   readonly tool: string | undefined;
   readonly monitor: ClusterMonitor;
   readonly secrets: SecretKeys;

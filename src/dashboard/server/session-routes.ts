@@ -6,8 +6,7 @@ import { hasReason } from "../../client/index.ts";
 import { sessionCookie, userCookie } from "../../scheduler/transfer/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
 import { readOwnPrefixes } from "./own-prefixes.ts";
-import { parseInput } from "./parse-input.ts";
-import { RequestError, toRequestError } from "./request-error.ts";
+import { parseInput, RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 
 const signInSchema = z.strictObject({
@@ -18,14 +17,14 @@ const signInSchema = z.strictObject({
 const nameSchema = z.strictObject({ name: z.string().min(1).max(1024) });
 
 export async function sessionRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
-  const { client, tokens, hasScheduler, tool } = context;
+  const { client, tokens, tool } = context;
 
   server.get("/api/session", async (request): Promise<SessionView> => {
-    if (await isTokenAccepted("")) return { state: "off", hasScheduler, tool };
+    if (await isTokenAccepted("")) return { state: "off", hasScheduler: true, tool };
     const token = await context.tokenOf(request);
     const isSignedIn = token !== "" && (await isTokenAccepted(token));
-    if (isSignedIn) return { state: "signed-in", hasScheduler, tool };
-    return { state: "signed-out", hasScheduler };
+    if (isSignedIn) return { state: "signed-in", hasScheduler: true, tool };
+    return { state: "signed-out", hasScheduler: true };
   });
 
   server.post("/api/session", { bodyLimit: 8192 }, async (request, reply): Promise<SessionView> => {
@@ -36,13 +35,13 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
       sessionCookie(token, isSecure),
       userCookie(token && name, isSecure),
     ]);
-    return { state: token === "" ? "off" : "signed-in", hasScheduler, tool };
+    return { state: token === "" ? "off" : "signed-in", hasScheduler: true, tool };
   });
 
   server.delete("/api/session", async (request, reply): Promise<SessionView> => {
     const isSecure = request.protocol === "https";
     reply.header("set-cookie", [sessionCookie("", isSecure), userCookie("", isSecure)]);
-    return { state: "signed-out", hasScheduler };
+    return { state: "signed-out", hasScheduler: true };
   });
 
   server.get("/api/own-prefixes", async (request): Promise<OwnPrefixesView> => {

@@ -1,13 +1,17 @@
 // Converts keys, values and lease ids between the store's form and the page's. Values are sent as
 // text where possible and as base64 otherwise, up to a size limit.
 
+import { z } from "zod";
 import type { KeyValue } from "../../client/index.ts";
 import { keyBytes } from "../../operations/key-files/key-text.ts";
 import type { Secrets } from "../../operations/key-files/secret-keys.ts";
 import type { KeyVersion, ShownValue, ValueView } from "../api.ts";
 import { maxShownValueBytes } from "../limits.ts";
 import { viewOfValue } from "../value-view.ts";
-import { RequestError } from "./request-error.ts";
+import { invalidRequest } from "./request-error.ts";
+
+/** A key in a request, before `keyOf` decodes it. */
+export const keySchema = z.string().max(64 * 1024);
 
 export function valueView(value: Uint8Array, maxBytes: number): ValueView {
   return viewOfValue(value, (bytes) => Buffer.from(bytes).toString("base64"), maxBytes);
@@ -48,13 +52,12 @@ export function leaseText(id: bigint): string {
 export function keyOf(text: string, mayBeEmpty = false): Uint8Array {
   const key = keyBytes(text);
   if (key === undefined) {
-    throw new RequestError(400, {
-      code: "invalid",
-      message: "Invalid escape in the key. Write a backslash as \\\\ and a byte as \\xNN.",
-    });
+    throw invalidRequest(
+      "Invalid escape in the key. Write a backslash as \\\\ and a byte as \\xNN.",
+    );
   }
   if (key.length === 0 && !mayBeEmpty) {
-    throw new RequestError(400, { code: "invalid", message: "The key is empty." });
+    throw invalidRequest("The key is empty.");
   }
   return key;
 }

@@ -10,7 +10,7 @@ import { Portal, type PortalOptions } from "../../portal.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
 import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
-import { dashboardPlugin } from "../index.ts";
+import { dashboardPlugin } from "../server/plugin.ts";
 
 /**
  * Whether other tests use the same store, in which case no test may enable authentication.

@@ -4,13 +4,13 @@
 
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
-import { Bucket, decodeRevision, MetaRow } from "../../store/member/snapshot/schema.ts";
+import { Bucket } from "../../store/member/snapshot/schema.ts";
 import type { BboltFile, Entries } from "../../store/storage/bbolt/bbolt-file.ts";
 import { Permission, Role, User } from "../../wire/generated/auth.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { BackupError } from "./backup-errors.ts";
-import { withDatabase } from "./full-backup.ts";
+import { readCompactRevision, withDatabase } from "./full-backup.ts";
 import { decodeRowKey } from "./increment-format.ts";
 
 /** A summary of a snapshot, independent of its format. */
@@ -69,7 +69,7 @@ class DatabaseCheck {
 
   async run(): Promise<DatabaseReport> {
     const { pages, freePages, records } = await this.#file.check();
-    this.#compactRevision = await this.#readCompactRevision();
+    this.#compactRevision = await readCompactRevision(this.#file);
     for await (const batch of this.#file.scan(Bucket.key)) this.#checkHistory(batch);
     const leases = await this.#readLeaseIds();
     const users = await this.#decodeAll(Bucket.authUsers, (bytes) => User.decode(bytes));
@@ -98,15 +98,6 @@ class DatabaseCheck {
       roles,
       keysWithoutTheirLease,
     };
-  }
-
-  async #readCompactRevision(): Promise<number> {
-    let revision = 0;
-    for (const name of [MetaRow.scheduledCompaction, MetaRow.finishedCompaction]) {
-      const row = await this.#file.get(Bucket.meta, Buffer.from(name));
-      if (row !== undefined) revision = Math.max(revision, decodeRevision(row, name));
-    }
-    return revision;
   }
 
   #checkHistory({ bytes, bounds, count }: Entries): void {

@@ -72,12 +72,7 @@ export async function readFullBackup(
     if (options.verify) await verifyFileHash(disk, path, false);
     const rows = revisionOfKey(await file.lastKey(Bucket.key));
     checkStartRevision(rows);
-    const scheduled = await readRevisionRow(file, MetaRow.scheduledCompaction);
-    const compactRevision = Math.max(
-      scheduled,
-      await readRevisionRow(file, MetaRow.finishedCompaction),
-      0,
-    );
+    const compactRevision = await readCompactRevision(file);
     const authRevision = await file.get(Bucket.auth, Buffer.from("authRevision"));
     return {
       path,
@@ -165,9 +160,13 @@ async function readMemberIds(file: BboltFile): Promise<string[]> {
   return ids;
 }
 
-async function readRevisionRow(file: BboltFile, name: string): Promise<number> {
-  const row = await file.get(Bucket.meta, Buffer.from(name));
-  return row === undefined ? -1 : decodeRevision(row, name);
+export async function readCompactRevision(file: BboltFile): Promise<number> {
+  let revision = 0;
+  for (const name of [MetaRow.scheduledCompaction, MetaRow.finishedCompaction]) {
+    const row = await file.get(Bucket.meta, Buffer.from(name));
+    if (row !== undefined) revision = Math.max(revision, decodeRevision(row, name));
+  }
+  return revision;
 }
 
 export async function storedHash(disk: Disk, path: string): Promise<string> {

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
+import { colorsFor } from "../../cli/cli-io.ts";
 import { clusterHealthView, clusterStatusView } from "../../cli/output/cluster-views.ts";
-import { colorsFor } from "../../cli/output/colors.ts";
 import { createPrinter } from "../../cli/output/printer.ts";
 import { testIo } from "../../cli/testing/test-io.ts";
 import { PortalError } from "../../client/errors.ts";

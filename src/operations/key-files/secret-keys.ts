@@ -14,7 +14,8 @@ import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { keys, prefixes } from "../../scheduler/model/keys.ts";
 
-const maxConcurrentReads = 32;
+/** Limit on the reads that one request of a user has in flight. */
+export const maxConcurrentReads = 32;
 
 export interface Secrets {
   /** The store's revision up to which changes to workers are reflected. */
@@ -87,6 +88,6 @@ function secretsOfRecord(record: KeyValue): string[] {
   }
 }
 
-function undefinedIfDenied(error: unknown): undefined {
+export function undefinedIfDenied(error: unknown): undefined {
   if (!hasReason(error, "permissionDenied")) throw error;
 }

@@ -16,15 +16,19 @@ import { type Change, changeLimits, changeOf, commitChanges } from "./commit-cha
 import { differences, type Pair, pairsOf } from "./compare-stores.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
 import { maxBatchesAhead, readInBatches } from "./read-in-batches.ts";
-import { iterateOnSide, onSide, retryTransient, type Side, SideError } from "./retry-transient.ts";
+import {
+  iterateOnSide,
+  onSide,
+  type RetryOptions,
+  retryTransient,
+  SideError,
+} from "./retry-transient.ts";
 
 /** Progress callbacks. They are called frequently and must not throw. */
-export interface MigrationEvents {
+export interface MigrationEvents extends Omit<RetryOptions, "signal"> {
   onBaseStarted(revision: number, keys: number, why: string | undefined): void;
   onBaseProgress(keys: number): void;
   onBaseDone(revision: number, changed: number): void;
-  onUnavailable(side: Side, error: Error): void;
-  onRecovered(side: Side): void;
 }
 
 const leaseSyncMs = 1_000;

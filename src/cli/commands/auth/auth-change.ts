@@ -5,10 +5,9 @@ import type { Client } from "../../../client/client.ts";
 import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import type { Revocation } from "../../../scheduler/control/lockout-warnings.ts";
-import { confirm } from "../../confirm.ts";
 import { doneView } from "../../output/view.ts";
 import type { CommandRun } from "../command-run.ts";
-import { singleArgument } from "../command-run.ts";
+import { confirm, singleArgument } from "../command-run.ts";
 
 export interface YesFlags {
   readonly yes?: boolean | undefined;

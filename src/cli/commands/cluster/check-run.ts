@@ -18,7 +18,7 @@ import { CommandError, ExitCode } from "../../exit-code.ts";
 import { onInterrupt } from "../../interrupt.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withProgress } from "../../progress-bar.ts";
-import { parseDurationMs } from "../../text/duration.ts";
+import { parseDurationMs } from "../../text/parse-number.ts";
 import { loadTls } from "../../tls-files.ts";
 import type { CommandRun } from "../command-run.ts";
 

@@ -5,8 +5,7 @@ import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withSpinner } from "../../progress-bar.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
-import { chosenEndpoints } from "./chosen-endpoints.ts";
+import { type Cli, type CommandRun, chosenEndpoints, clientCommand } from "../command-run.ts";
 
 interface DefragFlags {
   readonly cluster?: boolean;

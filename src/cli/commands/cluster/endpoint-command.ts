@@ -14,8 +14,13 @@ import {
   endpointStatusView,
 } from "../../output/status-views.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
-import { chosenEndpoints } from "./chosen-endpoints.ts";
+import {
+  type Cli,
+  type CommandRun,
+  chosenEndpoints,
+  clientCommand,
+  commandGroup,
+} from "../command-run.ts";
 
 interface EndpointFlags {
   readonly cluster?: boolean;

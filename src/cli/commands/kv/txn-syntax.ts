@@ -15,8 +15,7 @@ import { type Comparison, compare, type Relation } from "../../../client/kv/comp
 import { type Operation, op } from "../../../client/kv/operation.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
 import type { TxnStep } from "../../output/kv-views.ts";
-import { goUnquote } from "../../text/go-quote.ts";
-import { splitWords } from "../../text/split-words.ts";
+import { goUnquote, splitWords } from "../../text/go-quote.ts";
 import { addDelFlags, type DelFlags } from "./del-command.ts";
 import { addPutFlags, type PutFlags, putOptions } from "./put-command.ts";
 import { addGetFlags, type GetFlags, keySelector, rangeCall } from "./range-flags.ts";

@@ -5,8 +5,8 @@ import { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { KeySelector } from "../../../client/kv/key-range.ts";
 import type { WatchOptions } from "../../../client/watch/watcher.ts";
+import { splitWords } from "../../text/go-quote.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { splitWords } from "../../text/split-words.ts";
 
 export interface WatchFlags {
   readonly prefix?: boolean;

@@ -13,8 +13,7 @@ import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../../scheduler/agent/agent.ts";
 import type { PortRange } from "../../../scheduler/instance/port-allocator.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
-import { parseDurationMs } from "../../text/duration.ts";
-import { parseSize } from "../../text/parse-size.ts";
+import { parseDurationMs, sizeOption } from "../../text/parse-number.ts";
 import { portalVersion } from "../../versions.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
@@ -78,7 +77,7 @@ function options(): Option[] {
       .argParser(parseCores)
       .default(0),
     new Option("--reserve-memory <size>", "memory to withhold from workers, e.g. 512MiB")
-      .argParser(parseMemory)
+      .argParser(sizeOption("reserve-memory"))
       .default(0),
     new Option("--workers-as <user>", "run all workers as this user, overriding their own setting"),
     new Option(
@@ -241,10 +240,4 @@ function parseCores(text: string): number {
   const cores = Number(text);
   if (text.trim() !== "" && cores >= 0 && cores <= 4096) return cores;
   throw new UsageError(`--reserve-cpu: "${text}" is not a number of cores`, "e.g. 0.5");
-}
-
-function parseMemory(text: string): number {
-  const bytes = parseSize(text);
-  if (bytes !== undefined) return bytes;
-  throw new UsageError(`--reserve-memory: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
 }
