@@ -6,14 +6,15 @@ import { expect, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { discover } from "../server/proxy-command.ts";
 import { commonProxyFlags, parseProxyFlags } from "../server/proxy-flags.ts";
-import { CommandRun } from "./command-run.ts";
+import { testIo } from "../testing/test-io.ts";
+import { Cli, CommandRun } from "./command-run.ts";
 
 vi.mock("../../io/dns/srv-lookup.ts", () => ({
   lookUpSrv: async () => [{ host: "plain.shop", port: 1, priority: 0, weight: 0, secure: false }],
 }));
 
 function runWith(env: Record<string, string>): Promise<CommandRun> {
-  return CommandRun.of({ io: { env }, note() {} } as never, new Command());
+  return CommandRun.of(new Cli(testIo({ env }).io, []), new Command());
 }
 
 const endpointsOf = (run: CommandRun) => run.withClient(async ({ endpoints }) => endpoints);

@@ -49,7 +49,8 @@ export function omitEmpty(fields: GoStruct): GoStruct {
   for (const name in fields) {
     const value = fields[name];
     const isEmpty = value instanceof Uint8Array || Array.isArray(value) ? !value.length : !value;
-    if (!isEmpty) kept[name] = value;
+    // The field keeps its position, in case the caller overrides it.
+    kept[name] = isEmpty ? undefined : value;
   }
   return kept;
 }

@@ -7,6 +7,7 @@ import { resolveGlobalOptions } from "../commands/global-options.ts";
 import { rangeCall } from "../commands/kv/range-flags.ts";
 import { parseCondition, parseStep } from "../commands/kv/txn-syntax.ts";
 import { parseWatchLine, watchCall } from "../commands/kv/watch-arguments.ts";
+import { exitCodeFor } from "../exit-code.ts";
 import { goQuote, goUnquote, splitWords } from "./go-quote.ts";
 import { parseDurationMs } from "./parse-number.ts";
 
@@ -140,7 +141,7 @@ describe("ranges", () => {
     [["a"], { consistency: "x" }, 4],
   ])("%j with %j is refused", (words, more, exitCode) => {
     expect(() => rangeCall(words, { ...flags, ...more })).toThrow(
-      expect.objectContaining({ exitCode }),
+      expect.toSatisfy((error) => exitCodeFor(error) === exitCode),
     );
   });
 });
