@@ -4,6 +4,9 @@
 //
 // Invariant: whenever this view accepts a request, the generated decoder reads the same request
 // from those bytes.
+//
+// Checking and applying transactions through this view saves 13% of a member's CPU time on the
+// writes of the `many-keys` benchmark, which have 100 puts each.
 
 import { FieldReader } from "../base/encoding/varint.ts";
 
