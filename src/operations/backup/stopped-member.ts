@@ -43,7 +43,7 @@ import {
   lonePlaceholderError,
 } from "../../store/member/snapshot/db-placeholder.ts";
 import { appendHash } from "../../store/member/snapshot/file-hash.ts";
-import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
+import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-files.ts";
 import { snapshotWriters } from "../../store/member/snapshot/write-database-file.ts";
 import { Store } from "../../store/mvcc/store.ts";
 import { LsmDatabaseFiles } from "../../store/storage/lsm/lsm-database-files.ts";

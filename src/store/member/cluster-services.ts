@@ -24,18 +24,7 @@ export interface ClusterServices {
 
 /** The parts of the replica that the services use. */
 export interface ClusterServicesHost {
-  readonly replica: Pick<
-    Replica,
-    | "peers"
-    | "raftStatus"
-    | "proposeAsync"
-    | "readIndexAsync"
-    | "canReadNow"
-    | "raftTerm"
-    | "fullDisk"
-  > & {
-    readonly isLeader: boolean;
-  };
+  readonly replica: Replica;
   readonly leadership: LeaderTracker;
   /** Resolves when the change is applied on this member. Rejects with a StatusError. */
   proposeConfChange(change: ConfChangeRequest): Promise<void>;
@@ -57,7 +46,7 @@ export function createClusterServices(
       raftStatus: () => replica.raftStatus(),
       propose: proposeConfChange,
       transferLeader: transferTo,
-      promoteAt: (urls, id, timeoutMs, token) => calls.promote(urls, id, timeoutMs, token),
+      promoteAt: calls.promote,
     },
   );
   const { requestTimeoutMs, electionTimeoutMs } = options;

@@ -32,16 +32,12 @@ export class MemberMetrics {
   readonly leaderChanges = new Counter();
   /** Heartbeats that this leader sent more than one heartbeat interval late. */
   readonly lateHeartbeats = new Counter();
-  /**
-   * ReadIndex rounds started. The next two counters count the retried rounds and the failed rounds.
-   */
-  readonly readRounds = new Counter();
+  /** ReadIndex rounds that were retried. The next counter counts the failed rounds. */
   readonly repeatedReadRounds = new Counter();
   readonly failedReadRounds = new Counter();
   readonly learnersPromoted = new Counter();
   /** Rejected learner promotions, by error message. */
   readonly promotionsRefused = new Map<string, Counter>();
-  readonly snapshotsSent = new Counter();
   readonly snapshotsInstalled = new Counter();
   /** Gauge of the snapshots that are currently being installed. */
   snapshotsBeingInstalled = 0;

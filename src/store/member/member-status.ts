@@ -1,7 +1,6 @@
 // Builds a member's status report: versions, database size, Raft progress and errors.
 
 import { storageVersionIn } from "../../base/versions.ts";
-import type { Store } from "../mvcc/store.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import { AlarmType } from "./apply/alarm-set.ts";
 import type { Alarm, Replica, ReplicaStatus } from "./replica-types.ts";
@@ -10,29 +9,18 @@ import type { Alarm, Replica, ReplicaStatus } from "./replica-types.ts";
 export const etcdServerVersion = "3.7.3";
 export const etcdStorageVersion = "3.7.0";
 
-export interface MemberStatusDependencies {
-  readonly store: Store;
-  readonly raw: RawNode;
-  readonly quotaBytes: number;
-  readonly appliedIndex: number;
-  readonly isLearner: boolean;
-  readonly alarms: readonly Alarm[];
-  readonly diskProblems: readonly (string | undefined)[];
-  readonly clusterVersion: string;
-}
-
-export function memberStatus(dependencies: MemberStatusDependencies): ReplicaStatus {
-  const { store, raw, quotaBytes, appliedIndex, isLearner, alarms } = dependencies;
+export function memberStatus(replica: Replica, raw: RawNode, quotaBytes: number): ReplicaStatus {
+  const { store, appliedIndex, isLearner, fullDisk, diskMonitor } = replica;
   const size = store.size();
-  const errors = alarms.map(({ memberId, type }) => {
+  const errors = reportedAlarms(replica).map(({ memberId, type }) => {
     const name = type === AlarmType.noSpace ? "NOSPACE" : "CORRUPT";
     return `memberID:${memberId} alarm:${name} `;
   });
-  errors.push(...dependencies.diskProblems.filter((problem) => problem !== undefined));
+  errors.push(...[fullDisk, diskMonitor.problem].filter((problem) => problem !== undefined));
   if (raw.leader === 0n) errors.push("etcdserver: no leader");
   return {
     version: etcdServerVersion,
-    storageVersion: storageVersionIn(dependencies.clusterVersion),
+    storageVersion: storageVersionIn(replica.clusterVersion),
     dbSizeBytes: size.totalBytes,
     dbSizeInUseBytes: size.inUseBytes,
     quotaBytes,

@@ -2,10 +2,8 @@
 // peers or without a disk.
 
 import { Status, StatusError } from "../../base/status.ts";
-import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { PeerClient } from "../peer/peer-client.ts";
 import type { PeerHealth, Transport } from "../peer/types.ts";
-import type { PeerCalls } from "./membership/peer-calls.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
 
 export class NoTransport implements Transport {
@@ -20,13 +18,6 @@ export class NoTransport implements Transport {
   }
   async close(): Promise<void> {}
 }
-
-export const noPeerCalls: PeerCalls = {
-  renewLease: () => Promise.reject(toStatusError(EtcdErrors.noLeader)),
-  leaseTimes: () => Promise.reject(toStatusError(EtcdErrors.noLeader)),
-  promote: () => Promise.reject(toStatusError(EtcdErrors.noLeader)),
-  versions: () => Promise.resolve(undefined),
-};
 
 export const unreachable = (): Promise<never> =>
   Promise.reject(new StatusError(Status.UNAVAILABLE, "this member has no peer network"));

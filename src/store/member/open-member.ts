@@ -28,8 +28,8 @@ import { lockMemberFolders } from "./member-folders.ts";
 import { MemberMetrics } from "./member-metrics.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { Membership } from "./membership/membership.ts";
-import { RemoteMembers } from "./membership/remote-members.ts";
-import { NoTransport, noPeerCalls, noSnapshotFiles } from "./no-peers.ts";
+import { peerCallsOver } from "./membership/peer-calls.ts";
+import { NoTransport, noPeerClient, noSnapshotFiles } from "./no-peers.ts";
 import { type OpenedState, openState } from "./open-state.ts";
 import { MemberReplica } from "./replica.ts";
 import { ensurePlaceholder } from "./snapshot/db-placeholder.ts";
@@ -163,17 +163,16 @@ function buildReplica(
     changeVoters: (change) => raw.applyConfChange(change),
     onMembership: (effect) => replica.onMembership(effect),
   });
+  const files = snapshotFiles(options, dependencies, state, metrics, () => replica.appliedIndex);
   const snapshots = new SnapshotExchange({
     disk,
     folder: options.dataDir && join(options.dataDir, "member", "snap"),
-    files: snapshotFiles(options, dependencies, state, metrics, () => replica.appliedIndex),
+    files,
     log,
     transport,
     metrics,
     trace: dependencies.trace,
   });
-  const { peerClient } = dependencies;
-  const calls = peerClient ? new RemoteMembers(peerClient) : noPeerCalls;
   replica = new MemberReplica(
     { ...options, ...ids },
     {
@@ -182,8 +181,9 @@ function buildReplica(
       storage,
       hardState,
       transport,
-      calls,
+      calls: peerCallsOver(dependencies.peerClient ?? noPeerClient),
       snapshots,
+      snapshotFiles: files,
       log,
       catchUps: openCatchUps(options, dependencies, state, raw, storage),
       store,

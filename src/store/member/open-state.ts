@@ -36,7 +36,7 @@ import {
   isPlaceholder,
   lonePlaceholderError,
 } from "./snapshot/db-placeholder.ts";
-import { removeLeftovers } from "./snapshot/snapshot-reader.ts";
+import { removeLeftovers } from "./snapshot/snapshot-files.ts";
 
 export interface OpenedState {
   readonly memberId: bigint;
@@ -87,16 +87,15 @@ export async function openState(
     databases = new LsmDatabaseFiles({}, { clock, logger, diskMonitor }),
   } = dependencies;
   const lastSegment = await lastSegmentIn(disk, folder);
-  const hasLog = lastSegment !== undefined;
+  const files = { memberFolder, folder, hasLog: lastSegment !== undefined, databases };
   const adoption = { disk, databases, clock, logger };
   // Attempt the takeover before removing leftovers. If it fails, etcd may still need those files.
   const takeover = await adoptEtcdData(memberFolder, lastSegment, adoption);
   if (!takeover) {
     await removeLeftovers(disk, join(memberFolder, "snap"));
-    return openFiles({ memberFolder, folder, hasLog, databases }, options, dependencies);
+    return openFiles(files, options, dependencies);
   }
   try {
-    const files = { memberFolder, folder, hasLog, databases };
     const state = await openFiles(files, options, dependencies);
     return { ...state, takeover, log: new TakeoverLog(state.log, takeover) };
   } catch (error) {
@@ -305,16 +304,10 @@ function runBootstrap(
   dependencies: MemberDependencies,
   joinedAs?: bigint,
 ): Promise<BootstrapState> {
-  const {
-    peerClient = noPeerClient,
-    lookUpHost = unreachable,
-    discover,
-    listMembers,
-  } = dependencies;
-  const version = etcdServerVersion;
+  const { peerClient = noPeerClient, lookUpHost = unreachable } = dependencies;
   return bootstrapMember(
-    { ...options, version, joinedAs },
-    { peerClient, lookUpHost, discover, listMembers },
+    { ...options, version: etcdServerVersion, joinedAs },
+    { ...dependencies, peerClient, lookUpHost },
   );
 }
 

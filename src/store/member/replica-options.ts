@@ -21,6 +21,7 @@ import type { MemberMetrics } from "./member-metrics.ts";
 import type { Membership } from "./membership/membership.ts";
 import type { PeerCalls } from "./membership/peer-calls.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
 
 export interface ReplicaOptions extends ApplierOptions {
   readonly clusterId: bigint;
@@ -87,6 +88,7 @@ export interface ReplicaDependencies {
   readonly transport: Transport;
   readonly calls: PeerCalls;
   readonly snapshots: SnapshotExchange;
+  readonly snapshotFiles: SnapshotFiles;
   readonly log: Log;
   readonly catchUps: CatchUps;
   readonly store: Store;

@@ -17,7 +17,7 @@ import type { Reader } from "./loop/read-rounds.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import type { DowngradeInfo } from "./membership/membership.ts";
 import type { Reconfigurer } from "./membership/reconfigurer.ts";
-import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-files.ts";
 
 /** Field numbers of InternalRaftRequest, which identify the type of a command. */
 export const CommandField = {
@@ -121,6 +121,9 @@ export interface Replica {
   /** Resolves when all requested compactions have finished and their deletions are on disk. */
   whenCompacted(): Promise<void>;
   readonly raftTerm: number;
+  readonly isLeader: boolean;
+  /** Index of the last applied entry. */
+  readonly appliedIndex: number;
   /** Number of proposals that are waiting for a result. */
   readonly pendingProposals: number;
   /** The cluster version, such as "3.7.0". Empty until the cluster has agreed on one. */

@@ -12,25 +12,23 @@ import type { AuthStore } from "../auth/auth-store.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
-import type { PeerHealth, Transport } from "../peer/types.ts";
+import type { PeerHealth } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../raft/ready.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
-import type { StateMachine } from "./apply/state-machine.ts";
 import { type ClusterServices, createClusterServices } from "./cluster-services.ts";
 import { hungDiskError } from "./disk-health.ts";
 import { advanceFirstElection } from "./leadership/first-election.ts";
 import { LeaderTracker } from "./leadership/leader-tracker.ts";
 import { transferLeadership } from "./leadership/transfer-leadership.ts";
 import type { LeaseCalls } from "./leases/lease-calls.ts";
-import type { Log } from "./loop/log.ts";
 import { createPipeline, type Pipeline } from "./loop/pipeline.ts";
 import { awaitProposal, type Proposals, type Proposer } from "./loop/proposals.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { Reader, ReadRounds } from "./loop/read-rounds.ts";
 import { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
-import { memberStatus, reportedAlarms } from "./member-status.ts";
+import { memberStatus } from "./member-status.ts";
 import type { DowngradeInfo, Membership, MembershipEffect } from "./membership/membership.ts";
 import { publishAttributes } from "./membership/publish-attributes.ts";
 import type { ConfChangeRequest } from "./membership/reconfigurer.ts";
@@ -42,8 +40,7 @@ import type {
   Replica,
   ReplicaStatus,
 } from "./replica-types.ts";
-import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
-import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-files.ts";
 import { type KnownPeer, TransportBridge } from "./transport-bridge.ts";
 import { WriteAdmission } from "./write-admission.ts";
 
@@ -58,13 +55,10 @@ export class MemberReplica implements Replica {
   readonly diskMonitor: ReplicaDependencies["diskMonitor"];
   readonly diskProbe: ReplicaDependencies["diskProbe"];
   readonly #options: ReplicaOptions;
+  readonly #dependencies: ReplicaDependencies;
   readonly #clock: Clock;
   readonly #raw: RawNode;
-  readonly #log: Log;
-  readonly #transport: Transport;
   readonly #membership: Membership;
-  readonly #stateMachine: StateMachine;
-  readonly #snapshots: SnapshotExchange;
   readonly #pipeline: Pipeline;
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
@@ -96,13 +90,10 @@ export class MemberReplica implements Replica {
     this.diskMonitor = dependencies.diskMonitor;
     this.diskProbe = dependencies.diskProbe;
     this.#options = options;
+    this.#dependencies = dependencies;
     this.#clock = dependencies.clock;
     this.#raw = dependencies.raw;
-    this.#log = dependencies.log;
-    this.#transport = dependencies.transport;
     this.#membership = dependencies.membership;
-    this.#stateMachine = dependencies.stateMachine;
-    this.#snapshots = dependencies.snapshots;
     this.#leadership = new LeaderTracker({
       ...dependencies,
       ...options,
@@ -116,7 +107,7 @@ export class MemberReplica implements Replica {
       onSoftState: (state) => this.#onSoftState(state),
       onApplied: () => this.#onApplied(),
       installSnapshot: async (snapshot, hardState) => {
-        await this.#snapshots.install(snapshot, hardState);
+        await dependencies.snapshots.install(snapshot, hardState);
         this.#bridge.syncPeers();
         this.#housekeeping.afterApply();
       },
@@ -152,7 +143,6 @@ export class MemberReplica implements Replica {
     return this.#failure !== undefined || this.#closing !== undefined;
   }
 
-  /** Index of the last applied entry. */
   get appliedIndex(): number {
     return this.#pipeline.applier.index;
   }
@@ -209,12 +199,11 @@ export class MemberReplica implements Replica {
    */
   async publish(attributes: MemberAttributes): Promise<void> {
     await publishAttributes(attributes, {
+      ...this.#dependencies,
       replica: this,
       timeouts: this.#options,
-      stateMachine: this.#stateMachine,
       loop: this.#loop,
       leadership: this.#leadership,
-      snapshots: this.#snapshots,
     });
     this.#ready = true;
     this.#pipeline.poll.isEnabled = true;
@@ -291,16 +280,7 @@ export class MemberReplica implements Replica {
   }
 
   status(): ReplicaStatus {
-    return memberStatus({
-      store: this.store,
-      raw: this.#raw,
-      quotaBytes: this.#admission.quotaBytes,
-      appliedIndex: this.#pipeline.applier.index,
-      isLearner: this.isLearner,
-      alarms: reportedAlarms(this),
-      diskProblems: [this.fullDisk, this.diskMonitor.problem],
-      clusterVersion: this.clusterVersion,
-    });
+    return memberStatus(this, this.#raw, this.#admission.quotaBytes);
   }
 
   raftStatus(): RaftStatus {
@@ -308,15 +288,15 @@ export class MemberReplica implements Replica {
   }
 
   peers(): readonly PeerHealth[] {
-    return this.#transport.health();
+    return this.#dependencies.transport.health();
   }
 
   openSnapshot(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
-    return this.#snapshots.open(signal, format);
+    return this.#dependencies.snapshotFiles.open(signal, format);
   }
 
   defragment(): Promise<void> {
-    return this.#snapshots.defragment();
+    return this.#dependencies.snapshotFiles.defragment();
   }
 
   members(): readonly Member[] {
@@ -336,7 +316,7 @@ export class MemberReplica implements Replica {
   }
 
   alarms(): readonly Alarm[] {
-    return this.#stateMachine.alarms.list();
+    return this.#dependencies.stateMachine.alarms.list();
   }
 
   get fullDisk(): string | undefined {
@@ -373,11 +353,11 @@ export class MemberReplica implements Replica {
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
     this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
-    await this.#transport.close();
-    await this.#snapshots.close();
+    await this.#dependencies.transport.close();
+    await this.#dependencies.snapshots.close();
     await this.#housekeeping.stop();
     await this.diskProbe.close();
-    await this.#log.close();
+    await this.#dependencies.log.close();
   }
 
   async #transferLeadership(): Promise<void> {
@@ -425,7 +405,7 @@ export class MemberReplica implements Replica {
    * Reloads the state that is derived from the store after the store has switched to a snapshot.
    */
   onStoreAdopted(): void {
-    this.#stateMachine.reload();
+    this.#dependencies.stateMachine.reload();
     this.#pipeline.applier.index = this.store.consistentIndex;
     this.#pipeline.poll.onConfigChange(this.#pipeline.applier.index);
   }
@@ -473,7 +453,7 @@ export class MemberReplica implements Replica {
 
   #onApplied(): void {
     const { term } = this.#raw;
-    const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
+    const leads = this.isLeader && this.#dependencies.stateMachine.appliedTerm === term;
     if (leads && this.#leadership.establishedTerm !== term) {
       this.#leadership.onTermEstablished(term);
       if (!this.#loop.isSingleMember) void this.#services.versions.check();

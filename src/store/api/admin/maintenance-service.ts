@@ -19,7 +19,7 @@ import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.t
 import { reportedAlarms } from "../../member/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
-import type { SnapshotFormat } from "../../member/snapshot/snapshot-reader.ts";
+import type { SnapshotFormat } from "../../member/snapshot/snapshot-files.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 import { snapshotChunks } from "./snapshot-stream.ts";
 

@@ -4,7 +4,7 @@
 
 import { createHash } from "node:crypto";
 import type { ResponseHeader, SnapshotResponse } from "../../../wire/generated/rpc.ts";
-import type { SnapshotReader } from "../../member/snapshot/snapshot-reader.ts";
+import type { SnapshotReader } from "../../member/snapshot/snapshot-files.ts";
 
 /**
  * etcd sends 32 KiB chunks. Larger chunks cost both sides less CPU time, and every client accepts

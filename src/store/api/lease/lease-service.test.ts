@@ -20,7 +20,8 @@ import { LeaseCalls } from "../../member/leases/lease-calls.ts";
 import type { Proposer } from "../../member/loop/proposals.ts";
 import { MemberMetrics } from "../../member/member-metrics.ts";
 import { Membership } from "../../member/membership/membership.ts";
-import { noPeerCalls } from "../../member/no-peers.ts";
+import { peerCallsOver } from "../../member/membership/peer-calls.ts";
+import { noPeerClient } from "../../member/no-peers.ts";
 import { CommandField } from "../../member/replica-types.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
@@ -93,7 +94,7 @@ class FakeMember {
       membership: new Membership(undefined),
       leadership: leadership as unknown as LeaderTracker,
       metrics: new MemberMetrics(),
-      calls: noPeerCalls,
+      calls: peerCallsOver(noPeerClient),
       diskMonitor: { recentStallMs: 0 },
       replica: { ...this.replica, fullDisk },
       requestTimeoutMs: 1000,

@@ -5,7 +5,8 @@ import { type Lessor, RenewResult } from "../../lease/lessor.ts";
 import { LeaderTracker, type LeaderTrackerDependencies } from "../leadership/leader-tracker.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import { Membership } from "../membership/membership.ts";
-import { noPeerCalls } from "../no-peers.ts";
+import { peerCallsOver } from "../membership/peer-calls.ts";
+import { noPeerClient } from "../no-peers.ts";
 import { LeaseCalls, type LeaseCallsDependencies } from "./lease-calls.ts";
 
 function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> = {}): LeaseCalls {
@@ -20,7 +21,7 @@ function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> 
       onChange: () => () => {},
     } as unknown as LeaderTracker,
     metrics: new MemberMetrics(),
-    calls: noPeerCalls,
+    calls: peerCallsOver(noPeerClient),
     diskMonitor: { recentStallMs: 0 },
     replica: {
       raftTerm: 1,
@@ -60,7 +61,7 @@ test("retries a renewal on the new leader when the old one hangs", async () => {
     leadership,
     membership: { get: (id: bigint) => ({ peerURLs: [`member ${id}`] }) } as Membership,
     calls: {
-      ...noPeerCalls,
+      ...peerCallsOver(noPeerClient),
       renewLease: ([url]) => (url === "member 2" ? new Promise(() => {}) : Promise.resolve(10)),
     },
   });

@@ -36,7 +36,7 @@ interface ConfirmedRound {
   readonly number: number;
 }
 
-type RoundCounters = Record<"readRounds" | "repeatedReadRounds" | "failedReadRounds", Counter>;
+type RoundCounters = Record<"repeatedReadRounds" | "failedReadRounds", Counter>;
 
 /** A round that has no answer after this long is retried. */
 const retryMs = 500;
@@ -155,7 +155,6 @@ export class ReadRounds {
   }
 
   #startRound(waiters: readonly Waiter[], nowMs: number): Uint8Array {
-    this.#counters.readRounds.value += 1;
     const context = this.#ids.nextContext();
     this.#inFlight = { waiters, context, sentMs: nowMs, number: ++this.#rounds };
     return context;

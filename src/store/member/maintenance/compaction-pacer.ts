@@ -3,10 +3,10 @@
 // up for them uses at most a third of the thread's time.
 
 import { Backoff } from "../../../base/async/backoff.ts";
+import { formatDuration } from "../../../base/text/durations.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
-import { CompactionReporter } from "./compaction-reporter.ts";
 
 type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
 type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" | "metrics">;
@@ -37,8 +37,7 @@ export class CompactionPacer {
     if (this.isRunning) return;
     this.isRunning = true;
     this.#backoff.reset();
-    const { store, clock, logger, metrics } = this.#dependencies;
-    const reporter = new CompactionReporter(store, clock, logger, metrics);
+    const reporter = new CompactionReporter(this.#dependencies);
     setImmediate(() => unlessDamaged(() => this.#work(reporter, 0)));
   }
 
@@ -94,5 +93,48 @@ export class CompactionPacer {
     reporter.afterStep();
     metrics.compactionPauseMs.observe(clock.now() - startedMs);
     return hasMore;
+  }
+}
+
+/** Logs each finished compaction and records its metrics. */
+class CompactionReporter {
+  readonly #dependencies: PacerDependencies;
+  #finished: number;
+  #dropped: number;
+  #startedMs: number;
+
+  /** Create the reporter when compaction starts, because it measures the duration from then. */
+  constructor(dependencies: PacerDependencies) {
+    const { store, clock } = dependencies;
+    this.#dependencies = dependencies;
+    this.#finished = store.finishedCompaction;
+    this.#dropped = store.compactedVersions;
+    this.#startedMs = clock.now();
+  }
+
+  /**
+   * Reports a compaction if one has finished since the last call. Call it after each slice of work.
+   */
+  afterStep(): void {
+    const { store, clock, logger, metrics } = this.#dependencies;
+    const revision = store.finishedCompaction;
+    if (revision === this.#finished) return;
+    const { totalBytes, inUseBytes } = store.size();
+    const nowMs = clock.now();
+    logger.named("mvcc/compaction").info("finished scheduled compaction", {
+      "compact-revision": revision,
+      took: formatDuration(nowMs - this.#startedMs),
+      // The counter restarts when a snapshot replaces the database, so the difference can be
+      // negative.
+      "number-of-keys-compacted": Math.max(0, store.compactedVersions - this.#dropped),
+      hash: store.compactionHashes.find((hash) => hash.revision === revision)?.hash ?? 0,
+      "current-db-size-bytes": totalBytes,
+      "current-db-size-in-use-bytes": inUseBytes,
+    });
+    metrics.compactionMs.observe(nowMs - this.#startedMs);
+    metrics.lastCompactionSeconds = clock.wallNow() / 1000;
+    this.#finished = revision;
+    this.#dropped = store.compactedVersions;
+    this.#startedMs = nowMs;
   }
 }

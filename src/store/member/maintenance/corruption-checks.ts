@@ -4,34 +4,26 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
-import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
+import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { PeerClient } from "../../peer/peer-client.ts";
+import { formatId } from "../../peer/peer-protocol.ts";
+import { rangeErrorOf } from "../apply/range-options.ts";
+import type { Replica } from "../replica-types.ts";
 import {
   compareCompactionHashes,
   comparePeriodicHashes,
   type PeerHash,
 } from "./corruption-rules.ts";
+import { hashKvIncrementally } from "./incremental-hash.ts";
 
-/** The member and network operations that the checks use. */
-export interface CheckedMember {
-  readonly memberId: bigint;
+export interface CorruptionChecksDependencies {
+  readonly replica: Replica;
+  readonly peerClient?: PeerClient | undefined;
   readonly requestTimeoutMs: number;
   readonly log: Logger;
-  currentRevision(): number;
-  /**
-   * Hashes the store up to `revision`, or up to the current revision for 0. Yields to the event
-   * loop while it works.
-   */
-  hash(revision: number): Promise<KeyValueHash>;
-  /** Returns the hashes that were recorded for the most recent compactions. */
-  compactionHashes(): readonly KeyValueHash[];
-  /** Fetches each peer's hash up to `revision`. Never rejects. */
-  peerHashes(revision: number): Promise<readonly PeerHash[]>;
-  /**
-   * Waits until this member has applied everything that was committed before the call. Rejects if
-   * the linearizable read fails.
-   */
-  catchUp(): Promise<void>;
+  /** Aborts the hashing of this member's store. */
+  readonly signal: AbortSignal;
   raiseCorrupt(id: bigint): void;
 }
 
@@ -42,17 +34,17 @@ export class DataInconsistencyError extends Error {
   override readonly name = "DataInconsistencyError";
 
   constructor(memberId: bigint) {
-    super(`${hex(memberId)} found data inconsistency with peers`);
+    super(`${formatId(memberId)} found data inconsistency with peers`);
   }
 }
 
 export class CorruptionChecks {
-  readonly #member: CheckedMember;
+  readonly #dependencies: CorruptionChecksDependencies;
   /** The newest compaction revision at which all members had the same hash. */
   #checkedRevision = 0;
 
-  constructor(member: CheckedMember) {
-    this.#member = member;
+  constructor(dependencies: CorruptionChecksDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -60,11 +52,11 @@ export class CorruptionChecks {
    * DataInconsistencyError on a mismatch.
    */
   async initial(): Promise<void> {
-    const { memberId, log, requestTimeoutMs } = this.#member;
-    const local = { "local-member-id": hex(memberId) };
+    const { replica, log, requestTimeoutMs } = this.#dependencies;
+    const local = { "local-member-id": formatId(replica.memberId) };
     const timeout = formatDuration(requestTimeoutMs);
     log.info("starting initial corruption check", { ...local, timeout });
-    const own = await this.#member.hash(0);
+    const own = await this.#ownHash();
     const fields = {
       ...local,
       "local-member-revision": own.revision,
@@ -72,8 +64,8 @@ export class CorruptionChecks {
       "local-member-hash": own.hash,
     };
     let mismatches = 0;
-    for (const { id, urls, answer, error } of await this.#member.peerHashes(own.revision)) {
-      const remote = { "remote-peer-id": hex(id), "remote-peer-endpoints": urls };
+    for (const { id, urls, answer, error } of await this.#peerHashes(own.revision)) {
+      const remote = { "remote-peer-id": formatId(id), "remote-peer-endpoints": urls };
       if (!answer) {
         const message = messageFor(error);
         if (message !== undefined) log.warn(message, { ...fields, ...remote, error });
@@ -91,21 +83,22 @@ export class CorruptionChecks {
         "remote-peer-hash": answer.hash,
       });
     }
-    if (mismatches > 0) throw new DataInconsistencyError(memberId);
+    if (mismatches > 0) throw new DataInconsistencyError(replica.memberId);
     log.info("initial corruption checking passed; no corruption", local);
   }
 
   /** Runs the periodic check on the leader. Rejects if the check could not be completed. */
   async periodic(): Promise<void> {
-    const { memberId: id, log } = this.#member;
-    const before = await this.#member.hash(0);
-    const peers = await this.#member.peerHashes(before.revision);
-    await this.#member.catchUp();
-    const after = await this.#member.hash(0);
-    const currentRevision = Math.max(after.revision, this.#member.currentRevision());
+    const { replica, log } = this.#dependencies;
+    const id = replica.memberId;
+    const before = await this.#ownHash();
+    const peers = await this.#peerHashes(before.revision);
+    await replica.readIndexAsync();
+    const after = await this.#ownHash();
+    const currentRevision = Math.max(after.revision, replica.store.currentRevision);
     const findings = comparePeriodicHashes({ id, before, after, currentRevision }, peers);
     for (const { message, fields } of findings) log.warn(message, fields);
-    if (findings[0]) this.#member.raiseCorrupt(findings[0].id);
+    if (findings[0]) this.#dependencies.raiseCorrupt(findings[0].id);
     const checked = peers.filter((peer) => peer.answer !== undefined).length;
     log.info("finished peer corruption check", { "number-of-peers-checked": checked });
   }
@@ -115,16 +108,19 @@ export class CorruptionChecks {
    * hashes while compacting.
    */
   async compactions(): Promise<void> {
-    const { memberId, log, requestTimeoutMs } = this.#member;
+    const { replica, log, requestTimeoutMs } = this.#dependencies;
     const timeout = formatDuration(requestTimeoutMs);
-    log.info("starting compact hash check", { "local-member-id": hex(memberId), timeout });
-    const hashes = [...this.#member.compactionHashes()]
+    log.info("starting compact hash check", {
+      "local-member-id": formatId(replica.memberId),
+      timeout,
+    });
+    const hashes = replica.store.compactionHashes
       .filter((hash) => hash.revision > this.#checkedRevision)
       .sort((a, b) => b.revision - a.revision);
     let checked = 0;
     for (const hash of hashes) {
       checked++;
-      const peers = await this.#member.peerHashes(hash.revision);
+      const peers = await this.#peerHashes(hash.revision);
       if (peers.length > 0 && this.#compare(hash, peers)) break;
     }
     log.info("finished compaction hash check", { "number-of-hashes-checked": checked });
@@ -135,12 +131,12 @@ export class CorruptionChecks {
    * that an older compaction should be tried.
    */
   #compare(own: KeyValueHash, peers: readonly PeerHash[]): boolean {
-    const { memberId, log } = this.#member;
-    const { verdict, skipped } = compareCompactionHashes(memberId, own, peers);
-    const leader = { "leader-id": hex(memberId) };
+    const { replica, log } = this.#dependencies;
+    const { verdict, skipped } = compareCompactionHashes(replica.memberId, own, peers);
+    const leader = { "leader-id": formatId(replica.memberId) };
     const total = { "number-of-peers": peers.length };
     for (const { id, reason } of skipped) {
-      log.warn("Skipped peer's hash", { ...total, ...leader, "peer-id": hex(id), reason });
+      log.warn("Skipped peer's hash", { ...total, ...leader, "peer-id": formatId(id), reason });
     }
     const { revision, compactRevision } = own;
     if (verdict.kind !== "different") {
@@ -172,16 +168,54 @@ export class CorruptionChecks {
         fields,
       );
     }
-    for (const id of verdict.corrupt) this.#member.raiseCorrupt(id);
+    for (const id of verdict.corrupt) this.#dependencies.raiseCorrupt(id);
     for (const { hash, members } of verdict.groups) {
       log.error("Detected compaction hash mismatch", {
         ...fields,
         "peer-hash": hash,
-        "peer-ids": members.map(hex).join(", "),
+        "peer-ids": members.map(formatId).join(", "),
         "quorum-exist": verdict.hasQuorum,
       });
     }
     return true;
+  }
+
+  async #ownHash(): Promise<KeyValueHash> {
+    const { replica, signal } = this.#dependencies;
+    const result = await hashKvIncrementally(replica.store, 0, signal);
+    if ("error" in result) throw toStatusError(rangeErrorOf(result));
+    return result;
+  }
+
+  /** Fetches each peer's hash up to `revision`. Never rejects. */
+  #peerHashes(revision: number): Promise<PeerHash[]> {
+    const { replica } = this.#dependencies;
+    const others = replica.members().filter((member) => member.ID !== replica.memberId);
+    return Promise.all(
+      others
+        .filter((member) => member.peerURLs.length > 0)
+        .map(({ ID, peerURLs }) => this.#fetchHash(ID, peerURLs, revision)),
+    );
+  }
+
+  async #fetchHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
+    const { replica, log, peerClient, requestTimeoutMs } = this.#dependencies;
+    let error: unknown;
+    for (const url of peerClient ? urls : []) {
+      try {
+        const answer = await peerClient?.hashKv(url, replica.clusterId, revision, requestTimeoutMs);
+        return { id, urls, answer };
+      } catch (caught) {
+        error = caught;
+        log.warn("failed hash kv request", {
+          "local-member-id": replica.memberId.toString(16),
+          "requested-revision": revision,
+          "remote-peer-endpoint": url,
+          error,
+        });
+      }
+    }
+    return { id, urls, answer: undefined, error };
   }
 }
 
@@ -197,8 +231,4 @@ function messageFor(error: unknown): string | undefined {
     return "cannot fetch hash from remote peer; local member is behind";
   }
   return isEtcdError(error, EtcdErrors.clusterIdMismatch) ? "cluster ID mismatch" : undefined;
-}
-
-function hex(id: bigint): string {
-  return id.toString(16);
 }

@@ -2,18 +2,13 @@
 // functions are pure, and corruption-checks.ts supplies the hashes.
 
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { RemoteHash } from "../../peer/peer-client.ts";
 
 /** The result of asking a peer for its hash. `answer` is undefined if the request failed. */
 export interface PeerHash {
   readonly id: bigint;
   readonly urls: readonly string[];
-  readonly answer:
-    | {
-        readonly hash: number;
-        readonly compactRevision: number;
-        readonly currentRevision: number;
-      }
-    | undefined;
+  readonly answer: Omit<RemoteHash, "hashRevision"> | undefined;
   readonly error?: unknown;
 }
 

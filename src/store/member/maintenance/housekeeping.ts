@@ -1,21 +1,17 @@
 // Background work that a member runs in bounded steps between commands: flushing the memtable,
 // releasing the WAL behind each flush, compacting history and expiring leases.
 
-import type { Clock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { AlarmRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
-import type { StateMachine } from "../apply/state-machine.ts";
 import { DiskHealth } from "../disk-health.ts";
 import { ExpiryBurstDetector } from "../leases/expiry-burst-detector.ts";
 import { LeaseExpirer } from "../leases/lease-expirer.ts";
-import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 import { CommandField, type Replica } from "../replica-types.ts";
-import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
 import { CompactionPacer } from "./compaction-pacer.ts";
 import { LogRelease } from "./log-release.ts";
 
@@ -30,24 +26,15 @@ const maxFlushKeys = 4000;
  */
 const maxFlushDelays = 10;
 
-/** The parts of the replica that housekeeping uses. */
-type HousekeepingReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
-  readonly appliedIndex: number;
-};
-
 export class Housekeeping {
   readonly disk: DiskHealth;
-  readonly #replica: HousekeepingReplica;
+  readonly #replica: Replica;
   readonly #options: ReplicaOptions;
-  readonly #clock: Clock;
+  readonly #dependencies: ReplicaDependencies;
   readonly #logRelease: LogRelease;
-  readonly #snapshots: SnapshotExchange;
   readonly #store: Store;
   readonly #leases: LeaseExpirer;
   readonly #expiryBurst: ExpiryBurstDetector;
-  readonly #delivery: ReplicaDependencies["delivery"];
-  readonly #metrics: MemberMetrics;
-  readonly #stateMachine: StateMachine;
   #flushing: Promise<void> | undefined;
   /** True if a flush was postponed because a long command had a transaction open. */
   #isFlushPostponed = false;
@@ -60,24 +47,16 @@ export class Housekeeping {
   #noSpaceRaised = false;
   #stopped = false;
 
-  constructor(
-    replica: HousekeepingReplica,
-    options: ReplicaOptions,
-    dependencies: ReplicaDependencies,
-  ) {
+  constructor(replica: Replica, options: ReplicaOptions, dependencies: ReplicaDependencies) {
     this.disk = new DiskHealth(dependencies);
     this.#replica = replica;
     this.#options = options;
-    this.#clock = dependencies.clock;
+    this.#dependencies = dependencies;
     this.#logRelease = new LogRelease(options, dependencies);
-    this.#snapshots = dependencies.snapshots;
     this.#store = dependencies.store;
     this.#compactRevision = dependencies.store.compactRevision;
     this.#leases = new LeaseExpirer(replica, dependencies);
     this.#expiryBurst = new ExpiryBurstDetector(options, dependencies);
-    this.#delivery = dependencies.delivery;
-    this.#metrics = dependencies.metrics;
-    this.#stateMachine = dependencies.stateMachine;
     this.#compaction = new CompactionPacer(options, dependencies);
     this.#store.runSteps = (steps) =>
       new TimeSlicer(dependencies.clock).run(steps, () => this.#store.prefetcher.whenResponsive());
@@ -112,7 +91,7 @@ export class Housekeeping {
     const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
     if ((isDue && !this.#expiryBurst.postponesFlush) || this.disk.hasFlushFailed) this.#flush();
     this.disk.tick();
-    this.#snapshots.removeObsolete();
+    this.#dependencies.snapshots.removeObsolete();
     this.#leases.run();
   }
 
@@ -124,7 +103,7 @@ export class Housekeeping {
   #isFlushDue(): boolean {
     if (this.#isOverFlushThreshold()) return true;
     const { flushDelayMs } = this.#options;
-    const nowMs = this.#clock.now();
+    const nowMs = this.#dependencies.clock.now();
     if (this.#store.currentRevision !== this.#seenRevision) {
       this.#seenRevision = this.#store.currentRevision;
       this.#changedMs = nowMs;
@@ -145,7 +124,7 @@ export class Housekeeping {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#compaction.stop();
-    this.#delivery.stop();
+    this.#dependencies.delivery.stop();
     await this.#flushing;
     if (!this.#store.isDirty || this.#store.openTxn) return;
     // A failed flush must not prevent shutdown. The WAL still holds every change.
@@ -191,13 +170,14 @@ export class Housekeeping {
   }
 
   async #flushNow(): Promise<void> {
-    const { appliedTerm: term, confState } = this.#stateMachine;
+    const { clock, metrics, stateMachine } = this.#dependencies;
+    const { appliedTerm: term, confState } = stateMachine;
     const index = this.#replica.appliedIndex;
-    const startedMs = this.#clock.now();
+    const startedMs = clock.now();
     this.#flushedMs = startedMs;
     try {
       await this.#store.flush(index);
-      this.#metrics.backendCommitSeconds.observe((this.#clock.now() - startedMs) / 1000);
+      metrics.backendCommitSeconds.observe((clock.now() - startedMs) / 1000);
       await this.#logRelease.onFlushed({ index, term, confState: encodeConfState(confState) });
     } catch (error) {
       if (!(error instanceof WalRefusedError)) {

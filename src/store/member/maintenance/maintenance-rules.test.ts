@@ -5,12 +5,12 @@ import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { autoCompaction } from "./auto-compaction.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
-import { shouldDisarm } from "./auto-disarm.ts";
 import {
   compareCompactionHashes,
   comparePeriodicHashes,
   type PeerHash,
 } from "./corruption-rules.ts";
+import { shouldDisarm } from "./periodic-maintenance.ts";
 
 const minute = 60_000;
 const hour = 60 * minute;

@@ -9,13 +9,10 @@ import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../../wire/generated/rpc.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
-import { CommandField, type Replica } from "../replica-types.ts";
+import { type Alarm, CommandField, type Replica, type ReplicaStatus } from "../replica-types.ts";
 import type { AutoCompactionSettings } from "./auto-compaction.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
-import { shouldDisarm } from "./auto-disarm.ts";
 import { CorruptionChecks } from "./corruption-checks.ts";
-import type { PeerHash } from "./corruption-rules.ts";
-import { hashKvIncrementally } from "./incremental-hash.ts";
 
 export interface PeriodicMaintenanceOptions {
   readonly autoCompaction: AutoCompactionSettings | undefined;
@@ -27,7 +24,7 @@ export interface PeriodicMaintenanceOptions {
 }
 
 export interface PeriodicMaintenanceDependencies {
-  readonly replica: Replica & { readonly isLeader: boolean };
+  readonly replica: Replica;
   readonly clock: Clock;
   readonly log: Logger;
   /** Undefined for a member without peers. */
@@ -52,14 +49,10 @@ export class PeriodicMaintenance {
     const { replica, clock } = dependencies;
     const { autoCompaction, requestTimeoutMs } = options;
     this.#checks = new CorruptionChecks({
-      memberId: replica.memberId,
+      ...dependencies,
+      signal: this.#abort.signal,
       requestTimeoutMs,
       log: dependencies.log.named("etcdserver/corrupt"),
-      currentRevision: () => replica.store.currentRevision,
-      hash: (revision) => this.#hash(revision),
-      compactionHashes: () => replica.store.compactionHashes,
-      peerHashes: (revision) => this.#peerHashes(revision),
-      catchUp: () => replica.readIndexAsync(),
       raiseCorrupt: (id) => void this.#alarm(alarmActions.activate, id, AlarmType.corrupt),
     });
     if (autoCompaction === undefined) return;
@@ -134,46 +127,6 @@ export class PeriodicMaintenance {
     }
   }
 
-  async #hash(revision: number) {
-    const { store } = this.#dependencies.replica;
-    const result = await hashKvIncrementally(store, revision, this.#abort.signal);
-    if (!("error" in result)) return result;
-    throw toStatusError(
-      result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision,
-    );
-  }
-
-  #peerHashes(revision: number): Promise<PeerHash[]> {
-    const { replica } = this.#dependencies;
-    const others = replica.members().filter((member) => member.ID !== replica.memberId);
-    return Promise.all(
-      others
-        .filter((member) => member.peerURLs.length > 0)
-        .map(({ ID, peerURLs }) => this.#fetchHash(ID, peerURLs, revision)),
-    );
-  }
-
-  async #fetchHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
-    const { replica, log, peerClient } = this.#dependencies;
-    let error: unknown;
-    for (const url of peerClient ? urls : []) {
-      try {
-        const { requestTimeoutMs } = this.#options;
-        const answer = await peerClient?.hashKv(url, replica.clusterId, revision, requestTimeoutMs);
-        return { id, urls, answer };
-      } catch (caught) {
-        error = caught;
-        log.named("etcdserver/corrupt").warn("failed hash kv request", {
-          "local-member-id": replica.memberId.toString(16),
-          "requested-revision": revision,
-          "remote-peer-endpoint": url,
-          error,
-        });
-      }
-    }
-    return { id, urls, answer: undefined, error };
-  }
-
   async #disarm(): Promise<void> {
     const { replica, log } = this.#dependencies;
     const status = replica.status();
@@ -206,4 +159,22 @@ export class PeriodicMaintenance {
       }
     }
   }
+}
+
+/** Fraction of the quota that must be free. */
+const minFreeFraction = 0.1;
+
+/**
+ * The rule for --auto-disarm. A member clears its own NOSPACE alarm once enough of its quota is
+ * free that the next few writes will not raise it again.
+ */
+export function shouldDisarm(
+  memberId: bigint,
+  alarms: readonly Alarm[],
+  { dbSizeInUseBytes, quotaBytes }: Pick<ReplicaStatus, "dbSizeInUseBytes" | "quotaBytes">,
+): boolean {
+  const isRaised = alarms.some(
+    (alarm) => alarm.memberId === memberId && alarm.type === AlarmType.noSpace,
+  );
+  return isRaised && dbSizeInUseBytes <= quotaBytes * (1 - minFreeFraction);
 }

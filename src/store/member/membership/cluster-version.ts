@@ -2,21 +2,16 @@
 // receives entries that it does not understand. The leader queries each member, which may be Portal
 // or etcd, at its peer URLs and proposes the result.
 
+import { repeat } from "../../../base/async/repeat.ts";
 import type { Logger } from "../../../base/log/logger.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
+import type { RemoteVersions } from "../../peer/peer-client.ts";
 import type { DowngradeInfo, Membership } from "./membership.ts";
 
 /** The initial cluster version if some members cannot be reached. */
 const lowestVersion = "3.0.0";
 const checkIntervalMs = 4000;
-
-/** The response of the /version endpoint. */
-export interface Versions {
-  readonly server: string;
-  /** The cluster version, or "not_decided" before one is agreed. */
-  readonly cluster: string;
-}
 
 export interface VersionMonitorDependencies {
   readonly clock: Clock;
@@ -30,7 +25,7 @@ export interface VersionMonitorDependencies {
    * Queries a member at its peer URLs. Resolves to undefined if it does not answer, and never
    * rejects.
    */
-  versionsOf(member: Member): Promise<Versions | undefined>;
+  versionsOf(member: Member): Promise<RemoteVersions | undefined>;
   /** Proposes the cluster version. The next check retries after a failure. */
   setClusterVersion(version: string): Promise<unknown>;
   /** Proposes the end of a downgrade. The next check retries after a failure. */
@@ -117,7 +112,7 @@ export class VersionMonitor {
   }
 
   start(): void {
-    this.#schedule();
+    this.#timer = repeat(this.#dependencies.clock, checkIntervalMs, () => void this.check());
   }
 
   stop(): void {
@@ -134,18 +129,6 @@ export class VersionMonitor {
       this.#checking = undefined;
     });
     return this.#checking;
-  }
-
-  #schedule(): void {
-    this.#timer = this.#dependencies.clock.setTimer(
-      checkIntervalMs,
-      () => {
-        if (this.#isStopped) return;
-        void this.check();
-        this.#schedule();
-      },
-      { unref: true },
-    );
   }
 
   async #check(): Promise<void> {

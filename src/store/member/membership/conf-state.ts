@@ -3,15 +3,7 @@
 
 import { ConfState as WireConfState } from "../../../wire/generated/raft.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
-import type { ConfState } from "../../raft/message.ts";
-
-export const emptyConfState: ConfState = {
-  voters: [],
-  learners: [],
-  votersOutgoing: [],
-  learnersNext: [],
-  autoLeave: false,
-};
+import { type ConfState, emptyConfState } from "../../raft/message.ts";
 
 export function encodeConfState(state: ConfState): Uint8Array {
   return WireConfState.encode({

@@ -1,10 +1,11 @@
 // The requests other than Raft messages that a member sends to its peers. Lease requests and
-// promotions go to the leader, and version queries go to any member. RemoteMembers implements them
-// over HTTP, and tests use fakes.
+// promotions go to the leader, and version queries go to any member.
 
+import { Status, StatusError } from "../../../base/status.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { LeaseTimes } from "../../lease/lessor.ts";
-import type { Versions } from "./cluster-version.ts";
+import { firstReply, type PeerClient, type RemoteVersions } from "../../peer/peer-client.ts";
 
 export interface PeerCalls {
   /**
@@ -33,5 +34,38 @@ export interface PeerCalls {
     token: string | undefined,
   ): Promise<readonly Member[]>;
   /** Gets a member's versions. Resolves to undefined if the member does not answer. */
-  versions(urls: readonly string[]): Promise<Versions | undefined>;
+  versions(urls: readonly string[]): Promise<RemoteVersions | undefined>;
+}
+
+const versionTimeoutMs = 5000;
+
+/** Makes the calls through `client`. A member can have several peer URLs, and the first answer is used. */
+export function peerCallsOver(client: PeerClient): PeerCalls {
+  return {
+    renewLease: (urls, id, timeoutMs) =>
+      firstReply(urls, (url) => client.renewLease(url, id, timeoutMs)).catch(throwStatusError),
+    async leaseTimes(urls, id, withKeys, timeoutMs) {
+      try {
+        return await firstReply(urls, (url) =>
+          client.leaseTimeToLive(url, id, withKeys, timeoutMs),
+        );
+      } catch (error) {
+        if (error instanceof StatusError && error.code === Status.NOT_FOUND) return undefined;
+        return throwStatusError(error);
+      }
+    },
+    promote: (urls, id, timeoutMs, token) =>
+      firstReply(urls, (url) => client.promote(url, id, timeoutMs, token)).catch(throwStatusError),
+    versions: (urls) =>
+      firstReply(urls, (url) => client.versions(url, versionTimeoutMs)).catch(() => undefined),
+  };
+}
+
+/**
+ * Maps connection failures and unrecognized errors to "no leader", which makes the caller look up
+ * the leader again and retry.
+ */
+function throwStatusError(error: unknown): never {
+  if (error instanceof StatusError && error.code !== Status.UNAVAILABLE) throw error;
+  throw toStatusError(EtcdErrors.noLeader, { cause: error });
 }

@@ -10,6 +10,7 @@ import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { Lease } from "../../../wire/generated/lease.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
+import { AuthKey, decodeRole, decodeUser, maxNameBytes } from "../../auth/auth-rows.ts";
 import { LeaseKeyRows } from "../../lease/lease-key-rows.ts";
 import { StoreImporter } from "../../mvcc/import-export/store-importer.ts";
 import type { StoreMetadata } from "../../mvcc/tables/meta-table.ts";
@@ -18,7 +19,6 @@ import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { MetaKey } from "../apply/state-machine.ts";
 import { confStateOf, encodeConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
-import { checkAuthRow } from "./auth-rows.ts";
 import { type MemberRows, type Row, readMemberRows } from "./member-rows.ts";
 import { bumpedRevision, checkStartRevision } from "./revision-limits.ts";
 import {
@@ -222,5 +222,33 @@ async function* rowsOf(file: BboltFile, bucket: string): AsyncGenerator<Row> {
     for (let i = 0; i < batch.count; i++) {
       yield [Buffer.from(batch.key(i)), Buffer.from(batch.value(i))];
     }
+  }
+}
+
+/**
+ * Validates auth rows while a snapshot is imported. AuthStore later loads them without checking.
+ *
+ * Throws a StatusError if the row cannot be decoded or its name is too long to store.
+ */
+function checkAuthRow(table: (typeof authTables)[number], key: Buffer, value: Buffer): void {
+  if (key.length > maxNameBytes) {
+    throw new StatusError(
+      Status.FAILED_PRECONDITION,
+      `The database file cannot be imported: a name in its bucket ${table} is longer than ${maxNameBytes} bytes. Remove that user or role in etcd first.`,
+    );
+  }
+  if (table === "auth") {
+    if (key.equals(AuthKey.revision)) decodeNumber(value, key.toString());
+  } else if (nameIn(table, value) !== key.toString()) {
+    throw damagedRow(`${table} ${key.toString().slice(0, 40)}`);
+  }
+}
+
+/** Returns the user or role name in a row, or undefined if the row cannot be decoded. */
+function nameIn(table: "authUsers" | "authRoles", value: Buffer): string | undefined {
+  try {
+    return table === "authUsers" ? decodeUser(value).name : decodeRole(value).name;
+  } catch {
+    return undefined;
   }
 }

@@ -32,7 +32,9 @@ test("the estimate for an archive includes the garbage that it copies", async ()
   freeBytes.mockResolvedValue(50 * mebibyte);
   await (await snapshots.open(signal, "etcd")).close();
   await expect(snapshots.open(signal, "archive")).rejects.toThrow("needs 200 MiB");
-  await expect(snapshots.writeArchive("/m/for-peer")).rejects.toThrow("needs 200 MiB");
+  await expect(snapshots.write("/m/for-peer", undefined, "archive")).rejects.toThrow(
+    "needs 200 MiB",
+  );
 });
 
 test.each(["etcd", "archive"] as const)(

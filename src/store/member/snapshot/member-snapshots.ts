@@ -6,6 +6,7 @@
 // finished.
 
 import { join } from "node:path";
+import { anySignal } from "../../../base/async/any-signal.ts";
 import { orAborted } from "../../../base/async/or-aborted.ts";
 import type { Histogram } from "../../../base/metrics/instruments.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -18,8 +19,12 @@ import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { DatabaseInstaller } from "./database-installer.ts";
 import { diskWithReserve } from "./disk-reserve.ts";
-import type { SnapshotFiles, SnapshotPoint } from "./snapshot-files.ts";
-import { FileSnapshotReader, type SnapshotFormat, type SnapshotReader } from "./snapshot-reader.ts";
+import type {
+  SnapshotFiles,
+  SnapshotFormat,
+  SnapshotPoint,
+  SnapshotReader,
+} from "./snapshot-files.ts";
 import { type DatabaseFileInfo, snapshotWriters } from "./write-database-file.ts";
 
 /**
@@ -53,7 +58,7 @@ export class MemberSnapshots implements SnapshotFiles {
   readonly #installer: DatabaseInstaller;
   #writes = 0;
   readonly #waiting: { start(): void; fail(error: StatusError): void }[] = [];
-  readonly #writing = new Map<Promise<unknown>, { backend: Backend; abort: AbortController }>();
+  readonly #writing = new Map<Promise<unknown>, Backend>();
   /** Pending closes of replaced databases. */
   readonly #closing = new Set<Promise<void>>();
   #readers = 0;
@@ -90,10 +95,6 @@ export class MemberSnapshots implements SnapshotFiles {
     }
   }
 
-  writeArchive(path: string): Promise<DatabaseFileInfo> {
-    return this.write(path, undefined, "archive");
-  }
-
   /**
    * Writes a snapshot to a temporary file and returns a reader for it. Closing the reader removes
    * the file.
@@ -106,14 +107,14 @@ export class MemberSnapshots implements SnapshotFiles {
     try {
       await disk.makeFolder(tempFolder);
       await disk.remove(path);
-      const info = await this.write(path, signal, format);
-      const reader = await FileSnapshotReader.open(info, disk, path);
+      const { sizeBytes, revision } = await this.write(path, signal, format);
+      const file = await disk.open(path, "read");
       const close = async () => {
         this.#readers--;
-        await reader.close();
+        await file.close();
+        await disk.remove(path);
       };
-      const { sizeBytes, revision } = info;
-      return { sizeBytes, revision, read: (buffer, at) => reader.read(buffer, at), close };
+      return { sizeBytes, revision, read: (buffer, at) => file.read(buffer, at), close };
     } catch (error) {
       this.#readers--;
       await disk.remove(path).catch(() => {}); // If this fails, the next start removes it.
@@ -130,22 +131,19 @@ export class MemberSnapshots implements SnapshotFiles {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
     const { store, clock, writeSeconds } = this.#dependencies;
     const startedMs = clock.now();
-    const abort = new AbortController();
-    const forwardAbort = () => abort.abort(signal?.reason);
-    signal?.addEventListener("abort", forwardAbort);
-    if (signal?.aborted) forwardAbort();
+    const abort = anySignal([signal, this.#closed.signal]);
     const { backend } = store;
     const snapshot = store.snapshot();
     const written = snapshotWriters[format]({ snapshot, disk, path, clock, signal: abort.signal })
       // Close the view before `written` settles, because its waiters may close the database.
       .finally(() => snapshot.close());
-    this.#writing.set(written, { backend, abort });
+    this.#writing.set(written, backend);
     try {
       const info = await written;
       writeSeconds?.observe((clock.now() - startedMs) / 1000);
       return info;
     } finally {
-      signal?.removeEventListener("abort", forwardAbort);
+      abort.dispose();
       this.#writing.delete(written);
     }
   }
@@ -173,7 +171,6 @@ export class MemberSnapshots implements SnapshotFiles {
     const stopped = toStatusError(EtcdErrors.stopped);
     this.#closed.abort(stopped);
     for (const { fail } of this.#waiting.splice(0)) fail(stopped);
-    for (const { abort } of this.#writing.values()) abort.abort(stopped);
     await this.#installer.close();
     await Promise.allSettled([...this.#writing.keys(), ...this.#closing]);
   }
@@ -189,7 +186,7 @@ export class MemberSnapshots implements SnapshotFiles {
   }
 
   #closeUnused(backend: Backend): void {
-    const readers = [...this.#writing].filter(([, writing]) => writing.backend === backend);
+    const readers = [...this.#writing].filter(([, source]) => source === backend);
     const closed = Promise.allSettled(readers.map(([written]) => written))
       .then(() => backend.close())
       // A failure to close loses nothing, because the member no longer uses this database.

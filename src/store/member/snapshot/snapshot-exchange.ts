@@ -41,7 +41,6 @@ import type { Log } from "../loop/log.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import type { SnapshotFiles, SnapshotInfo } from "./snapshot-files.ts";
-import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
 export interface SnapshotExchangeDependencies {
   readonly disk: Disk;
@@ -210,17 +209,6 @@ export class SnapshotExchange {
     if (path !== undefined) void this.#dependencies.disk.remove(path).catch(() => {});
   }
 
-  /**
-   * Writes a snapshot of the current state and opens it for reading. Rejects with a StatusError.
-   */
-  open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
-    return this.#dependencies.files.open(signal, format);
-  }
-
-  defragment(): Promise<void> {
-    return this.#dependencies.files.defragment();
-  }
-
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#dependencies.files.close();
@@ -235,7 +223,6 @@ export class SnapshotExchange {
     const { index, term, confState, sizeBytes, path, isArchive } = file;
     const snapshot = { metadata: { index, term, confState }, data: new Uint8Array(0) };
     this.#host?.onBuilt(message.to, sizeBytes);
-    this.#dependencies.metrics.snapshotsSent.value += 1;
     this.#dependencies.transport.sendSnapshot(
       { ...message, snapshot },
       { path, sizeBytes, isArchive },
@@ -265,9 +252,7 @@ export class SnapshotExchange {
     if (folder === undefined) throw new Error("an in-memory member cannot send snapshots");
     await disk.makeFolder(folder);
     const path = join(folder, `sending-${this.#sequence++}.db.tmp`);
-    const info = await (asArchive && files.writeArchive
-      ? files.writeArchive(path)
-      : files.write(path));
+    const info = await files.write(path, undefined, asArchive ? "archive" : "etcd");
     const built: BuiltFile = { ...info, path, receivers: new Set() };
     this.#built.push(built);
     // Defer the cleanup until the senders that waited for this file have registered as its

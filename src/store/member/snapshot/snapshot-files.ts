@@ -1,8 +1,9 @@
-// The interface through which SnapshotExchange writes and installs snapshot files. MemberSnapshots
-// implements it.
+// The interface for writing, reading and installing snapshot files, which MemberSnapshots
+// implements, and the removal of the files that a crash leaves behind.
 
+import { join } from "node:path";
+import type { Disk } from "../../../io/disk/disk.ts";
 import type { ConfState } from "../../raft/message.ts";
-import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
 /** The last log entry that a snapshot includes, and the Raft configuration as of that entry. */
 export interface SnapshotPoint {
@@ -21,13 +22,8 @@ export interface SnapshotInfo extends SnapshotPoint {
 }
 
 export interface SnapshotFiles {
-  /** Writes a recent state to a new file in etcd's format while the member keeps serving. */
-  write(path: string): Promise<SnapshotInfo>;
-  /**
-   * Like `write`, but produces an archive if the database supports it. An archive copies whole
-   * files instead of converting rows.
-   */
-  writeArchive?(path: string): Promise<SnapshotInfo>;
+  /** Writes a recent state to a new file while the member keeps serving. */
+  write(path: string, signal?: AbortSignal, format?: SnapshotFormat): Promise<SnapshotInfo>;
   /**
    * Builds a durable database from a received file, next to the current one, so that `install` is
    * quick. The member keeps running meanwhile. Rejects with a StatusError if the file is corrupt or
@@ -48,4 +44,35 @@ export interface SnapshotFiles {
   defragment(): Promise<void>;
   /** Aborts the writes and builds in progress. */
   close(): Promise<void>;
+}
+
+/**
+ * The format of a snapshot: etcd's bbolt file, or an archive of Portal's own database files. An
+ * in-memory database falls back to etcd's format.
+ */
+export type SnapshotFormat = "etcd" | "archive";
+
+/** An open snapshot. The caller must close it exactly once. */
+export interface SnapshotReader {
+  readonly sizeBytes: number;
+  /** The store's revision in the snapshot. */
+  readonly revision: number;
+  /**
+   * Reads into `buffer`, starting at file offset `position`. Resolves to the number of bytes read.
+   */
+  read(buffer: Uint8Array, position: number): Promise<number>;
+  close(): Promise<void>;
+}
+
+/** Matches the files that are useless after a restart. */
+const leftover = /\.(tmp|part|snap\.db)$/;
+
+/**
+ * Removes temporary files and received snapshots that were never installed. The leader sends those
+ * again if they are needed.
+ */
+export async function removeLeftovers(disk: Disk, folder: string): Promise<void> {
+  for (const name of await disk.list(folder)) {
+    if (leftover.test(name)) await disk.remove(join(folder, name));
+  }
 }

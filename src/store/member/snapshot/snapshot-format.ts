@@ -6,7 +6,7 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { isArchive } from "../../storage/lsm/archive.ts";
 import { isPlaceholder } from "./db-placeholder.ts";
-import type { SnapshotFormat } from "./snapshot-reader.ts";
+import type { SnapshotFormat } from "./snapshot-files.ts";
 
 /**
  * Returns the format of the file at `path`. Rejects with INVALID_ARGUMENT for the two files of a

@@ -28,8 +28,7 @@ import { buildDatabase } from "./build-database.ts";
 import { finishInstall } from "./database-swap.ts";
 import { MemberSnapshots } from "./member-snapshots.ts";
 import { confStateJson, parseConfState } from "./schema.ts";
-import type { SnapshotPoint } from "./snapshot-files.ts";
-import { removeLeftovers } from "./snapshot-reader.ts";
+import { removeLeftovers, type SnapshotPoint } from "./snapshot-files.ts";
 import { writeDatabaseFile } from "./write-database-file.ts";
 
 const readClocks = () => ({ memberId: 1n, nowMs: 0, wallMs: 0, uptimeMs: 0 });

@@ -18,8 +18,7 @@ import { storedConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
 import { memberRows, type Row } from "./member-rows.ts";
 import { authTables, Bucket, confStateJson, encodeRevision, MetaRow } from "./schema.ts";
-import type { SnapshotInfo, SnapshotPoint } from "./snapshot-files.ts";
-import type { SnapshotFormat } from "./snapshot-reader.ts";
+import type { SnapshotFormat, SnapshotInfo, SnapshotPoint } from "./snapshot-files.ts";
 
 export interface WriteDatabaseFileDependencies {
   /** The view of the database to write. The caller remains responsible for closing it. */
