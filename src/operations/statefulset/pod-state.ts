@@ -3,7 +3,7 @@
 // upgrade, so fields may be added but not changed.
 
 import { errorText } from "../../base/error-text.ts";
-import type { PeerHttpReply } from "../../store/peer/index.ts";
+import type { PeerHttpReply } from "../../store/peer/peer-listener.ts";
 import type { PeerNetwork } from "../../store/server/peer-network.ts";
 import type { PodNames } from "./pod-names.ts";
 

@@ -15,6 +15,10 @@ import {
   writeVarintBig,
 } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import {
+  type ConfState as WireConfState,
+  Snapshot as WireSnapshot,
+} from "../../wire/generated/raft.ts";
 import { bytesFieldSize, numberFieldSize } from "../../wire/reply-writer.ts";
 import {
   type ConfState,
@@ -61,7 +65,8 @@ export function messageSize(message: Message): number {
     (message.reject ? 2 : 0) +
     bytesSize(message.context);
   for (const entry of message.entries) size += bytesFieldSize(entrySize(entry));
-  if (message.snapshot !== undefined) size += bytesFieldSize(snapshotSize(message.snapshot));
+  if (message.snapshot !== undefined)
+    size += bytesFieldSize(encodeSnapshot(message.snapshot).length);
   for (const response of message.responses) size += bytesFieldSize(messageSize(response));
   return size;
 }
@@ -74,24 +79,16 @@ function bytesSize(bytes: Uint8Array): number {
   return bytes.length === 0 ? 0 : bytesFieldSize(bytes.length);
 }
 
-function snapshotSize(snapshot: Snapshot): number {
-  return bytesSize(snapshot.data) + bytesFieldSize(metadataSize(snapshot.metadata));
-}
-
-function metadataSize(metadata: SnapshotMetadata): number {
-  return (
-    bytesFieldSize(confStateSize(metadata.confState)) +
-    numberFieldSize(metadata.index) +
-    numberFieldSize(metadata.term)
-  );
-}
-
-function confStateSize(state: ConfState): number {
-  let size = state.autoLeave ? 2 : 0;
-  for (const list of [state.voters, state.learners, state.votersOutgoing, state.learnersNext]) {
-    for (const id of list) size += 1 + varintSizeBig(id);
-  }
-  return size;
+/** Snapshots are rare, so the generated encoder is fast enough for them. */
+function encodeSnapshot({ data, metadata: { index, term, confState } }: Snapshot): Uint8Array {
+  return WireSnapshot.encode({
+    data: data.length > 0 ? data : undefined,
+    metadata: {
+      confState: { ...(confState as WireConfState), autoLeave: confState.autoLeave || undefined },
+      index: index || undefined,
+      term: term || undefined,
+    },
+  }).finish();
 }
 
 /** Writes `entrySize(entry)` bytes at `at` and returns the offset after them. */
@@ -129,7 +126,8 @@ export function writeMessage(target: Uint8Array, at: number, message: Message): 
     next = writeEntry(target, next, entry);
   }
   next = writeNumber(target, next, 0x40, message.commit);
-  if (message.snapshot !== undefined) next = writeSnapshot(target, next, message.snapshot);
+  if (message.snapshot !== undefined)
+    next = writeBytes(target, next, 0x4a, encodeSnapshot(message.snapshot));
   if (message.reject) {
     target[next++] = 0x50;
     target[next++] = 1;
@@ -162,43 +160,6 @@ function writeBytes(target: Uint8Array, at: number, tag: number, bytes: Uint8Arr
   const start = writeVarint(target, at + 1, bytes.length);
   target.set(bytes, start);
   return start + bytes.length;
-}
-
-function writeSnapshot(target: Uint8Array, at: number, snapshot: Snapshot): number {
-  const { data, metadata } = snapshot;
-  let next = at;
-  target[next++] = 0x4a;
-  next = writeVarint(target, next, snapshotSize(snapshot));
-  if (data.length > 0) next = writeBytes(target, next, 0x0a, data);
-  target[next++] = 0x12;
-  next = writeVarint(target, next, metadataSize(metadata));
-  target[next++] = 0x0a;
-  next = writeVarint(target, next, confStateSize(metadata.confState));
-  next = writeConfState(target, next, metadata.confState);
-  next = writeNumber(target, next, 0x10, metadata.index);
-  return writeNumber(target, next, 0x18, metadata.term);
-}
-
-function writeConfState(target: Uint8Array, at: number, state: ConfState): number {
-  let next = writeIds(target, at, 0x08, state.voters);
-  next = writeIds(target, next, 0x10, state.learners);
-  next = writeIds(target, next, 0x18, state.votersOutgoing);
-  next = writeIds(target, next, 0x20, state.learnersNext);
-  if (state.autoLeave) {
-    target[next++] = 0x28;
-    target[next++] = 1;
-  }
-  return next;
-}
-
-/** Writes a proto2 repeated field, unpacked and including zero values. */
-function writeIds(target: Uint8Array, at: number, tag: number, ids: readonly bigint[]): number {
-  let next = at;
-  for (const id of ids) {
-    target[next++] = tag;
-    next = writeVarintBig(target, next, id);
-  }
-  return next;
 }
 
 /**

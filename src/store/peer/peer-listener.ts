@@ -23,9 +23,10 @@ import {
 import { setServerContext, trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { paths } from "./peer-protocol.ts";
-import type { PeerServer } from "./peer-server.ts";
+import { type PeerServer, readBody } from "./peer-server.ts";
 
-const maxBodyBytes = 4 << 20;
+/** The limits for the body of a request outside /raft. */
+const bodyLimits = { idleTimeoutMs: 5000, maxMessageBytes: 4 << 20 };
 const maxConnections = 1024;
 const handshakeTimeoutMs = 10_000;
 /**
@@ -33,8 +34,6 @@ const handshakeTimeoutMs = 10_000;
  * reason.
  */
 const rejectedLingerMs = 1000;
-/** Idle timeout for reading the body of a request outside /raft. */
-const bodyIdleTimeoutMs = 5000;
 
 /** A request for a peer endpoint outside /raft, with its complete body. */
 export interface PeerHttpRequest {
@@ -254,7 +253,8 @@ export class PeerListener {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     response.on("error", () => undefined);
-    const body = await readBody(request);
+    request.on("error", () => undefined);
+    const body = await readBody(systemClock, request, bodyLimits);
     const reply =
       body === undefined
         ? { status: 413, headers: {}, body: "" }
@@ -295,25 +295,3 @@ const notFound: PeerHttpHandler = () => ({
   headers: { "Content-Type": "text/plain; charset=utf-8" },
   body: "404 page not found\n",
 });
-
-/**
- * Reads a request's body. Resolves to undefined if the body is too large, stalls or is truncated.
- */
-function readBody(request: IncomingMessage): Promise<Buffer | undefined> {
-  return new Promise((resolve) => {
-    const parts: Buffer[] = [];
-    let bytes = 0;
-    request.setTimeout(bodyIdleTimeoutMs, () => request.destroy());
-    request.on("data", (part: Buffer) => {
-      bytes += part.length;
-      if (bytes <= maxBodyBytes) parts.push(part);
-      else resolve(undefined);
-    });
-    request.on("error", () => undefined);
-    request.once("end", () => {
-      request.setTimeout(0);
-      resolve(Buffer.concat(parts));
-    });
-    request.once("close", () => resolve(undefined));
-  });
-}

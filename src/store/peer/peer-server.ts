@@ -3,9 +3,10 @@
 // status and text as etcd.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Clock } from "../../io/time/clock.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import { MessageReader } from "./message-codec.ts";
-import type { PeerContext } from "./peer-context.ts";
+import type { PeerContext, PeerLimits } from "./peer-context.ts";
 import { formatId, header, incompatibility, parseId, paths } from "./peer-protocol.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { probeReply } from "./prober.ts";
@@ -84,7 +85,9 @@ export class PeerServer {
     if (!isMethod(request, response, "POST")) return;
     if (!this.#isCompatible(request, response)) return;
     this.#learnRemote(parseId(header(request.headers, "x-server-from")), request);
-    const body = await this.#readBody(request);
+    const { clock, limits } = this.#context;
+    const isTooLarge = Number(request.headers["content-length"] ?? 0) > limits.maxMessageBytes;
+    const body = isTooLarge ? undefined : await readBody(clock, request, limits);
     if (body === undefined) return replyError(response, 400, "error reading raft message");
     let message: ReturnType<MessageReader["message"]>;
     try {
@@ -162,33 +165,6 @@ export class PeerServer {
   #logRejection(message: string, id: bigint): void {
     this.#context.log.warn(message, { "remote-peer-id": formatId(id) });
   }
-
-  /**
-   * Reads a request's body. Resolves to undefined if the body is too large, stalls or is truncated.
-   */
-  #readBody(request: IncomingMessage): Promise<Buffer | undefined> {
-    const { clock, limits } = this.#context;
-    if (Number(request.headers["content-length"] ?? 0) > limits.maxMessageBytes) {
-      return Promise.resolve(undefined);
-    }
-    return new Promise((resolve) => {
-      const parts: Buffer[] = [];
-      let bytes = 0;
-      const timer = new IdleTimer(clock, limits.idleTimeoutMs, () => request.destroy());
-      const settle = (body: Buffer | undefined): void => {
-        timer.cancel();
-        resolve(body);
-      };
-      request.on("data", (part: Buffer) => {
-        timer.touch();
-        bytes += part.length;
-        if (bytes <= limits.maxMessageBytes) parts.push(part);
-        else settle(undefined);
-      });
-      request.once("end", () => settle(Buffer.concat(parts)));
-      request.once("close", () => settle(undefined));
-    });
-  }
 }
 
 function isMethod(request: IncomingMessage, response: ServerResponse, method: string): boolean {
@@ -212,4 +188,31 @@ function replyJsonError(response: ServerResponse, status: number, text: string):
   response
     .writeHead(status, { "Content-Type": "application/json" })
     .end(JSON.stringify({ message: text }));
+}
+
+/**
+ * Reads a request's body. Resolves to undefined if the body is too large, stalls or is truncated.
+ */
+export function readBody(
+  clock: Clock,
+  request: IncomingMessage,
+  limits: Pick<PeerLimits, "idleTimeoutMs" | "maxMessageBytes">,
+): Promise<Buffer | undefined> {
+  return new Promise((resolve) => {
+    const parts: Buffer[] = [];
+    let bytes = 0;
+    const timer = new IdleTimer(clock, limits.idleTimeoutMs, () => request.destroy());
+    const settle = (body: Buffer | undefined): void => {
+      timer.cancel();
+      resolve(body);
+    };
+    request.on("data", (part: Buffer) => {
+      timer.touch();
+      bytes += part.length;
+      if (bytes <= limits.maxMessageBytes) parts.push(part);
+      else settle(undefined);
+    });
+    request.once("end", () => settle(Buffer.concat(parts)));
+    request.once("close", () => settle(undefined));
+  });
 }

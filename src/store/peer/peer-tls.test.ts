@@ -4,7 +4,7 @@ import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { silentConnection } from "../../../test/support/silent-connection.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { MessageType } from "../raft/message.ts";
-import { PeerListener, type PeerListenTls } from "./index.ts";
+import { PeerListener, type PeerListenTls } from "./peer-listener.ts";
 import { aMessage } from "./testing/any-message.ts";
 import { makeCertificate, type Pair } from "./testing/certificates.ts";
 import { isConnected, startMember, type TestMember, until } from "./testing/test-member.ts";

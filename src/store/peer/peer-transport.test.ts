@@ -5,7 +5,7 @@ import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
-import type { PeerLimits } from "./index.ts";
+import type { PeerLimits } from "./peer-context.ts";
 import { createStreamEncoder } from "./stream/stream-encoder.ts";
 import { aMessage, plain } from "./testing/any-message.ts";
 import {

@@ -18,7 +18,7 @@ import { PeerDialer, type PeerDialTls } from "./peer-dialer.ts";
 import { type PeerCounters, PeerMetrics } from "./peer-metrics.ts";
 import { formatId, type PeerIdentity } from "./peer-protocol.ts";
 import { parsePeerUrl } from "./peer-url.ts";
-import { Remote } from "./remote.ts";
+import { Remote } from "./pipeline.ts";
 import type { StreamKind } from "./stream/stream-encoder.ts";
 import type { PeerHealth, SnapshotFile, Transport, TransportHandler } from "./types.ts";
 
@@ -172,14 +172,9 @@ export class PeerTransport implements Transport {
     return this.#peers.has(id);
   }
 
-  /**
-   * Attaches a stream that a peer has opened. The response headers must have been sent. Returns
-   * false if the peer is unknown.
-   */
-  attach(id: bigint, kind: StreamKind, response: ServerResponse): boolean {
-    const peer = this.#peers.get(id);
-    peer?.attach(kind, response);
-    return peer !== undefined;
+  /** Attaches a stream that a peer has opened. The response headers must have been sent. */
+  attach(id: bigint, kind: StreamKind, response: ServerResponse): void {
+    this.#peers.get(id)?.attach(kind, response);
   }
 
   /** Records the URLs of a sender that is not a known member yet, so that replies can reach it. */

@@ -7,7 +7,6 @@ import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerContext } from "./peer-context.ts";
 import { linkTo, type PeerLink } from "./peer-link.ts";
-import type { PeerCounters } from "./peer-metrics.ts";
 import { archiveHeader, formatId, pollHeader } from "./peer-protocol.ts";
 import { Pipeline } from "./pipeline.ts";
 import { Prober } from "./prober.ts";
@@ -52,10 +51,6 @@ export class Peer {
     this.#pipeline = new Pipeline(link);
     this.#prober = new Prober(link);
     this.#snapshots = new SnapshotSender(link);
-  }
-
-  get counters(): PeerCounters {
-    return this.#link.counters;
   }
 
   get answersPolls(): boolean {

@@ -10,7 +10,8 @@ import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
-import type { PeerLink } from "./peer-link.ts";
+import type { PeerContext } from "./peer-context.ts";
+import { linkTo, type PeerLink } from "./peer-link.ts";
 import { identityHeaders, paths } from "./peer-protocol.ts";
 
 const maxPosts = 4;
@@ -154,5 +155,28 @@ export class Pipeline {
     if (status === 204) return undefined;
     if (isRemovalNotice(status, text)) this.#link.context.handler.onRemovedFromCluster();
     return `status ${status}: ${text.trim()}`;
+  }
+}
+
+/**
+ * A sender that is not in this member's configuration yet. Replies reach it only through POSTs.
+ * This lets a lagging member catch up from a leader that joined in an entry that it has not
+ * applied.
+ */
+export class Remote {
+  readonly #pipeline: Pipeline;
+  readonly #link: PeerLink;
+
+  constructor(context: PeerContext, id: bigint, urls: readonly string[]) {
+    this.#link = linkTo(context, id, urls);
+    this.#pipeline = new Pipeline(this.#link);
+  }
+
+  send(message: Message): void {
+    if (!this.#pipeline.send(message)) this.#link.counters.sendFailures.value++;
+  }
+
+  close(): void {
+    this.#pipeline.close();
   }
 }

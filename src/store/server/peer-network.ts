@@ -17,18 +17,18 @@ import { PeerTls } from "../config/tls/peer-tls.ts";
 import { validityWarning } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
 import type { Replica } from "../member/replica-types.ts";
+import { HttpPeerClient } from "../peer/peer-client.ts";
+import { PeerDialer } from "../peer/peer-dialer.ts";
 import {
-  PeerDialer,
   type PeerHttpHandler,
   type PeerHttpReply,
   PeerListener,
   type PeerListenTls,
-  type PeerMetrics,
-  PeerServer,
-  PeerTransport,
-} from "../peer/index.ts";
-import { HttpPeerClient } from "../peer/peer-client.ts";
+} from "../peer/peer-listener.ts";
+import type { PeerMetrics } from "../peer/peer-metrics.ts";
 import { requestPeer } from "../peer/peer-request.ts";
+import { PeerServer } from "../peer/peer-server.ts";
+import { PeerTransport } from "../peer/peer-transport.ts";
 import { bindTarget } from "./bind-target.ts";
 import { kindOfPeerPath, type MemberGate } from "./member-gate.ts";
 

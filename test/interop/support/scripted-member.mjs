@@ -8,7 +8,9 @@ import { createLogger, silentLogger } from "../../../dist/src/base/log/logger.js
 import { Random } from "../../../dist/src/base/random.js";
 import { systemDisk } from "../../../dist/src/io/disk/disk.js";
 import { systemClock } from "../../../dist/src/io/time/clock.js";
-import { PeerListener, PeerServer, PeerTransport } from "../../../dist/src/store/peer/index.js";
+import { PeerListener } from "../../../dist/src/store/peer/peer-listener.js";
+import { PeerServer } from "../../../dist/src/store/peer/peer-server.js";
+import { PeerTransport } from "../../../dist/src/store/peer/peer-transport.js";
 import { MessageType } from "../../../dist/src/store/raft/message.js";
 
 const clock = systemClock;

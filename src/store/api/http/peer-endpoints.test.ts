@@ -7,8 +7,9 @@ import { systemClock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { LeaseInternalRequest, LeaseInternalResponse } from "../../../wire/generated/lease.ts";
 import type { Replica } from "../../member/replica-types.ts";
-import { PeerDialer, PeerListener } from "../../peer/index.ts";
 import { HttpPeerClient } from "../../peer/peer-client.ts";
+import { PeerDialer } from "../../peer/peer-dialer.ts";
+import { PeerListener } from "../../peer/peer-listener.ts";
 import { anyCaller } from "../testing/any-caller.ts";
 import { PeerEndpoints } from "./peer-endpoints.ts";
 

@@ -6,13 +6,9 @@ import { patienceMs } from "../../../base/testing/patience.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import type { Message } from "../../raft/message.ts";
-import {
-  PeerListener,
-  type PeerListenOptions,
-  PeerServer,
-  PeerTransport,
-  type PeerTransportOptions,
-} from "../index.ts";
+import { PeerListener, type PeerListenOptions } from "../peer-listener.ts";
+import { PeerServer } from "../peer-server.ts";
+import { PeerTransport, type PeerTransportOptions } from "../peer-transport.ts";
 import type { TransportHandler } from "../types.ts";
 
 /** A TransportHandler that records every call. */
