@@ -32,7 +32,7 @@ const adminPaths = [
   "/config/local/log",
   "/metrics/history",
   "/added/later",
-  ...[...profileEndpoints({}).keys()].map((path) => `${path}?seconds=1`),
+  ...[...profileEndpoints().keys()].map((path) => `${path}?seconds=1`),
 ];
 
 /**

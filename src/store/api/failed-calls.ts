@@ -2,6 +2,7 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
+import type { EtcdError } from "../../wire/errors.ts";
 import { CallerRefusedError } from "./auth/callers.ts";
 
 /**
@@ -40,4 +41,8 @@ export function failCallOnMalformedRequest(handler: RawUnaryHandler): RawUnaryHa
       call.fail(Status.INTERNAL, `grpc: error unmarshalling request: ${error.message}`);
     }
   };
+}
+
+export function refuse(call: RawUnaryCall, error: EtcdError): void {
+  call.fail(error.code, error.message);
 }

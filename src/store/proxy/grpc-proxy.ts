@@ -6,7 +6,6 @@ import type { Logger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import type { TlsRules } from "../../io/net/tls-accept.ts";
-import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import type { KeepaliveOptions } from "../../rpc/grpc/keepalive.ts";
@@ -199,7 +198,7 @@ export class GrpcProxy {
   #registerMetrics(): void {
     const registry = this.#registry;
     const started = this.#clock.wallNow() / 1000;
-    registerProcessMetrics(registry, started, readProcessStats);
+    registerProcessMetrics(registry, started);
     registerGrpcMetrics(registry, this.#server);
     const name = (rest: string) => `etcd_grpc_proxy_${rest}`;
     registry.gauge(

@@ -18,7 +18,7 @@ export function fileLimits(
   callers: CallerSource,
   log: Logger,
 ): { readonly guard: LimitsGuard; close(): void } {
-  const dependencies = { callers, store: () => replica.store, now: () => systemClock.now() };
+  const dependencies = { callers, store: replica.store, now: () => systemClock.now() };
   const guard = new LimitsGuard(file.rules, dependencies);
   const reloader = new FileReloader(
     file,

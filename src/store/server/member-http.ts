@@ -3,8 +3,6 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { MetricRegistry } from "../../base/metrics/metric-registry.ts";
-import { readProcessStats } from "../../io/runtime/process-stats.ts";
-import { takeCpuProfile, takeHeapSnapshot } from "../../io/runtime/profiles.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { adminEndpoints } from "../api/auth/admin-endpoint.ts";
 import type { Callers } from "../api/auth/callers.ts";
@@ -30,32 +28,22 @@ export interface MemberHttpDependencies {
   readonly grpc: GrpcServer;
   readonly callers: Callers;
   readonly crossSite: CrossSiteGuard;
-  readonly versions: () => Versions;
 }
 
 export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
-  const { replica, gate, config, log, registry, grpc, callers, versions } = dependencies;
-  const raft = () => raftStatus(replica);
-  const profiles = config.enablePprof
-    ? adminEndpoints(
-        callers,
-        profileEndpoints({ processor: takeCpuProfile, heap: takeHeapSnapshot }),
-      )
-    : [];
+  const { replica, gate, config, log, registry, grpc, callers } = dependencies;
+  const profiles = config.enablePprof ? adminEndpoints(callers, profileEndpoints()) : [];
   const administration = [[logLevelPath, logLevelEndpoint(log, callers)] as const, ...profiles].map(
     ([path, endpoint]) => [path, dependencies.crossSite.wrapEndpoint(endpoint)] as const,
   );
   return new HttpRouter({
     health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000, gate),
     registry,
-    versions,
+    versions: () => versionsOf(replica),
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
     refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
     extraEndpoints: new Map([
-      [
-        debugVarsPath,
-        debugVarsEndpoint({ commandLine: process.argv, processStats: readProcessStats, raft }),
-      ],
+      [debugVarsPath, debugVarsEndpoint(replica)],
       ["/metrics/history", dependencies.history.endpoint],
       ...administration,
     ]),
@@ -68,15 +56,4 @@ export function versionsOf(replica: MemberReplica): Versions {
   const { version, storageVersion } = replica.status();
   const cluster = replica.clusterVersion === "" ? "not_decided" : replica.clusterVersion;
   return { server: version, cluster, storage: storageVersion };
-}
-
-function raftStatus(replica: MemberReplica) {
-  const { leader, raftIndex, raftTerm, appliedIndex } = replica.status();
-  return {
-    id: replica.memberId,
-    term: raftTerm,
-    leader,
-    committed: raftIndex,
-    applied: appliedIndex,
-  };
 }

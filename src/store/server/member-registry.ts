@@ -3,7 +3,6 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
-import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import { type CallTimes, registerClientMetrics } from "../api/metrics/call-times.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
@@ -23,22 +22,13 @@ export function memberRegistry(
   log: Logger,
 ): MetricRegistry {
   const registry = new MetricRegistry();
-  registerMemberMetrics(registry, {
-    replica,
-    metrics: replica.metrics,
-    pendingProposals: () => replica.pendingProposals,
-    watchers: () => ({
-      streams: watch.streamCount,
-      watchers: replica.watchHub.watcherCount,
-      slow: replica.watchHub.slowWatcherCount,
-    }),
-  });
+  registerMemberMetrics(registry, replica, watch);
   registerGrpcMetrics(registry, grpc);
   registerClientMetrics(registry, grpc);
   times.register(registry, grpc);
   registerPlaceholderMetrics(registry);
   registerLogMetrics(registry, log);
   registerRuntimeMetrics(registry);
-  registerProcessMetrics(registry, Date.now() / 1000 - process.uptime(), readProcessStats);
+  registerProcessMetrics(registry, Date.now() / 1000 - process.uptime());
   return registry;
 }

@@ -20,10 +20,10 @@ import { ClusterService } from "../api/admin/cluster-service.ts";
 import { MaintenanceService } from "../api/admin/maintenance-service.ts";
 import type { Callers } from "../api/auth/callers.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
-import { ElectionService } from "../api/concurrency/election-service.ts";
-import { LockService } from "../api/concurrency/lock-service.ts";
+import { electionService } from "../api/concurrency/election-service.ts";
+import { lockService } from "../api/concurrency/lock-service.ts";
 import { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
-import type { HttpRouter, Versions } from "../api/http/http-router.ts";
+import type { HttpRouter } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
 import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
@@ -39,7 +39,7 @@ import type { MemberReplica } from "../member/replica.ts";
 import { fileLimits } from "./file-limits.ts";
 import { memberAuth } from "./member-auth.ts";
 import type { MemberGate } from "./member-gate.ts";
-import { memberHttp, versionsOf } from "./member-http.ts";
+import { memberHttp } from "./member-http.ts";
 import { memberRegistry } from "./member-registry.ts";
 import { memberTracing } from "./member-tracing.ts";
 import { NativeKv } from "./native/native-kv.ts";
@@ -59,7 +59,6 @@ export function maxMessageBytes(config: ServerConfig): number {
 export interface MemberServices {
   readonly grpc: GrpcServer;
   readonly http: HttpRouter;
-  readonly versions: () => Versions;
   readonly registry: MetricRegistry;
   readonly callers: Callers;
   readonly openNative: OpenSession;
@@ -117,13 +116,12 @@ export function memberServices(
   grpc.addService(MaintenanceDefinition, new MaintenanceService(replica, log));
   grpc.addService(ClusterDefinition, new ClusterService(replica, callers));
   grpc.addService(AuthDefinition, auth.service);
-  grpc.addService(LockDefinition, new LockService(grpc, callers));
-  grpc.addService(ElectionDefinition, new ElectionService(grpc, callers));
+  grpc.addService(LockDefinition, lockService(grpc, callers));
+  grpc.addService(ElectionDefinition, electionService(grpc, callers));
   const health = new HealthService();
   health.register(grpc);
   const registry = memberRegistry(replica, grpc, watch, times, log);
   const history = new MetricsHistory({ registry, clock });
-  const versions = () => versionsOf(replica);
   const maxPayloadBytes = maxMessageBytes(config);
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
   const native = {
@@ -138,21 +136,9 @@ export function memberServices(
   return {
     grpc,
     openNative: (peer) => new MemberSession(native, peer),
-    versions,
     registry,
     callers,
-    http: memberHttp({
-      replica,
-      gate,
-      config,
-      log,
-      registry,
-      history,
-      grpc,
-      callers,
-      crossSite,
-      versions,
-    }),
+    http: memberHttp({ replica, gate, config, log, registry, history, grpc, callers, crossSite }),
     endStreams: () => {
       watch.close();
       lease.close();

@@ -34,6 +34,7 @@ import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { GatedServices } from "./gated-services.ts";
 import { readTokenKeys } from "./member-auth.ts";
+import { versionsOf } from "./member-http.ts";
 import { MemberRemovedError } from "./member-removed-error.ts";
 import { memberServices } from "./member-services.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
@@ -169,7 +170,8 @@ export async function startServer(
     );
     gated.services = services;
     gate.onOpened(clock, config.member.electionTimeoutMs);
-    const { callers, versions } = services;
+    const { callers } = services;
+    const versions = () => versionsOf(replica);
     const isDowngrading = () => replica.downgrade.enabled;
     components.network?.serveHttp({ replica, callers, versions, isDowngrading }, gate);
     const extending =

@@ -15,6 +15,7 @@ import {
   type SnapshotResponse,
 } from "../../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../../wire/snapshot-format.ts";
+import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
 import { reportedAlarms } from "../../member/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/cluster-version.ts";
@@ -65,10 +66,7 @@ export class MaintenanceService implements Handlers {
 
   readonly hashKV: Handlers["hashKV"] = async (request, { signal }) => {
     const result = await hashKvIncrementally(this.#replica.store, request.revision, signal);
-    if ("error" in result) {
-      const error = result.error === "compacted" ? "compacted" : "futureRevision";
-      throw toStatusError(EtcdErrors[error]);
-    }
+    if ("error" in result) throw toStatusError(rangeErrorOf(result));
     const { hash, revision, compactRevision } = result;
     return { header: this.#replica.header(), hash, hashRevision: revision, compactRevision };
   };

@@ -8,25 +8,20 @@ import type { TypedHandlers } from "../service-handlers.ts";
 import { CallerClient, headerOf, type LocalServer, unknownError } from "./caller-client.ts";
 import { waitInQueue } from "./wait-in-queue.ts";
 
-type Handlers = TypedHandlers<typeof LockDefinition>;
+export function lockService(
+  server: LocalServer,
+  callers: Callers,
+): TypedHandlers<typeof LockDefinition> {
+  return {
+    async lock(request, call) {
+      const { contender, header } = await waitInQueue(server, callers, call, request);
+      if (header === undefined) throw unknownError("mutex: session is expired");
+      return { header, key: contender.key };
+    },
 
-export class LockService implements Handlers {
-  readonly #server: LocalServer;
-  readonly #callers: Callers;
-
-  constructor(server: LocalServer, callers: Callers) {
-    this.#server = server;
-    this.#callers = callers;
-  }
-
-  readonly lock: Handlers["lock"] = async (request, call) => {
-    const { contender, header } = await waitInQueue(this.#server, this.#callers, call, request);
-    if (header === undefined) throw unknownError("mutex: session is expired");
-    return { header, key: contender.key };
-  };
-
-  readonly unlock: Handlers["unlock"] = async ({ key }, call) => {
-    const client = new CallerClient(this.#server, call);
-    return { header: headerOf(await client.deleteRange({ key })) };
+    async unlock({ key }, call) {
+      const client = new CallerClient(server, call);
+      return { header: headerOf(await client.deleteRange({ key })) };
+    },
   };
 }

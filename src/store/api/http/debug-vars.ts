@@ -2,35 +2,20 @@
 // Credentials in URLs on the command line are masked.
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import type { ProcessStats } from "../../../io/runtime/process-stats.ts";
+import { readProcessStats } from "../../../io/runtime/process-stats.ts";
+import type { Replica } from "../../member/replica-types.ts";
 import { type Endpoint, getOnly, reply } from "./endpoint.ts";
 
 export const debugVarsPath = "/debug/vars";
 
-export interface DebugVarsDependencies {
-  readonly commandLine: readonly string[];
-  readonly processStats: () => ProcessStats;
-  /** Returns the values for the `raft.status` variable. */
-  readonly raft: () => {
-    readonly id: bigint;
-    readonly term: number;
-    readonly leader: bigint;
-    readonly committed: number;
-    readonly applied: number;
-  };
-}
-
-export function debugVarsEndpoint({
-  commandLine,
-  processStats,
-  raft,
-}: DebugVarsDependencies): Endpoint {
+export function debugVarsEndpoint(replica: Replica): Endpoint {
   return getOnly(() => {
-    const { id, term, leader, committed, applied } = raft();
+    const id = replica.memberId;
+    const { leader, raftIndex, raftTerm, appliedIndex } = replica.status();
     const memory = getHeapStatistics();
     const values = {
-      cmdline: commandLine.map(withoutSecret),
-      file_descriptor_limit: processStats().maxDescriptors ?? 0,
+      cmdline: process.argv.map(withoutSecret),
+      file_descriptor_limit: readProcessStats().maxDescriptors ?? 0,
       memstats: {
         Alloc: memory.used_heap_size + memory.external_memory,
         HeapAlloc: memory.used_heap_size,
@@ -41,15 +26,15 @@ export function debugVarsEndpoint({
           Size: space.space_size,
           Used: space.space_used_size,
         })),
-        Sys: processStats().residentBytes,
+        Sys: readProcessStats().residentBytes,
       },
       "raft.status": {
         id: id.toString(16),
-        term,
-        commit: committed,
+        term: raftTerm,
+        commit: raftIndex,
         lead: leader.toString(16),
         raftState: leader === id ? "StateLeader" : "StateFollower",
-        applied,
+        applied: appliedIndex,
       },
     };
     const lines = Object.entries(values).map(

@@ -54,7 +54,7 @@ export class HttpRouter {
     this.metrics = handlerOf(metricsEndpoints);
     this.#clientEndpoints = new Map([
       ...metricsEndpoints,
-      ["/version", getOnly(() => this.#version())],
+      ["/version", getOnly(() => versionReply(options.versions()))],
       ...(options.extraEndpoints ?? []),
     ]);
   }
@@ -116,12 +116,6 @@ export class HttpRouter {
     return name !== undefined && name.length > 0;
   }
 
-  #version(): EndpointReply {
-    const { server, cluster, storage } = this.#options.versions();
-    const body = JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage });
-    return reply(200, body, "application/json");
-  }
-
   #corsHeaders(origin: string | undefined): Readonly<Record<string, string>> {
     const { corsOrigins } = this.#options;
     const allowed = corsOrigins.includes("*") ? "*" : origin;
@@ -160,6 +154,11 @@ function metricsEndpointOf(registry: MetricRegistry): Endpoint {
     served++;
     return reply(200, text, metricsContentType);
   };
+}
+
+export function versionReply({ server, cluster, storage }: Versions): EndpointReply {
+  const body = JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage });
+  return reply(200, body, "application/json");
 }
 
 function send(reply: HttpReply, answer: EndpointReply): void {

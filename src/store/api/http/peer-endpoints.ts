@@ -14,26 +14,14 @@ import {
   ResponseHeader,
 } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
+import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
 import type { Replica } from "../../member/replica-types.ts";
+import type { PeerHttpReply, PeerHttpRequest } from "../../peer/peer-listener.ts";
 import type { CallerSource } from "../auth/callers.ts";
 import { encodeLeaseKeys } from "../lease/lease-key-list.ts";
-import type { Versions } from "./http-router.ts";
-
-export interface PeerHttpRequest {
-  readonly method: string;
-  /** The path without the query string. */
-  readonly path: string;
-  /** The headers, with names in lower case. */
-  readonly headers: Readonly<Record<string, string | undefined>>;
-  readonly body: Uint8Array;
-}
-
-export interface PeerHttpReply {
-  readonly status: number;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body: string | Uint8Array;
-}
+import { notFound, textReply } from "./endpoint.ts";
+import { type Versions, versionReply } from "./http-router.ts";
 
 /** The member state that the peer endpoints read. */
 export interface PeerEndpointsSource {
@@ -55,7 +43,7 @@ const maxLeaseRequestBytes = 64 * 1024;
 const unknownPeer = { address: "", secure: false, certificate: undefined };
 const promotePrefix = "/members/promote/";
 
-const badMethod = (allowed: string) => failure(405, "Method Not Allowed", { allow: allowed });
+const badMethod = (allowed: string) => textReply(405, "Method Not Allowed", { allow: allowed });
 
 export class PeerEndpoints {
   readonly #source: PeerEndpointsSource;
@@ -82,16 +70,13 @@ export class PeerEndpoints {
         return method === "GET" ? this.#hash(request) : badMethod("GET");
       case "/leases":
       case "/leases/internal":
-        return method === "POST" ? this.#lease(request) : failure(405, "Method Not Allowed");
+        return method === "POST" ? this.#lease(request) : textReply(405, "Method Not Allowed");
       case "/downgrade/enabled":
         return method === "GET" ? this.#downgrade() : badMethod("GET");
-      case "/version": {
-        if (method !== "GET") return badMethod("GET");
-        const { server, cluster, storage } = this.#source.versions();
-        return json(JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage }));
-      }
+      case "/version":
+        return method === "GET" ? versionReply(this.#source.versions()) : badMethod("GET");
       default:
-        return failure(404, "404 page not found");
+        return notFound;
     }
   };
 
@@ -104,7 +89,7 @@ export class PeerEndpoints {
     const headers = this.#clusterHeader();
     const id = /^\d{1,20}$/.test(text) ? BigInt(text) : -1n;
     if (BigInt.asUintN(64, id) !== id) {
-      return failure(404, `member ${text} not found in cluster`, headers);
+      return textReply(404, `member ${text} not found in cluster`, headers);
     }
     const { replica, callers } = this.#source;
     try {
@@ -117,11 +102,11 @@ export class PeerEndpoints {
     } catch (error) {
       switch (errorText(error)) {
         case EtcdErrors.memberNotFound.message:
-          return failure(404, "membership: ID not found", headers);
+          return textReply(404, "membership: ID not found", headers);
         case EtcdErrors.memberNotLearner.message:
-          return failure(412, "membership: can only promote a learner member", headers);
+          return textReply(412, "membership: can only promote a learner member", headers);
         case EtcdErrors.learnerNotReady.message:
-          return failure(412, EtcdErrors.learnerNotReady.message, headers);
+          return textReply(412, EtcdErrors.learnerNotReady.message, headers);
         default:
           return { ...json('{"message":"Internal Server Error"}', headers), status: 500 };
       }
@@ -131,15 +116,14 @@ export class PeerEndpoints {
   async #hash({ headers, body }: PeerHttpRequest): Promise<PeerHttpReply> {
     const asked = headers["x-etcd-cluster-id"] ?? "";
     if (asked !== "" && asked !== this.#clusterId) {
-      return failure(412, "cluster ID mismatch");
+      return textReply(412, "cluster ID mismatch");
     }
     const revision = readRevision(body);
-    if (revision === undefined) return failure(400, "error unmarshalling request");
+    if (revision === undefined) return textReply(400, "error unmarshalling request");
     const { store } = this.#source.replica;
     const result = await hashKvIncrementally(store, revision);
     if ("error" in result) {
-      const known = result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision;
-      return failure(400, known.message.replace("etcdserver: ", ""));
+      return textReply(400, rangeErrorOf(result).message.replace("etcdserver: ", ""));
     }
     // Go's JSON encoding omits zero values.
     const plain = {
@@ -152,7 +136,7 @@ export class PeerEndpoints {
   }
 
   async #lease({ path, body }: PeerHttpRequest): Promise<PeerHttpReply> {
-    if (body.length > maxLeaseRequestBytes) return failure(413, "request body too large");
+    if (body.length > maxLeaseRequestBytes) return textReply(413, "request body too large");
     try {
       // A member that is not the leader must not forward the call, or two members could pass it
       // back and forth.
@@ -196,7 +180,7 @@ export class PeerEndpoints {
     try {
       await this.#source.replica.readIndexAsync();
     } catch (error) {
-      return failure(500, `failed linearized read: ${errorText(error)}`, headers);
+      return textReply(500, `failed linearized read: ${errorText(error)}`, headers);
     }
     const body = String(this.#source.isDowngrading());
     return { status: 200, headers: { ...headers, "content-type": "text/plain" }, body };
@@ -219,22 +203,22 @@ const timeouts: ReadonlySet<EtcdError | undefined> = new Set([
 ]);
 
 function notPrimary(path: string): PeerHttpReply {
-  return failure(path === "/leases" ? 400 : 500, "not a primary lessor");
+  return textReply(path === "/leases" ? 400 : 500, "not a primary lessor");
 }
 
 function leaseFailure(path: string, error: unknown): PeerHttpReply {
-  if (!(error instanceof StatusError)) return failure(400, "error unmarshalling request");
+  if (!(error instanceof StatusError)) return textReply(400, "error unmarshalling request");
   switch (error.code) {
     case Status.NOT_FOUND:
-      return failure(404, "lease not found");
+      return textReply(404, "lease not found");
     case Status.UNAVAILABLE:
       // Unless the call timed out, leadership has changed. The "not primary" reply makes the peer
       // look for the leader again.
       return timeouts.has(findEtcdError(error.message))
-        ? failure(408, "waiting for node to catch up its applied index has timed out")
+        ? textReply(408, "waiting for node to catch up its applied index has timed out")
         : notPrimary(path);
     default:
-      return failure(400, error.message);
+      return textReply(400, error.message);
   }
 }
 
@@ -250,16 +234,4 @@ function readRevision(body: Uint8Array): number | undefined {
 
 function json(body: string, headers: Readonly<Record<string, string>> = {}): PeerHttpReply {
   return { status: 200, headers: { ...headers, "content-type": "application/json" }, body };
-}
-
-function failure(
-  status: number,
-  text: string,
-  headers: Readonly<Record<string, string>> = {},
-): PeerHttpReply {
-  const plain = {
-    "content-type": "text/plain; charset=utf-8",
-    "x-content-type-options": "nosniff",
-  };
-  return { status, headers: { ...headers, ...plain }, body: `${text}\n` };
 }

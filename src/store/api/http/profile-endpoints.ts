@@ -3,6 +3,7 @@
 // a time. A heap snapshot pauses the member, so it is taken only on request.
 
 import { getHeapStatistics } from "node:v8";
+import { takeCpuProfile, takeHeapSnapshot } from "../../../io/runtime/profiles.ts";
 import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
 
 const maxSeconds = 60;
@@ -10,13 +11,7 @@ const defaultSeconds = 30;
 /** Largest heap for which a snapshot is allowed, because the snapshot's text is held in memory. */
 const maxSnapshotHeapBytes = 256 * 1024 * 1024;
 
-/** Takes profiles. Both methods resolve to the contents of the profile file. */
-export interface Profiler {
-  processor(ms: number): Promise<string>;
-  heap(): Promise<string>;
-}
-
-export function profileEndpoints(take: Profiler): ReadonlyMap<string, Endpoint> {
+export function profileEndpoints(): ReadonlyMap<string, Endpoint> {
   const taken = { busy: false };
   const exclusive = (endpoint: Endpoint): Endpoint =>
     getOnly(async (request) => {
@@ -31,11 +26,8 @@ export function profileEndpoints(take: Profiler): ReadonlyMap<string, Endpoint> 
   return new Map<string, Endpoint>([
     ["/debug/pprof", getOnly(() => index)],
     ["/debug/pprof/", getOnly(() => index)],
-    [
-      "/debug/pprof/profile",
-      exclusive(({ query }) => cpuProfile(take.processor, query.get("seconds"))),
-    ],
-    ["/debug/pprof/heap", exclusive(() => heapSnapshot(take.heap))],
+    ["/debug/pprof/profile", exclusive(({ query }) => cpuProfile(query.get("seconds")))],
+    ["/debug/pprof/heap", exclusive(heapSnapshot)],
     ["/debug/pprof/cmdline", getOnly(() => reply(200, process.execArgv.join("\0")))],
     ["/debug/pprof/goroutine", getOnly(() => reply(200, activeText()))],
   ]);
@@ -60,22 +52,19 @@ function download(name: string, body: string): EndpointReply {
   return { status: 200, headers, body };
 }
 
-async function cpuProfile(
-  take: Profiler["processor"],
-  seconds: string | null,
-): Promise<EndpointReply> {
+async function cpuProfile(seconds: string | null): Promise<EndpointReply> {
   const wanted = seconds === null ? defaultSeconds : Number(seconds);
   if (!(wanted > 0 && wanted <= maxSeconds)) {
     return textReply(400, `seconds must be above 0 and at most ${maxSeconds}`);
   }
-  return download("portal.cpuprofile", await take(wanted * 1000));
+  return download("portal.cpuprofile", await takeCpuProfile(wanted * 1000));
 }
 
-async function heapSnapshot(take: Profiler["heap"]): Promise<EndpointReply> {
+async function heapSnapshot(): Promise<EndpointReply> {
   if (getHeapStatistics().used_heap_size > maxSnapshotHeapBytes) {
     return textReply(503, "the heap is too large for a snapshot over HTTP");
   }
-  return download("portal.heapsnapshot", await take());
+  return download("portal.heapsnapshot", await takeHeapSnapshot());
 }
 
 function activeText(): string {

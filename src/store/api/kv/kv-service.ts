@@ -7,7 +7,7 @@ import { StatusError } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
-import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
 import {
   CompactionRequest,
   DeleteRangeRequest,
@@ -28,12 +28,11 @@ import { decodeTxn, maxInlineTxnBytes } from "../../member/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../../member/apply/range-options.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
-import { failCallOnMalformedRequest, failCallOnThrow, failWith } from "../failed-calls.ts";
+import { failCallOnMalformedRequest, failCallOnThrow, failWith, refuse } from "../failed-calls.ts";
 import { LongRanges } from "../limits/long-ranges.ts";
 import { addRawService } from "../service-handlers.ts";
 import { FlatTxnCheck } from "./flat-txn-check.ts";
 import { PendingRead } from "./pending-read.ts";
-import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
 import { RangeStream, type RangeStreamDependencies } from "./range-stream.ts";
 import {
@@ -261,9 +260,17 @@ export class KvService {
       if (stale) refuse(call, stale);
       return stale !== undefined;
     };
-    const receiver = new CallRangeReceiver(call, isRefused);
     const options = rangeOptionsOf(request);
-    sendRange(store, this.#header, raftTerm, options, this.#writer, receiver, this.#longRanges);
+    sendRange(
+      store,
+      this.#header,
+      raftTerm,
+      options,
+      this.#writer,
+      call,
+      this.#longRanges,
+      isRefused,
+    );
   }
 
   #onCompact(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -308,8 +315,4 @@ function serveUnlessCancelled(call: RawUnaryCall, serve: () => void): void {
     if (!(error instanceof StatusError)) throw error;
     failWith(call, error);
   }
-}
-
-function refuse(call: RawUnaryCall, error: EtcdError): void {
-  call.fail(error.code, error.message);
 }

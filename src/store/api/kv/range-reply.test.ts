@@ -1,14 +1,13 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { isShort, scaled } from "../../../../test/support/length.ts";
-import type { EtcdError } from "../../../wire/errors.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import { RangeResponse } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { LongRanges } from "../limits/long-ranges.ts";
-import { type RangeReceiver, sendRange } from "./range-reply.ts";
+import { sendRange } from "./range-reply.ts";
 
 const header = new HeaderEncoder(1n, 2n);
 const all = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
@@ -28,9 +27,9 @@ function put(store: Store, key: string, valueBytes: number): void {
 type Options = Parameters<typeof sendRange>[3];
 
 /** A fake client that accepts one part per turn of the event loop. */
-class Client implements RangeReceiver {
+class Client {
   cancelled = false;
-  readonly client = "10.0.0.1";
+  readonly peer = { address: "10.0.0.1:5000" };
   isCongested = false;
   isPaced = true;
   onDrain: (() => void) | undefined;
@@ -59,8 +58,8 @@ class Client implements RangeReceiver {
     this.#resolve(Buffer.concat(parts));
   }
 
-  refuse(error: EtcdError): void {
-    this.#reject(new Error(error.message));
+  fail(_code: number, message: string): void {
+    this.#reject(new Error(this.promised < 0 ? message : `aborted: ${message}`));
   }
 
   beginReply(length: number): boolean {
@@ -83,10 +82,6 @@ class Client implements RangeReceiver {
     this.#resolve(whole);
   }
 
-  abortReply(error: EtcdError): void {
-    this.#reject(new Error(`aborted: ${error.message}`));
-  }
-
   cancel(): void {
     this.cancelled = true;
     this.onCancel?.();
@@ -100,7 +95,7 @@ function send(
   writer = new ReplyWriter(),
 ): Client {
   const client = new Client();
-  sendRange(store, header, 7, options, writer, client, long);
+  sendRange(store, header, 7, options, writer, client as never, long, () => false);
   return client;
 }
 
@@ -131,7 +126,7 @@ test("the buffers of a response are reused only after its receiver has let go of
   const buffersOf = (limit: number, holdsReply: boolean) => {
     const client = Object.assign(new Client(), { holdsReply });
     const [whole, inParts] = [vi.spyOn(client, "reply"), vi.spyOn(client, "replyParts")];
-    sendRange(store, header, 7, { ...all, limit }, writer, client, long);
+    sendRange(store, header, 7, { ...all, limit }, writer, client as never, long, () => false);
     return { client, buffer: inParts.mock.calls[0]?.[0][1]?.buffer, at: whole.mock.calls[0]?.[1] };
   };
   const starts = [false, true, true].map((holdsReply) => buffersOf(1, holdsReply).at);
@@ -259,7 +254,7 @@ test("refuses an unpaced receiver when its response exceeds the memory budget", 
   const within = (long: LongRanges): Client => {
     const client = new Client();
     client.isPaced = false;
-    sendRange(store, header, 7, all, new ReplyWriter(), client, long);
+    sendRange(store, header, 7, all, new ReplyWriter(), client as never, long, () => false);
     return client;
   };
   const long = new LongRanges({ ...roomy, maxHeldBytes: 6 << 20 });
@@ -325,4 +320,24 @@ test("a compaction waits for a range that is being read", async () => {
   await store.flush(1);
   while (store.compactionStep()) await new Promise((resolve) => setImmediate(resolve));
   expect((await reply).kvs.at(-1)?.value).toHaveLength(10);
+});
+
+test.each([1, 200, 2000])("sends no part of a refused response of %i keys", async (keys) => {
+  const [client, long, isRefused] = [new Client(), new LongRanges(), vi.fn(() => true)];
+  const sends = (["reply", "replyParts", "beginReply"] as const).map((name) =>
+    vi.spyOn(client, name),
+  );
+  sendRange(
+    storeWith(keys, 3000),
+    header,
+    7,
+    all,
+    new ReplyWriter(),
+    client as never,
+    long,
+    isRefused,
+  );
+  await vi.waitFor(() => expect(isRefused).toHaveBeenCalledOnce());
+  for (const spy of sends) expect(spy).not.toHaveBeenCalled();
+  expect([long.count, long.heldBytes]).toEqual([0, 0]);
 });

@@ -11,6 +11,7 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import { StatusError } from "../../../base/status.ts";
+import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors, limitReached } from "../../../wire/errors.ts";
 import {
   bytesFieldSize,
@@ -23,7 +24,9 @@ import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
+import { refuse } from "../failed-calls.ts";
 import { chunkBytes } from "../limits/chunk-pool.ts";
+import { clientOf } from "../limits/client-of.ts";
 import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 /** Maximum number of bytes that one response may buffer. */
@@ -40,42 +43,9 @@ const maxShortSteps = 64;
 const maxTailBytes = 13;
 
 /**
- * The destination of an encoded response, which arrives as one buffer, as a list of buffers, or in
- * parts paced by the client.
- */
-export interface RangeReceiver {
-  readonly cancelled: boolean;
-  /** The client to which the range is charged in the per-client limit. */
-  readonly client: string;
-  reply(source: Uint8Array, start: number, end: number): void;
-  replyParts(parts: readonly Uint8Array[]): void;
-  refuse(error: EtcdError): void;
-  /** Starts a paced response of `length` bytes. Returns false if the call was refused instead. */
-  beginReply(length: number): boolean;
-  /** Sends the next part. Returns false if the sender must wait for `onDrain`. */
-  replyPart(source: Uint8Array, start: number, end: number): boolean;
-  endReply(): void;
-  /** Fails a paced response that has been started but cannot be completed. */
-  abortReply(error: EtcdError): void;
-  /**
-   * Whether parts leave the process as they are sent. If false, the receiver buffers the whole
-   * response.
-   */
-  readonly isPaced: boolean;
-  /**
-   * Whether the connection already has a large backlog, in which case the sender should retry
-   * later.
-   */
-  readonly isCongested: boolean;
-  /** Whether the receiver still refers to bytes that were passed to it. */
-  readonly holdsReply: boolean;
-  onDrain: (() => void) | undefined;
-  onCancel: (() => void) | undefined;
-}
-
-/**
- * Sends the range to `receiver`, either synchronously or over later turns of the event loop.
- * `writer` is shared with other responses.
+ * Sends the range to `call`, either synchronously or over later turns of the event loop.
+ * `writer` is shared with other responses. `isRefused` runs just before the response starts. If it
+ * returns true, it must have failed the call.
  */
 export function sendRange(
   store: Store,
@@ -83,16 +53,17 @@ export function sendRange(
   term: number,
   options: RangeOptions,
   writer: ReplyWriter,
-  receiver: RangeReceiver,
+  call: RawUnaryCall,
   long: LongRanges,
+  isRefused: () => boolean,
 ): void {
   const start = (): void => {
-    if (receiver.cancelled) return;
+    if (call.cancelled) return;
     const scan = store.scan(options);
-    if ("error" in scan) return receiver.refuse(rangeErrorOf(scan));
+    if ("error" in scan) return refuse(call, rangeErrorOf(scan));
     writer.begin(header.size(store.currentRevision, term) + maxTailBytes);
     header.write(writer, store.currentRevision, term);
-    new RangeReply(store, scan, writer, receiver, long).read();
+    new RangeReply(store, scan, writer, call, long, isRefused).read();
   };
   if (options.rangeEnd !== undefined && long.isBusy) long.turns.add(start);
   else start();
@@ -101,8 +72,9 @@ export function sendRange(
 class RangeReply {
   readonly #store: Store;
   readonly #scan: RangeScan;
-  readonly #receiver: RangeReceiver;
+  readonly #call: RawUnaryCall;
   readonly #long: LongRanges;
+  readonly #isRefused: () => boolean;
   #steps: Steps<RangeFailure | undefined>;
   #writer: ReplyWriter;
   #state: "reading" | "sending" | "over" = "reading";
@@ -134,14 +106,16 @@ class RangeReply {
     store: Store,
     scan: RangeScan,
     writer: ReplyWriter,
-    receiver: RangeReceiver,
+    call: RawUnaryCall,
     long: LongRanges,
+    isRefused: () => boolean,
   ) {
     this.#store = store;
     this.#scan = scan;
     this.#writer = writer;
-    this.#receiver = receiver;
+    this.#call = call;
     this.#long = long;
+    this.#isRefused = isRefused;
     this.#steps = scan.read((source, start, end) => this.#buffer(source, start, end));
   }
 
@@ -192,12 +166,12 @@ class RangeReply {
   /** Takes a slot for a long range, or returns an error if there are too many. */
   #enter(): EtcdError | undefined {
     if (this.#isLong) return undefined;
-    const refusal = this.#long.enter(this.#receiver.client);
+    const refusal = this.#long.enter(clientOf(this.#call.peer.address));
     if (refusal) return refusal;
     this.#isLong = true;
     if (this.#chunks.length === 0) this.#writer = this.#writer.split();
     this.#releaseHistory = this.#store.hold(this.#scan.revision);
-    this.#receiver.onCancel = () => this.#leave();
+    this.#call.onCancel = () => this.#leave();
     return undefined;
   }
 
@@ -220,19 +194,17 @@ class RangeReply {
   #leave(): void {
     if (this.#state === "over") return;
     this.#state = "over";
-    this.#receiver.onDrain = undefined;
-    this.#receiver.onCancel = undefined;
+    this.#call.onDrain = undefined;
+    this.#call.onCancel = undefined;
     this.#releaseHistory?.();
     this.#long.release(this.#bufferedBytes + this.#sortedBytes);
     this.#parts = [];
-    if (this.#isLong) this.#long.leave(this.#receiver.client);
+    if (this.#isLong) this.#long.leave(clientOf(this.#call.peer.address));
   }
 
   #refuse(error: EtcdError): void {
-    const hasBegun = this.#state === "sending";
     this.#leave();
-    if (hasBegun) this.#receiver.abortReply(error);
-    else this.#receiver.refuse(error);
+    refuse(this.#call, error);
   }
 
   #buffer(source: Buffer, start: number, end: number): void {
@@ -275,19 +247,20 @@ class RangeReply {
     if (!this.#measured) writeTail(writer, more, count);
     if (!this.#measured && parts.length === 0) {
       this.#leave();
-      return writer.sendTo(this.#receiver);
+      if (!this.#isRefused()) writer.sendTo(this.#call);
+      return;
     }
     parts.push(writer.buffer.subarray(writer.start, writer.end));
     this.#unsentBytes = parts.reduce((sum, part) => sum + part.length, 0);
     if (this.#measured) this.#unsentBytes += this.#measuredBytes + tailSize(more, count);
     else if (this.#unsentBytes <= promptBytes) {
       this.#leave();
-      this.#receiver.replyParts(parts);
+      if (!this.#isRefused()) this.#call.replyParts(parts);
       return this.#returnChunks();
     }
-    const refusal = this.#enter() ?? (this.#receiver.isPaced ? undefined : this.#holdAll());
+    const refusal = this.#enter() ?? (this.#call.isPaced ? undefined : this.#holdAll());
     if (refusal) return this.#refuse(refusal);
-    if (!this.#receiver.beginReply(this.#unsentBytes)) return this.#leave();
+    if (this.#isRefused() || !this.#call.beginReply(this.#unsentBytes)) return this.#leave();
     this.#state = "sending";
     // From here on the client sets the pace, and a slow client must not block compaction.
     this.#releaseHistory?.();
@@ -316,28 +289,28 @@ class RangeReply {
    * again.
    */
   #send(): void {
-    const receiver = this.#receiver;
+    const call = this.#call;
     const { turns } = this.#long;
     if (this.#state === "over") return;
-    if (receiver.isCongested) return turns.addLater(() => this.#send());
+    if (call.isCongested) return turns.addLater(() => this.#send());
     let canWrite = true;
     for (const part of this.#parts.length > 0 ? [this.#takeBufferedPart()] : this.#readAgain()) {
       this.#unsentBytes -= part.length;
       if (this.#unsentBytes < 0) return this.#refuse(changed);
-      if (part.length > 0) canWrite = receiver.replyPart(part, 0, part.length);
+      if (part.length > 0) canWrite = call.replyPart(part, 0, part.length);
     }
-    if (receiver.cancelled || this.#state !== "sending") return this.#leave();
+    if (call.cancelled || this.#state !== "sending") return this.#leave();
     if (this.#parts.length === 0 && !this.#measured) return this.#end();
     const resume = () => {
-      receiver.onDrain = undefined;
+      call.onDrain = undefined;
       turns.addAfter(this.#load, () => this.#send());
     };
     if (canWrite) resume();
-    else receiver.onDrain = resume;
+    else call.onDrain = resume;
   }
 
   #takeBufferedPart(): Uint8Array {
-    if (this.#receiver.isPaced) {
+    if (this.#call.isPaced) {
       const isLast = this.#parts.length === 1;
       const bytes = isLast ? this.#bufferedBytes : Math.min(chunkBytes, this.#bufferedBytes);
       this.#bufferedBytes -= bytes;
@@ -370,12 +343,12 @@ class RangeReply {
   #end(): void {
     if (this.#unsentBytes !== 0) return this.#refuse(changed);
     this.#leave();
-    this.#receiver.endReply();
+    this.#call.endReply();
     this.#returnChunks();
   }
 
   #returnChunks(): void {
-    for (const chunk of this.#chunks) this.#long.chunks.give(chunk, this.#receiver);
+    for (const chunk of this.#chunks) this.#long.chunks.give(chunk, this.#call);
   }
 }
 

@@ -35,12 +35,8 @@ export interface RangeStreamDependencies {
 
 export class RangeStream implements RawStreamHandler {
   readonly #call: RawStreamCall;
-  readonly #replica: Replica;
-  readonly #header: HeaderEncoder;
-  readonly #callers: CallerSource;
-  readonly #chunkBytes: number;
+  readonly #dependencies: RangeStreamDependencies;
   readonly #writer = new ReplyWriter();
-  readonly #turns: FairTaskQueue;
   /** The KeyValues of the chunk being collected. */
   #kvs: Uint8Array[] = [];
   #bytes = 0;
@@ -50,16 +46,9 @@ export class RangeStream implements RawStreamHandler {
   readonly #wakeup = new Wakeup();
   #cancelled = false;
 
-  constructor(
-    call: RawStreamCall,
-    { replica, header, callers, chunkBytes, turns }: RangeStreamDependencies,
-  ) {
+  constructor(call: RawStreamCall, dependencies: RangeStreamDependencies) {
     this.#call = call;
-    this.#replica = replica;
-    this.#header = header;
-    this.#callers = callers;
-    this.#chunkBytes = chunkBytes;
-    this.#turns = turns;
+    this.#dependencies = dependencies;
   }
 
   onMessage(message: Buffer, start: number, end: number): void {
@@ -93,9 +82,9 @@ export class RangeStream implements RawStreamHandler {
 
   async #runPermitted(request: RangeRequest): Promise<void> {
     checkRequest(request);
-    if (!request.serializable) await this.#replica.readIndexAsync();
-    const { auth } = this.#replica;
-    const caller = this.#callers.stream(this.#call);
+    if (!request.serializable) await this.#dependencies.replica.readIndexAsync();
+    const { auth } = this.#dependencies.replica;
+    const caller = this.#dependencies.callers.stream(this.#call);
     await this.#run(request, () => {
       const refusal = auth.checkRange(caller.requireUser(), request.key, request.rangeEnd);
       if (refusal) throw toStatusError(refusal);
@@ -105,7 +94,7 @@ export class RangeStream implements RawStreamHandler {
   /** Calls `authorize` before each step, because permissions can change between two steps. */
   async #run(request: RangeRequest, authorize: () => void): Promise<void> {
     authorize();
-    const { store } = this.#replica;
+    const { store } = this.#dependencies.replica;
     const revision = store.currentRevision;
     const scan = store.scan(rangeOptionsOf(request));
     if ("error" in scan) throw toStatusError(rangeErrorOf(scan));
@@ -114,8 +103,8 @@ export class RangeStream implements RawStreamHandler {
       if (step.value) throw toStatusError(rangeErrorOf(step.value));
       if (step.done) return this.#sendLast(revision, scan);
       const load = store.prefetcher.takePending();
-      if (this.#isFull) await this.#drained();
-      await new Promise<void>((resolve) => this.#turns.addAfter(load, resolve));
+      if (this.#isFull) await this.#wakeup.wait();
+      await new Promise<void>((resolve) => this.#dependencies.turns.addAfter(load, resolve));
       authorize();
     }
   }
@@ -125,7 +114,7 @@ export class RangeStream implements RawStreamHandler {
    * must carry the header.
    */
   #add(source: Buffer, start: number, end: number): void {
-    if (this.#kvs.length === this.#chunkKeys || this.#bytes > 4 * this.#chunkBytes) {
+    if (this.#kvs.length === this.#chunkKeys || this.#bytes > 4 * this.#dependencies.chunkBytes) {
       const body = { kvs: this.#kvs, more: false, count: 0 };
       this.#send(this.#bytes, () => writeRangeBody(this.#writer, body));
       this.#chunkKeys = this.#nextChunkKeys();
@@ -137,10 +126,10 @@ export class RangeStream implements RawStreamHandler {
   }
 
   #sendLast(revision: number, { more, count }: RangeScan): void {
-    const term = this.#replica.raftTerm;
+    const term = this.#dependencies.replica.raftTerm;
     const body = { kvs: this.#kvs, more, count };
-    this.#send(this.#header.size(revision, term) + rangeBodySize(body), () => {
-      this.#header.write(this.#writer, revision, term);
+    this.#send(this.#dependencies.header.size(revision, term) + rangeBodySize(body), () => {
+      this.#dependencies.header.write(this.#writer, revision, term);
       writeRangeBody(this.#writer, body);
     });
   }
@@ -159,13 +148,10 @@ export class RangeStream implements RawStreamHandler {
    * Returns the key count for the next chunk, doubling or halving it to approach the target size.
    */
   #nextChunkKeys(): number {
+    const { chunkBytes } = this.#dependencies;
     const keys = this.#kvs.length;
-    if (this.#bytes < this.#chunkBytes / 2) return keys * 2;
-    return this.#bytes > this.#chunkBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
-  }
-
-  #drained(): Promise<void> {
-    return this.#wakeup.wait();
+    if (this.#bytes < chunkBytes / 2) return keys * 2;
+    return this.#bytes > chunkBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
   }
 }
 

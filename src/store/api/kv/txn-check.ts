@@ -13,7 +13,6 @@ import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type {
   DeleteRangeRequest,
   PutRequest,
-  RangeRequest,
   RequestOp,
   TxnRequest,
 } from "../../../wire/generated/rpc.ts";
@@ -138,7 +137,11 @@ function checkOperation(op: RequestOp, maxOperations: number): EtcdError | undef
   const request = op.request;
   switch (request?.$case) {
     case "requestRange":
-      return checkRangeRequest(request.value);
+      return checkRange(
+        request.value.key.length,
+        request.value.sortOrder,
+        request.value.sortTarget,
+      );
     case "requestPut":
       return checkPutRequest(request.value);
     case "requestDeleteRange":
@@ -148,10 +151,6 @@ function checkOperation(op: RequestOp, maxOperations: number): EtcdError | undef
     case undefined:
       return EtcdErrors.keyNotFound;
   }
-}
-
-function checkRangeRequest(request: RangeRequest): EtcdError | undefined {
-  return checkRange(request.key.length, request.sortOrder, request.sortTarget);
 }
 
 function checkPutRequest(request: PutRequest): EtcdError | undefined {

@@ -25,7 +25,11 @@ import { checkLeasesReadable } from "../auth/lease-keys.ts";
 import { failWith } from "../failed-calls.ts";
 import { TurnQuota } from "../limits/turn-quota.ts";
 import { addRawService } from "../service-handlers.ts";
-import { type KeepAliveShared, KeepAliveStream } from "./keep-alive-stream.ts";
+import {
+  type KeepAliveShared,
+  KeepAliveStream,
+  type RenewingReplica,
+} from "./keep-alive-stream.ts";
 import { encodeLeaseKeys } from "./lease-key-list.ts";
 
 const grantIdField = 2;
@@ -33,21 +37,8 @@ const renewalsPerTurn = 256;
 const itemsPerStep = 512;
 
 /** The parts of the replica that the service uses. */
-export type LeaseReplica = Pick<
-  Replica,
-  | "clusterId"
-  | "memberId"
-  | "store"
-  | "lessor"
-  | "auth"
-  | "raftTerm"
-  | "header"
-  | "propose"
-  | "proposeAsync"
-  | "readIndexAsync"
-  | "canReadNow"
-  | "leaseCalls"
->;
+export type LeaseReplica = RenewingReplica &
+  Pick<Replica, "header" | "propose" | "proposeAsync" | "readIndexAsync">;
 
 export class LeaseService {
   readonly #replica: LeaseReplica;
@@ -182,29 +173,13 @@ export class LeaseService {
     }).finish();
     const ids = await new TimeSlicer(this.#clock).run(lessor.leasesInOrder());
     if (auth.enabled) await checkLeasesReadable(auth, lessor, principal, ids);
-    this.#replyList(call, head, ids, (some) =>
-      LeaseLeasesResponse.encode({
-        header: undefined,
-        leases: some.map((ID) => ({ ID })),
-      }).finish(),
-    );
-  }
-
-  /**
-   * Sends a response that ends in a repeated field, encoding one batch of items per turn of the
-   * event loop. This works because concatenated protobuf messages merge into one.
-   */
-  #replyList<Item>(
-    call: RawUnaryCall,
-    head: Uint8Array,
-    items: readonly Item[],
-    encode: (some: Item[]) => Uint8Array,
-  ): void {
+    // One batch is encoded per turn of the event loop. Concatenated protobuf messages merge into one.
     const parts = [head];
     const resume = (at: number): void => {
       if (call.cancelled) return;
-      if (at < items.length) parts.push(encode(items.slice(at, at + itemsPerStep)));
-      if (at + itemsPerStep < items.length) return void setImmediate(resume, at + itemsPerStep);
+      const leases = ids.slice(at, at + itemsPerStep).map((ID) => ({ ID }));
+      parts.push(LeaseLeasesResponse.encode({ header: undefined, leases }).finish());
+      if (at + itemsPerStep < ids.length) return void setImmediate(resume, at + itemsPerStep);
       const bytes = Buffer.concat(parts);
       call.reply(bytes, 0, bytes.length);
     };

@@ -9,7 +9,7 @@ export const chunkBytes = 1024 * 1024;
 const maxChunks = 6;
 
 interface Holder {
-  readonly holdsReply: boolean;
+  readonly holdsReply?: boolean;
 }
 
 export class ChunkPool {
@@ -17,7 +17,8 @@ export class ChunkPool {
 
   /** Returns an uninitialized buffer of at least `bytes` and at least `chunkBytes` bytes. */
   take(bytes: number): Buffer {
-    const at = bytes > chunkBytes ? -1 : this.#chunks.findIndex(({ holder }) => !holder.holdsReply);
+    const at =
+      bytes > chunkBytes ? -1 : this.#chunks.findIndex(({ holder }) => holder.holdsReply === false);
     const reused = at < 0 ? undefined : this.#chunks.splice(at, 1)[0];
     return reused?.buffer ?? Buffer.allocUnsafeSlow(Math.max(chunkBytes, bytes));
   }

@@ -21,7 +21,6 @@ test("connections from one host count as one client", () => {
   expect(accountOf(all, "10.0.0.2:1").enter()).toBeUndefined();
   one.leave(0);
   expect(one.enter()).toBeUndefined();
-  expect(all.refusals).toBe(1);
 });
 
 test("each limit's error names its flag", () => {

@@ -27,8 +27,6 @@ export class InFlight implements CallAdmission {
   calls = 0;
   bytes = 0;
   watchers = 0;
-  /** Number of times that a limit has refused a call or a watcher. */
-  refusals = 0;
   readonly #accounts = new Map<string, ClientAccount>();
   #maxAccounts = maxIdleAccounts;
 
@@ -82,10 +80,11 @@ export class ClientAccount implements CallAccount {
     const all = this.#all;
     const { limits } = all;
     if (this.#calls >= limits.clientCalls) {
-      return this.#refuse(`this client has ${this.#calls} calls in flight`, "--limit-client-calls");
+      return limitReached(`this client has ${this.#calls} calls in flight`, "--limit-client-calls")
+        .message;
     }
     if (all.calls >= limits.calls) {
-      return this.#refuse(`${all.calls} calls are in flight`, "--limit-calls");
+      return limitReached(`${all.calls} calls are in flight`, "--limit-calls").message;
     }
     this.#calls++;
     all.calls++;
@@ -97,10 +96,10 @@ export class ClientAccount implements CallAccount {
     const { limits } = all;
     if (this.#bytes + bytes > limits.clientBytes) {
       const what = `this client has ${this.#bytes} bytes of requests in flight`;
-      return this.#refuse(what, "--limit-client-bytes");
+      return limitReached(what, "--limit-client-bytes").message;
     }
     if (all.bytes + bytes > limits.bytes) {
-      return this.#refuse(`${all.bytes} bytes of requests are in flight`, "--limit-bytes");
+      return limitReached(`${all.bytes} bytes of requests are in flight`, "--limit-bytes").message;
     }
     this.#bytes += bytes;
     all.bytes += bytes;
@@ -120,10 +119,10 @@ export class ClientAccount implements CallAccount {
     const { limits } = all;
     if (this.#watchers >= limits.clientWatchers) {
       const what = `this client has ${this.#watchers} watchers`;
-      return this.#refuse(what, "--limit-client-watchers");
+      return limitReached(what, "--limit-client-watchers").message;
     }
     if (all.watchers >= limits.watchers) {
-      return this.#refuse(`there are ${all.watchers} watchers`, "--limit-watchers");
+      return limitReached(`there are ${all.watchers} watchers`, "--limit-watchers").message;
     }
     this.#watchers++;
     all.watchers++;
@@ -133,10 +132,5 @@ export class ClientAccount implements CallAccount {
   removeWatchers(count: number): void {
     this.#watchers -= count;
     this.#all.watchers -= count;
-  }
-
-  #refuse(what: string, flag: string): string {
-    this.#all.refusals++;
-    return limitReached(what, flag).message;
   }
 }

@@ -2,6 +2,7 @@
 // the keys that exist when a call arrives, so writes that are in flight at that moment can exceed it.
 
 import { unreachable } from "../../../base/assert.ts";
+import { prefixEnd } from "../../../base/bytes.ts";
 import type { LimitRules, QuotaRule } from "../../../base/limits/limit-rules.ts";
 import type {
   MethodInfo,
@@ -23,7 +24,7 @@ import { RateLimits } from "./rate-limits.ts";
 
 export interface LimitsGuardDependencies {
   readonly callers: CallerSource;
-  readonly store: () => Pick<Store, "range" | "getCurrent">;
+  readonly store: Pick<Store, "range" | "getCurrent">;
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number;
 }
@@ -116,7 +117,7 @@ export class LimitsGuard implements ServerInterceptor {
 
   #checkQuotas(uses: KeyUses): EtcdError | undefined {
     for (const { prefix, keys } of this.#quotas) {
-      const store = this.#dependencies.store();
+      const { store } = this.#dependencies;
       // A valid transaction puts no key twice, so each put of an absent key adds one key.
       const added = worstCaseCount(
         uses,
@@ -141,12 +142,5 @@ export class LimitsGuard implements ServerInterceptor {
 function rangeOf(prefix: string): { key: Buffer; rangeEnd: Buffer } {
   if (prefix === "") return { key: Buffer.alloc(1), rangeEnd: Buffer.alloc(1) };
   const key = Buffer.from(prefix, "latin1");
-  for (let at = key.length - 1; at >= 0; at--) {
-    const byte = key[at] as number;
-    if (byte === 0xff) continue;
-    const rangeEnd = Buffer.from(key.subarray(0, at + 1));
-    rangeEnd[at] = byte + 1;
-    return { key, rangeEnd };
-  }
-  return { key, rangeEnd: Buffer.alloc(1) };
+  return { key, rangeEnd: prefixEnd(key) ?? Buffer.alloc(1) };
 }

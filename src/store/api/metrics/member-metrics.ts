@@ -1,33 +1,22 @@
 // Publishes a member's metrics under the names that etcd's dashboards and alerts use.
 
 import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
-import type { MemberMetrics } from "../../member/member-metrics.ts";
 import type { Replica } from "../../member/replica-types.ts";
+import type { WatchService } from "../watch/watch-service.ts";
 import { registerClusterMetrics } from "./cluster-metrics.ts";
-
-export interface MemberMetricSources {
-  readonly replica: Replica;
-  readonly metrics: MemberMetrics;
-  readonly pendingProposals: () => number;
-  readonly watchers: () => {
-    readonly streams: number;
-    readonly watchers: number;
-    readonly slow: number;
-  };
-}
 
 export function registerMemberMetrics(
   registry: MetricRegistry,
-  sources: MemberMetricSources,
+  replica: Replica,
+  watch: WatchService,
 ): void {
-  registerServer(registry, sources);
-  registerClusterMetrics(registry, sources.metrics);
-  registerStorage(registry, sources);
-  registerLeasesAndWatch(registry, sources);
+  registerServer(registry, replica);
+  registerClusterMetrics(registry, replica.metrics);
+  registerStorage(registry, replica);
+  registerLeasesAndWatch(registry, replica, watch);
 }
 
-function registerServer(registry: MetricRegistry, sources: MemberMetricSources): void {
-  const { replica, metrics } = sources;
+function registerServer(registry: MetricRegistry, replica: Replica): void {
   const status = () => replica.status();
   const yes = (condition: boolean) => (condition ? 1 : 0);
   const version = status().version;
@@ -62,12 +51,12 @@ function registerServer(registry: MetricRegistry, sources: MemberMetricSources):
   registry.gauge(
     "etcd_server_proposals_pending",
     "Proposals waiting to be committed.",
-    sources.pendingProposals,
+    () => replica.pendingProposals,
   );
   registry.counter(
     "etcd_server_proposals_failed_total",
     "Proposals that failed.",
-    () => metrics.proposalsFailed.value,
+    () => replica.metrics.proposalsFailed.value,
   );
   registry.gauge(
     "etcd_server_quota_backend_bytes",
@@ -76,11 +65,8 @@ function registerServer(registry: MetricRegistry, sources: MemberMetricSources):
   );
 }
 
-function registerStorage(
-  registry: MetricRegistry,
-  { replica, metrics }: MemberMetricSources,
-): void {
-  const { store } = replica;
+function registerStorage(registry: MetricRegistry, replica: Replica): void {
+  const { store, metrics } = replica;
   registry.gauge(
     "portal_disk_stall_seconds",
     "Time for which the oldest disk operation in flight has been waiting. It grows while the disk is hung.",
@@ -167,8 +153,12 @@ function registerStorage(
   );
 }
 
-function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricSources): void {
-  const { metrics, replica } = sources;
+function registerLeasesAndWatch(
+  registry: MetricRegistry,
+  replica: Replica,
+  watch: WatchService,
+): void {
+  const { metrics, watchHub } = replica;
   registry.gauge(
     "etcd_debugging_auth_revision",
     "Revision of the users and roles.",
@@ -187,7 +177,7 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   registry.counter(
     "etcd_debugging_mvcc_events_total",
     "Events delivered to watchers.",
-    () => replica.watchHub.deliveredEvents,
+    () => watchHub.deliveredEvents,
   );
   registry.histogram(
     "etcd_debugging_lease_ttl_total",
@@ -217,16 +207,16 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   registry.gauge(
     "etcd_debugging_mvcc_watch_stream_total",
     "Open watch streams.",
-    () => sources.watchers().streams,
+    () => watch.streamCount,
   );
   registry.gauge(
     "etcd_debugging_mvcc_watcher_total",
     "Active watchers.",
-    () => sources.watchers().watchers,
+    () => watchHub.watcherCount,
   );
   registry.gauge(
     "etcd_debugging_mvcc_slow_watcher_total",
     "Watchers that are catching up from history.",
-    () => sources.watchers().slow,
+    () => watchHub.slowWatcherCount,
   );
 }

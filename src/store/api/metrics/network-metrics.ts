@@ -1,7 +1,6 @@
 // Publishes the metrics of peer traffic under etcd's `etcd_network_*` names, labelled with member
 // ids.
 
-import type { Counter, Histogram } from "../../../base/metrics/instruments.ts";
 import type { Labels, MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
 import type { PeerCounters, PeerMetrics } from "../../peer/peer-metrics.ts";
 
@@ -12,141 +11,86 @@ export interface NetworkMetricSources {
   readonly peers: () => Iterable<{ readonly id: bigint }>;
 }
 
+/** Each row has a name, the label for the peer's id, a field of `PeerCounters` and a help text. */
+const counters = [
+  ["disconnected_peers_total", "Remote", "disconnects", "Disconnections from peers."],
+  ["peer_sent_bytes_total", "To", "sentBytes", "Bytes sent to peers."],
+  ["peer_received_bytes_total", "From", "receivedBytes", "Bytes received from peers."],
+  ["peer_sent_failures_total", "To", "sendFailures", "Messages that could not be sent to peers."],
+  [
+    "peer_received_failures_total",
+    "From",
+    "receiveFailures",
+    "Messages from peers that were rejected.",
+  ],
+  ["snapshot_send_success", "To", "snapshotsSent", "Snapshots sent."],
+  ["snapshot_send_failures", "To", "snapshotSendFailures", "Snapshots that could not be sent."],
+  ["snapshot_receive_success", "From", "snapshotsReceived", "Snapshots received."],
+  [
+    "snapshot_receive_failures",
+    "From",
+    "snapshotReceiveFailures",
+    "Snapshots that could not be received.",
+  ],
+] as const;
+const gauges = [
+  ["snapshot_send_inflights_total", "To", "snapshotSendsInFlight", "Snapshots being sent."],
+  [
+    "snapshot_receive_inflights_total",
+    "From",
+    "snapshotReceivesInFlight",
+    "Snapshots being received.",
+  ],
+] as const;
+const histograms = [
+  ["peer_round_trip_time_seconds", "To", "roundTripSeconds", "Round-trip time to peers."],
+  ["snapshot_send_total_duration_seconds", "To", "snapshotSendSeconds", "Time to send a snapshot."],
+  [
+    "snapshot_receive_total_duration_seconds",
+    "From",
+    "snapshotReceiveSeconds",
+    "Time to receive a snapshot.",
+  ],
+] as const;
+
 export function registerNetworkMetrics(
   registry: MetricRegistry,
-  sources: NetworkMetricSources,
+  { memberId, metrics, peers }: NetworkMetricSources,
 ): void {
-  registerPeers(registry, sources);
-  const counters = counterFamilies(registry, sources);
-  counters("To", "peer_sent_bytes_total", "Bytes sent to peers.", (one) => one.sentBytes);
-  counters("From", "peer_received_bytes_total", "Bytes received from peers.", (one) => {
-    return one.receivedBytes;
-  });
-  counters("To", "peer_sent_failures_total", "Messages that could not be sent to peers.", (one) => {
-    return one.sendFailures;
-  });
-  counters(
-    "From",
-    "peer_received_failures_total",
-    "Messages from peers that were rejected.",
-    (one) => {
-      return one.receiveFailures;
-    },
-  );
-  counters("To", "snapshot_send_success", "Snapshots sent.", (one) => one.snapshotsSent);
-  counters("To", "snapshot_send_failures", "Snapshots that could not be sent.", (one) => {
-    return one.snapshotSendFailures;
-  });
-  counters("From", "snapshot_receive_success", "Snapshots received.", (one) => {
-    return one.snapshotsReceived;
-  });
-  counters("From", "snapshot_receive_failures", "Snapshots that could not be received.", (one) => {
-    return one.snapshotReceiveFailures;
-  });
-  registerDurations(registry, sources);
-  registry.histogram(
-    "etcd_snap_db_save_total_duration_seconds",
-    "Time to save a received snapshot.",
-    sources.metrics.snapshotSaveSeconds,
-  );
-  registry.histogram(
-    "etcd_snap_db_fsync_duration_seconds",
-    "Time to sync a received snapshot to disk.",
-    sources.metrics.snapshotSyncSeconds,
-  );
-}
-
-function registerPeers(registry: MetricRegistry, sources: NetworkMetricSources): void {
-  const { metrics, peers } = sources;
-  const Local = sources.memberId.toString(16);
-  const pair = (id: bigint) => ({ Local, Remote: id.toString(16) });
+  const pair = (id: bigint): Labels => ({ Local: memberId.toString(16), Remote: id.toString(16) });
+  // Every peer has a sample, starting at zero. If a series first appeared with a failure, `rate()`
+  // would miss that failure.
+  const samples = <Value>(label: string, read: (one: PeerCounters) => Value): [Labels, Value][] => {
+    for (const { id } of peers()) metrics.of(id);
+    const labelsOf = (id: bigint) => (label === "Remote" ? pair(id) : { [label]: id.toString(16) });
+    return Array.from(metrics.all(), (one) => [labelsOf(one.id), read(one)]);
+  };
+  for (const [name, label, field, help] of counters)
+    registry.labelled("counter", `etcd_network_${name}`, help, () =>
+      samples(label, (one) => one[field].value),
+    );
+  for (const [name, label, field, help] of gauges)
+    registry.labelled("gauge", `etcd_network_${name}`, help, () =>
+      samples(label, (one) => one[field]),
+    );
+  for (const [name, label, field, help] of histograms)
+    registry.labelledHistogram(`etcd_network_${name}`, help, () =>
+      samples(label, (one) => one[field]),
+    );
   registry.labelled("gauge", "etcd_network_known_peers", "Known members, including this one.", () =>
-    [sources.memberId, ...Array.from(peers(), ({ id }) => id)].map((id): Sample => [pair(id), 1]),
+    [memberId, ...Array.from(peers(), ({ id }) => id)].map((id): Sample => [pair(id), 1]),
   );
   registry.labelled("gauge", "etcd_network_active_peers", "Whether each peer is reachable.", () =>
     Array.from(peers(), ({ id }): Sample => [pair(id), metrics.of(id).active]),
   );
-  registry.labelled(
-    "counter",
-    "etcd_network_disconnected_peers_total",
-    "Disconnections from peers.",
-    () => samplesOf(sources, pair, (one) => one.disconnects.value),
+  registry.histogram(
+    "etcd_snap_db_save_total_duration_seconds",
+    "Time to save a received snapshot.",
+    metrics.snapshotSaveSeconds,
   );
-  registry.labelled(
-    "gauge",
-    "etcd_network_snapshot_send_inflights_total",
-    "Snapshots being sent.",
-    () =>
-      samplesOf(
-        sources,
-        (id) => ({ To: id.toString(16) }),
-        (one) => one.snapshotSendsInFlight,
-      ),
+  registry.histogram(
+    "etcd_snap_db_fsync_duration_seconds",
+    "Time to sync a received snapshot to disk.",
+    metrics.snapshotSyncSeconds,
   );
-  registry.labelled(
-    "gauge",
-    "etcd_network_snapshot_receive_inflights_total",
-    "Snapshots being received.",
-    () =>
-      samplesOf(
-        sources,
-        (id) => ({ From: id.toString(16) }),
-        (one) => one.snapshotReceivesInFlight,
-      ),
-  );
-}
-
-function registerDurations(registry: MetricRegistry, sources: NetworkMetricSources): void {
-  const family = (
-    label: "To" | "From",
-    name: string,
-    help: string,
-    read: (one: PeerCounters) => Histogram,
-  ): void =>
-    registry.labelledHistogram(`etcd_network_${name}`, help, () =>
-      samplesOf(sources, (id) => ({ [label]: id.toString(16) }), read),
-    );
-  family("To", "peer_round_trip_time_seconds", "Round-trip time to peers.", (one) => {
-    return one.roundTripSeconds;
-  });
-  family("To", "snapshot_send_total_duration_seconds", "Time to send a snapshot.", (one) => {
-    return one.snapshotSendSeconds;
-  });
-  family(
-    "From",
-    "snapshot_receive_total_duration_seconds",
-    "Time to receive a snapshot.",
-    (one) => {
-      return one.snapshotReceiveSeconds;
-    },
-  );
-}
-
-function counterFamilies(registry: MetricRegistry, sources: NetworkMetricSources) {
-  return (
-    label: "To" | "From",
-    name: string,
-    help: string,
-    read: (one: PeerCounters) => Counter,
-  ): void =>
-    registry.labelled("counter", `etcd_network_${name}`, help, () =>
-      samplesOf(
-        sources,
-        (id) => ({ [label]: id.toString(16) }),
-        (one) => read(one).value,
-      ),
-    );
-}
-
-/**
- * Returns a sample for every peer, starting at zero. If a series first appeared with a failure,
- * `rate()` would miss that failure.
- */
-function samplesOf<Value>(
-  { metrics, peers }: NetworkMetricSources,
-  labels: (id: bigint) => Labels,
-  read: (one: PeerCounters) => Value,
-): [Labels, Value][] {
-  for (const { id } of peers()) metrics.of(id);
-  return Array.from(metrics.all(), (one) => [labels(one.id), read(one)]);
 }

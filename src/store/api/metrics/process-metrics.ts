@@ -1,17 +1,13 @@
 // Process metrics, under the names that the Prometheus client libraries use.
 
 import type { MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
-import type { ProcessStats } from "../../../io/runtime/process-stats.ts";
+import { type ProcessStats, readProcessStats } from "../../../io/runtime/process-stats.ts";
 
 /**
  * `startedSeconds` is the start of the process in Unix time. A statistic that the platform does not
  * provide is omitted.
  */
-export function registerProcessMetrics(
-  registry: MetricRegistry,
-  startedSeconds: number,
-  readStats: () => ProcessStats,
-): void {
+export function registerProcessMetrics(registry: MetricRegistry, startedSeconds: number): void {
   const publish = (
     type: "counter" | "gauge",
     name: string,
@@ -19,7 +15,7 @@ export function registerProcessMetrics(
     pick: (stats: ProcessStats) => number | undefined,
   ) => {
     registry.labelled(type, name, help, (): Sample[] => {
-      const value = pick(readStats());
+      const value = pick(readProcessStats());
       return value === undefined ? [] : [[{}, value]];
     });
   };

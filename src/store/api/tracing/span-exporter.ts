@@ -50,12 +50,7 @@ export class SpanExporter {
       return;
     }
     this.#queue.push(span);
-    if (this.#sending !== undefined) return;
-    if (this.#queue.length >= maxBatchSpans) this.#start();
-    else
-      this.#timer ??= this.#dependencies.clock.setTimer(delayMs, () => this.#start(), {
-        unref: true,
-      });
+    if (this.#sending === undefined) this.#sendWhenDue();
   }
 
   /** Waits for the batch in flight and then sends at most one more. */
@@ -66,18 +61,19 @@ export class SpanExporter {
     await this.#sending;
   }
 
+  #sendWhenDue(): void {
+    const { clock } = this.#dependencies;
+    if (this.#queue.length >= maxBatchSpans) this.#start();
+    else this.#timer ??= clock.setTimer(delayMs, () => this.#start(), { unref: true });
+  }
+
   #start(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     if (this.#sending !== undefined) return;
     this.#sending = this.#send().finally(() => {
       this.#sending = undefined;
-      if (this.#closed || this.#queue.length === 0) return;
-      if (this.#queue.length >= maxBatchSpans) this.#start();
-      else
-        this.#timer = this.#dependencies.clock.setTimer(delayMs, () => this.#start(), {
-          unref: true,
-        });
+      if (!this.#closed && this.#queue.length > 0) this.#sendWhenDue();
     });
   }
 

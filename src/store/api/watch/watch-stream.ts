@@ -99,10 +99,6 @@ export class WatchStream implements RawStreamHandler {
     return this.#closed;
   }
 
-  get watcherCount(): number {
-    return this.#subscriptions.size;
-  }
-
   onMessage(message: Buffer, start: number, end: number): void {
     request.read(message, start, end);
     if (request.kind === "create") this.#create();
