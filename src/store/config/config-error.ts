@@ -1,5 +1,6 @@
 // The error for invalid settings, and helpers for its messages and hints.
 
+import { readFileSync } from "node:fs";
 import { editDistance } from "../../base/text/edit-distance.ts";
 
 /** Thrown when a flag, variable, configuration file or option is invalid. */
@@ -19,6 +20,17 @@ export class ConfigError extends Error {
     super(message);
     this.hint = options.hint ?? "";
     this.exitCode = options.exitCode ?? 1;
+  }
+}
+
+/** Reads a file. `flag` is the flag that named it, for use in the error message. */
+export function readFlagFile(file: string, flag: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new ConfigError(`cannot read ${flag}: ${describeReadError(error, file)}`, {
+      hint: "Check the path and that this user may read the file.",
+    });
   }
 }
 

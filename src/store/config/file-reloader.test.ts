@@ -30,15 +30,16 @@ function start(file: string) {
   const log = createLogger({ level: "info", format: "json", write, now: () => 0 });
   const loads: string[] = [];
   const applied: string[] = [];
-  const load = () => {
+  type Loaded = { files: string[]; fingerprint: string; reload(): Loaded };
+  const load = (): Loaded => {
     const fingerprint = fingerprintOf([file]);
     loads.push(fingerprint);
     if (loads.length === 2) throw new Error("half written");
-    return { files: [file], fingerprint };
+    return { files: [file], fingerprint, reload: load };
   };
   const loaded = load();
   const apply = (one: { fingerprint: string }): void => void applied.push(one.fingerprint);
-  const watch = new FileReloader(loaded, load, apply, clock, log);
+  const watch = new FileReloader(loaded, apply, clock, log);
   const tick = async () => {
     timers.pop()?.();
     await expect.poll(() => timers.length).toBe(1);

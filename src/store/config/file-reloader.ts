@@ -47,9 +47,8 @@ function describeError(error: unknown): string {
   return (error as NodeJS.ErrnoException).code ?? "unknown";
 }
 
-export class FileReloader<Loaded extends LoadedFiles> {
-  readonly #files: readonly string[];
-  readonly #load: () => Loaded;
+export class FileReloader<Loaded extends LoadedFiles & { reload(): Loaded }> {
+  readonly #loaded: Loaded;
   readonly #apply: (fresh: Loaded) => void;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -60,46 +59,44 @@ export class FileReloader<Loaded extends LoadedFiles> {
   #closed = false;
 
   /**
-   * After each change, `load` reads the files and `apply` receives the result. `load` throws if the
-   * files are unusable. `description` names the files in log messages.
+   * After each change, `apply` receives the result of `loaded.reload`, which throws if the files are
+   * unusable. `description` names the files in log messages.
    */
   constructor(
     loaded: Loaded,
-    load: () => Loaded,
     apply: (fresh: Loaded) => void,
     clock: Clock,
     log: Logger,
     description = "certificates",
   ) {
     this.#description = description;
-    this.#files = loaded.files;
     this.#fingerprint = loaded.fingerprint;
-    this.#load = load;
+    this.#loaded = loaded;
     this.#apply = apply;
     this.#clock = clock;
     this.#log = log;
-    if (this.#files.length > 0) this.#schedule();
+    if (this.#loaded.files.length > 0) this.#schedule();
   }
 
   /** Reloads the files if they have changed. It takes only microseconds if they have not. */
   check(): void {
-    if (this.#closed || this.#files.length === 0) return;
+    if (this.#closed || this.#loaded.files.length === 0) return;
     if (this.#clock.now() - this.#pollingSinceMs >= overdueMs) return;
     const watchdog = this.#log.outputs?.watchdog;
     const name = `a check of the ${this.#description}`;
-    if (watchdog) watchdog.run(name, this.#files.join(", "), () => this.#reloadIfChanged());
+    if (watchdog) watchdog.run(name, this.#loaded.files.join(", "), () => this.#reloadIfChanged());
     else this.#reloadIfChanged();
   }
 
   #reloadIfChanged(): void {
-    const fingerprint = fingerprintOf(this.#files);
+    const fingerprint = fingerprintOf(this.#loaded.files);
     if (fingerprint === this.#fingerprint) return;
     this.#fingerprint = fingerprint;
     try {
-      const fresh = this.#load();
+      const fresh = this.#loaded.reload();
       this.#fingerprint = fresh.fingerprint;
       this.#apply(fresh);
-      this.#log.info(`reloaded the ${this.#description}`, { files: this.#files });
+      this.#log.info(`reloaded the ${this.#description}`, { files: this.#loaded.files });
     } catch (error) {
       const message = `kept the old ${this.#description}: cannot load the changed files`;
       this.#log.warn(message, { error });
@@ -119,11 +116,11 @@ export class FileReloader<Loaded extends LoadedFiles> {
     this.#pollingSinceMs = this.#clock.now();
     // One call at a time, so that a hung disk holds only one thread of the pool.
     const states: string[] = [];
-    for (const file of this.#files)
+    for (const file of this.#loaded.files)
       states.push(await stat(file, { bigint: true }).then(describeStats, describeError));
     const hasChanged = states.join(" ") !== this.#fingerprint;
-    // This brings the files into the page cache for `load`, which also reports any error.
-    if (hasChanged) for (const file of this.#files) await readFile(file).catch(() => {});
+    // This brings the files into the page cache for `reload`, which also reports any error.
+    if (hasChanged) for (const file of this.#loaded.files) await readFile(file).catch(() => {});
     this.#pollingSinceMs = Number.POSITIVE_INFINITY;
     if (hasChanged) this.check();
     if (!this.#closed) this.#schedule();

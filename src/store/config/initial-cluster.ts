@@ -2,15 +2,10 @@
 // with several URLs appears once for each. The ordering and the validation match etcd's.
 
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
+import type { NamedMember } from "../member/membership/bootstrap.ts";
 import { ConfigError } from "./config-error.ts";
 
-export interface ClusterMember {
-  readonly name: string;
-  /** Peer URLs, in sorted order. */
-  readonly peerUrls: readonly string[];
-}
-
-export function parseInitialCluster(text: string): readonly ClusterMember[] {
+export function parseInitialCluster(text: string): readonly NamedMember[] {
   const urlsByName = new Map<string, string[]>();
   for (const part of text.split(",").map((one) => one.trim())) {
     if (part === "") continue;

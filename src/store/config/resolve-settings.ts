@@ -1,17 +1,17 @@
 // Resolves the settings that depend on other settings or on the program. Every other setting passes
 // through unchanged from the flag table, so a new flag normally needs no code here.
 
+import { hostOf } from "../../base/text/address.ts";
+import { parseDuration } from "../../base/text/durations.ts";
+import { isExternalAddress } from "../../io/net/ip-address.ts";
 import { defaultBcryptCost, isBcryptCost } from "./auth-token.ts";
-import { resolveAutoCompaction } from "./auto-compaction-settings.ts";
 import { ConfigError } from "./config-error.ts";
 import { resolveDiscovery } from "./discovery-settings.ts";
 import type { FlagName, FlagSettings, FlagTexts } from "./flags/flag-table.ts";
 import { flushDelayIntervals } from "./flags/member-flags.ts";
 import { defaultDataDirs } from "./flags/server-flags.ts";
 import { defaultNativeUrls, isWildcard, type ListenUrl } from "./listen-url.ts";
-import { localAddressFrom } from "./local-address.ts";
 import { resolveLogSettings } from "./log-settings.ts";
-import { resolveTracing } from "./tracing-settings.ts";
 
 /** The running command: `portal server`, or the drop-in replacement for the etcd binary. */
 export type Program = "portal" | "etcd";
@@ -119,4 +119,56 @@ function resolveAdvertiseClientUrls(
     "--advertise-client-urls is required when --listen-client-urls is set explicitly",
     { hint: "Add --advertise-client-urls with the address that clients can reach." },
   );
+}
+
+export type TracingSettings = Omit<FlagSettings["tracing"], "isEnabled">;
+
+const maxPerMillion = 1_000_000;
+
+/**
+ * Returns undefined if tracing is disabled. Throws a ConfigError if the sampling rate is too high.
+ */
+function resolveTracing({
+  isEnabled,
+  ...settings
+}: FlagSettings["tracing"]): TracingSettings | undefined {
+  if (!isEnabled) return undefined;
+  if (settings.perMillion > maxPerMillion) {
+    throw new ConfigError(`tracing sampling rate must be less than ${maxPerMillion}`);
+  }
+  return settings;
+}
+
+const hourMs = 3_600_000;
+
+/**
+ * Returns the mode with the retention in milliseconds or revisions, or undefined if automatic
+ * compaction is disabled. A number without a unit counts hours in periodic mode. Throws a
+ * ConfigError if the retention is invalid.
+ */
+function resolveAutoCompaction({ mode, retention: text }: FlagSettings["autoCompaction"]) {
+  const count = /^(\+?\d+)?$/.test(text) ? Number(text) : undefined;
+  const fitsMode = mode === "periodic" || (count !== undefined && Number.isSafeInteger(count));
+  const unit = mode === "periodic" ? hourMs : 1;
+  const retention = count === undefined ? parseDuration(text) : count * unit;
+  if (!fitsMode || retention === undefined || retention < 0) {
+    const expected =
+      mode === "periodic" ? 'hours or a duration, for example "5m"' : "a number of revisions";
+    throw new ConfigError(`error parsing auto-compaction-retention: ${JSON.stringify(text)}`, {
+      hint: `With --auto-compaction-mode ${mode}, the retention must be ${expected}.`,
+    });
+  }
+  return retention === 0 ? undefined : { mode, retention };
+}
+
+/**
+ * Implements the SetMemberLocalAddr feature gate. Connections to other members originate from this
+ * member's advertised address, so that a certificate issued for that address is accepted even if
+ * the machine has several.
+ *
+ * Returns the first IP address in the peer URLs that other machines can reach, or undefined if
+ * there is none.
+ */
+export function localAddressFrom(advertisePeerUrls: readonly string[]): string | undefined {
+  return advertisePeerUrls.map((url) => hostOf(new URL(url).host)).find(isExternalAddress);
 }

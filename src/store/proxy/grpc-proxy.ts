@@ -4,6 +4,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
+import type { HostPort } from "../../base/text/address.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import type { TlsRules } from "../../io/net/tls-accept.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -30,15 +31,10 @@ import { RangeCache } from "./range-cache.ts";
 import { Upstream } from "./upstream.ts";
 import { WatchProxy, type WatchProxyOptions } from "./watch-proxy.ts";
 
-export interface ListenAddress {
-  readonly host: string;
-  readonly port: number;
-}
-
 export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions {
-  readonly listen: ListenAddress;
+  readonly listen: HostPort;
   /** An additional address that serves only the HTTP endpoints. */
-  readonly metrics: (ListenAddress & { readonly secure: boolean }) | undefined;
+  readonly metrics: (HostPort & { readonly secure: boolean }) | undefined;
   readonly tls: ServerTls | undefined;
   readonly endpoints: readonly string[];
   readonly syncIntervalMs: number;
@@ -152,7 +148,7 @@ export class GrpcProxy {
   }
 
   async #listen(
-    address: ListenAddress,
+    address: HostPort,
     secure: boolean,
     handlers: Pick<ListenOptions, "onGrpcStream" | "httpHandler">,
   ): Promise<void> {
@@ -192,7 +188,7 @@ export class GrpcProxy {
       this.#tls = fresh;
     };
     const log = this.#log.named("proxy/certificates");
-    this.#certificates = new FileReloader(tls, () => tls.reload(), apply, this.#clock, log);
+    this.#certificates = new FileReloader(tls, apply, this.#clock, log);
   }
 
   #registerMetrics(): void {

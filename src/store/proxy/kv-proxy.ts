@@ -22,7 +22,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import type { Namespace } from "./namespace.ts";
 import type { CachedRange, PendingRead, RangeCache } from "./range-cache.ts";
-import { answerWith, failAs, optionsFor } from "./relay.ts";
+import { answerWith, optionsFor } from "./relay.ts";
 import {
   type ForwardedMetadata,
   forwardedMetadataKey,
@@ -267,18 +267,10 @@ function errorOf({ code, message }: (typeof EtcdErrors)["compacted"]): RpcError 
   return new RpcError(code, message);
 }
 
-/** Adapts a function that resolves to the encoded response. A throw fails the call in the same way as a rejection. */
+/** Adapts an async function that resolves to the encoded response. */
 function handlerOf(
   handle: (call: RawUnaryCall, bytes: Buffer) => Promise<Uint8Array>,
 ): RawUnaryHandler {
-  return (call, message, start, end) => {
-    let answer: Promise<Uint8Array>;
-    try {
-      answer = handle(call, message.subarray(start, end));
-    } catch (error) {
-      failAs(call, error);
-      return;
-    }
-    answerWith(call, answer);
-  };
+  return (call, message, start, end) =>
+    answerWith(call, handle(call, message.subarray(start, end)));
 }

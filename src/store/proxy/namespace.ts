@@ -1,6 +1,7 @@
 // Implements `--namespace` on decoded messages. It adds a prefix to the keys in requests and strips
 // it from responses, so clients never see it.
 
+import { prefixEnd } from "../../base/bytes.ts";
 import type {
   Compare,
   DeleteRangeRequest,
@@ -28,7 +29,7 @@ export class Namespace {
   /** `prefix` must not be empty. */
   constructor(prefix: string) {
     this.#prefix = Buffer.from(prefix, "utf8");
-    this.#end = Buffer.from(successor(this.#prefix));
+    this.#end = prefixEnd(this.#prefix) ?? Buffer.alloc(1);
   }
 
   /**
@@ -122,17 +123,4 @@ export class Namespace {
         return { response };
     }
   }
-}
-
-/**
- * Returns the first key after all keys with this prefix, or a single zero byte if there is none.
- */
-function successor(prefix: Uint8Array): Uint8Array {
-  for (let at = prefix.length - 1; at >= 0; at -= 1) {
-    if (prefix[at] === 0xff) continue;
-    const end = Buffer.from(prefix.subarray(0, at + 1));
-    end[at] = (end[at] as number) + 1;
-    return end;
-  }
-  return new Uint8Array(1);
 }

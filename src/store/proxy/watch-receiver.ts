@@ -80,10 +80,6 @@ export class WatchReceiver {
     return this.#next;
   }
 
-  get isCreated(): boolean {
-    return this.#isCreated;
-  }
-
   /** Sends the `created` response, unless it has already been sent. */
   created(header: ResponseHeader | undefined): void {
     if (this.#next === 0) this.#next = (header?.revision ?? 0) + 1;

@@ -73,7 +73,8 @@ export class WatchSession {
   #reconnectTimer: Timer | undefined;
   #failures = 0;
   #isClosed = false;
-  #coalescedEvents = 0;
+  /** Number of event deliveries beyond the first for each event received. */
+  coalescedEvents = 0;
 
   constructor(dependencies: WatchSessionDependencies) {
     this.#dependencies = dependencies;
@@ -84,11 +85,6 @@ export class WatchSession {
     let broadcasts = 0;
     for (const group of this.#groups.values()) broadcasts += group.size;
     return { receivers: this.#byReceiver.size, broadcasts };
-  }
-
-  /** Number of event deliveries beyond the first for each event received. */
-  get coalescedEvents(): number {
-    return this.#coalescedEvents;
   }
 
   /**
@@ -201,7 +197,8 @@ export class WatchSession {
   #create(broadcast: Broadcast): void {
     if (this.#stream === undefined) return;
     const { namespace } = this.#dependencies;
-    const range = namespace ? namespacedRange(namespace, broadcast.range) : broadcast.range;
+    // As in etcd's client, a watch in a namespace may have an empty key.
+    const range = namespace?.keys(broadcast.range) ?? broadcast.range;
     this.#pending.push(broadcast);
     const value: Partial<WatchCreateRequest> = {
       ...range,
@@ -293,7 +290,7 @@ export class WatchSession {
       // last event.
       const last = events.at(-1)?.kv?.modRevision ?? 0;
       if (!fragment) broadcast.next = Math.max(broadcast.next, last + 1);
-      this.#coalescedEvents += events.length * (broadcast.receivers.size - 1);
+      this.coalescedEvents += events.length * (broadcast.receivers.size - 1);
       for (const receiver of broadcast.receivers) {
         if (receiver.stream.canAccept(receiver)) receiver.events(header, shown, fragment);
         else receiver.park(events[0]?.kv?.modRevision ?? 0, false);
@@ -358,16 +355,6 @@ function groupKey({ key, rangeEnd, prevKv }: WatchRange): string {
 function isTransient(code: StatusCode, message: string): boolean {
   if (message === EtcdErrors.noLeader.message) return false;
   return code === Status.UNAVAILABLE || code === Status.CANCELLED || code === Status.OK;
-}
-
-/**
- * Adds the namespace prefix to a watch's range. As in etcd's client, an empty key is allowed here.
- */
-function namespacedRange(
-  namespace: Namespace,
-  { key, rangeEnd }: WatchRange,
-): Omit<WatchRange, "prevKv"> {
-  return namespace.keys({ key, rangeEnd });
 }
 
 type WatchEvent = WatchResponse["events"][number];

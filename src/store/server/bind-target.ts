@@ -2,11 +2,11 @@
 // in different node:cluster workers would otherwise share a socket and receive each other's
 // requests.
 
-import type { NetworkAddress } from "../../io/net/network.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { type NetworkAddress, systemNetwork } from "../../io/net/network.ts";
 import { bindHost } from "../config/bind-host.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { removeStaleSocket } from "./stale-socket.ts";
 
 export async function bindTarget<Bound>(
   target: ListenUrl["target"],
@@ -24,4 +24,17 @@ export async function bindTarget<Bound>(
     ...config.listenNativeUrls,
     ...config.listenPeerUrls,
   ]);
+}
+
+/**
+ * Deletes a socket file that has outlived its process and so refuses connections. A socket that is
+ * in use stays, and the bind then fails.
+ */
+async function removeStaleSocket(path: string): Promise<void> {
+  if (!(await systemDisk.exists(path))) return;
+  try {
+    (await systemNetwork.connect({ path })).destroy();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ECONNREFUSED") await systemDisk.remove(path);
+  }
 }

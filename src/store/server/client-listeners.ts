@@ -20,7 +20,6 @@ import type { ServerTls } from "../config/tls/server-tls.ts";
 import { bindTarget } from "./bind-target.ts";
 import type { GatedServices } from "./gated-services.ts";
 import { holdingNetwork } from "./held-connections.ts";
-import { groupByAddress, type ListenGroup } from "./listen-groups.ts";
 import { maxMessageBytes } from "./member-services.ts";
 
 export class ClientListeners {
@@ -201,7 +200,7 @@ export class ClientListeners {
       this.#tls = fresh;
     };
     const log = this.#log;
-    this.#certificates = new FileReloader(tls, () => tls.reload(), apply, systemClock, log);
+    this.#certificates = new FileReloader(tls, apply, systemClock, log);
   }
 }
 
@@ -216,4 +215,35 @@ function maxHttpBodyBytes(messageBytes: number): number {
 function realUrl(url: ListenUrl, port: number): string {
   if (url.target.kind === "unix" || url.target.port !== 0) return url.url;
   return url.url.replace(/:0$/, `:${port}`);
+}
+
+interface ListenGroup {
+  readonly target: ListenUrl["target"];
+  readonly urls: readonly ListenUrl[];
+  readonly secure: boolean;
+  readonly plain: boolean;
+}
+
+/**
+ * Groups URLs by address, in order of first appearance. As in etcd, "http://" and "https://" URLs
+ * with the same host and port share a socket, and a connection's first byte shows whether it uses TLS.
+ */
+function groupByAddress(urls: readonly ListenUrl[]): readonly ListenGroup[] {
+  const groups = new Map<string, ListenUrl[]>();
+  for (const url of urls) {
+    const { target } = url;
+    // Each URL with port 0 gets a free port of its own.
+    const isEphemeral = target.kind === "tcp" && target.port === 0;
+    const address = target.kind === "tcp" ? `${target.host}:${target.port}` : target.path;
+    const key = isEphemeral ? url.url : address;
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [url]);
+    else group.push(url);
+  }
+  return [...groups.values()].map((group) => ({
+    target: (group[0] as ListenUrl).target,
+    urls: group,
+    secure: group.some((url) => url.secure),
+    plain: group.some((url) => !url.secure),
+  }));
 }

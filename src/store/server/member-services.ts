@@ -3,7 +3,7 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { MetricRegistry } from "../../base/metrics/metric-registry.ts";
-import type { Clock } from "../../io/time/clock.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
@@ -18,7 +18,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { ClusterService } from "../api/admin/cluster-service.ts";
 import { MaintenanceService } from "../api/admin/maintenance-service.ts";
-import type { Callers } from "../api/auth/callers.ts";
+import type { CallerSource, Callers } from "../api/auth/callers.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
 import { electionService } from "../api/concurrency/election-service.ts";
 import { lockService } from "../api/concurrency/lock-service.ts";
@@ -27,16 +27,17 @@ import type { HttpRouter } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
 import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
+import { LimitsGuard } from "../api/limits/limits-guard.ts";
 import { LongRanges } from "../api/limits/long-ranges.ts";
 import { CallTimes } from "../api/metrics/call-times.ts";
 import { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import { slowCallLog } from "../api/slow-call-log.ts";
 import { WatchService } from "../api/watch/watch-service.ts";
 import type { JwtKeys } from "../config/auth-token.ts";
+import { FileReloader } from "../config/file-reloader.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
-import { fileLimits } from "./file-limits.ts";
 import { memberAuth } from "./member-auth.ts";
 import type { MemberGate } from "./member-gate.ts";
 import { memberHttp } from "./member-http.ts";
@@ -150,4 +151,26 @@ export function memberServices(
     },
     closeTracing: async () => tracing?.close(),
   };
+}
+
+/**
+ * Returns a guard that enforces the file's rules and reloads them when the file changes. `close`
+ * stops watching the file.
+ */
+function fileLimits(
+  file: LimitsFile,
+  replica: MemberReplica,
+  callers: CallerSource,
+  log: Logger,
+): { readonly guard: LimitsGuard; close(): void } {
+  const dependencies = { callers, store: replica.store, now: () => systemClock.now() };
+  const guard = new LimitsGuard(file.rules, dependencies);
+  const reloader = new FileReloader(
+    file,
+    (fresh) => guard.setRules(fresh.rules),
+    systemClock,
+    log.named("api/limits"),
+    "limits",
+  );
+  return { guard, close: () => reloader.close() };
 }

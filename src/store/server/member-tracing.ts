@@ -10,7 +10,7 @@ import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
 import { TraceServiceDefinition } from "../../wire/generated/otlp.ts";
 import { SpanExporter } from "../api/tracing/span-exporter.ts";
 import { Tracer } from "../api/tracing/tracer.ts";
-import type { TracingSettings } from "../config/tracing-settings.ts";
+import type { TracingSettings } from "../config/resolve-settings.ts";
 
 const sendTimeoutMs = 10_000;
 /** Maximum time that `close` waits for the collector. */

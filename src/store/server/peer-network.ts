@@ -225,10 +225,8 @@ export class PeerNetwork {
    * certificates stay in effect.
    */
   #watchCertificates(): void {
-    const tls = this.#tls;
     this.#certificates = new FileReloader(
-      tls,
-      () => tls.reload(),
+      this.#tls,
       (fresh) => this.#useCertificates(fresh),
       systemClock,
       this.#log.named("peer/certificates"),

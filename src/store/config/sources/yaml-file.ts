@@ -2,10 +2,9 @@
 // That way `pre-vote: no` is false, as in YAML 1.1, while a member can still be named `no` or
 // `007`.
 
-import { readFileSync } from "node:fs";
 import { isNode, isScalar, parseAllDocuments, visit } from "yaml";
 import { EncodingError, parseTextFile } from "../../../base/text/decode-text-file.ts";
-import { ConfigError, describeReadError } from "../config-error.ts";
+import { ConfigError, readFlagFile } from "../config-error.ts";
 
 export interface YamlFile {
   /**
@@ -30,14 +29,7 @@ const deepIndent = " ".repeat(32);
  * messages.
  */
 export function readYamlFile(path: string, flag: string): YamlFile {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(path);
-  } catch (error) {
-    throw new ConfigError(`cannot read ${flag}: ${describeReadError(error, path)}`, {
-      hint: "Check the path and that this user may read the file.",
-    });
-  }
+  const bytes = readFlagFile(path, flag);
   try {
     return parseTextFile(bytes, path, parse);
   } catch (error) {

@@ -26,6 +26,7 @@ import {
   ensureAutoCertificate,
   readRules,
   readServerOptions,
+  type TlsSource,
   versionsAndCiphers,
 } from "./server-tls.ts";
 
@@ -39,10 +40,8 @@ export interface NameLookup {
  * The settings and the certificate files in use, whether configured or generated. The paths are
  * empty if there is no certificate.
  */
-interface PeerTlsSource {
+interface PeerTlsSource extends TlsSource {
   readonly settings: ServerConfig["peerTls"];
-  readonly certFile: string;
-  readonly keyFile: string;
   readonly isGenerated: boolean;
 }
 

@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { normalizePem, pemBlocks } from "../../../io/net/pem.ts";
 import { readEnvironment } from "../../../io/runtime/environment.ts";
-import { ConfigError, describeReadError } from "../config-error.ts";
+import { ConfigError, readFlagFile } from "../config-error.ts";
 import {
   describeContents,
   describeValidityProblem,
@@ -20,17 +20,6 @@ import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
 export interface CertificateAndKey {
   readonly cert: Buffer;
   readonly key: Buffer;
-}
-
-/** Reads a file. `flag` is the flag that named it, for use in the error message. */
-function readTlsFile(file: string, flag: string): Buffer {
-  try {
-    return readFileSync(file);
-  } catch (error) {
-    throw new ConfigError(`cannot read ${flag}: ${describeReadError(error, file)}`, {
-      hint: "Check the path and that this user may read the file.",
-    });
-  }
 }
 
 /** The TLS files of a client. An empty path means that the file is not set. */
@@ -71,8 +60,8 @@ function readPairOf(
   certFlag: string,
   keyFlag: string,
 ): CertificateAndKey {
-  const certBytes = readTlsFile(certFile, certFlag);
-  const keyBytes = readTlsFile(keyFile, keyFlag);
+  const certBytes = readFlagFile(certFile, certFlag);
+  const keyBytes = readFlagFile(keyFile, keyFlag);
   const [inCert, inKey] = [pemBlocks(certBytes), pemBlocks(keyBytes)];
   if (!inCert.some(isCertificate) && inCert.some(isPrivateKey) && inKey.some(isCertificate)) {
     const found = `${certFile} has a private key and no certificate, ${keyFile} ${describeContents(keyBytes)}`;
@@ -127,11 +116,11 @@ export function isMistakenForSelfSigned(cert: Buffer): boolean {
 
 /** Reads a bundle of one or more CA certificates. */
 export function readAuthorities(file: string, flag: string): string[] {
-  return certificatesIn(readTlsFile(file, flag), file, flag);
+  return certificatesIn(readFlagFile(file, flag), file, flag);
 }
 
 export function readRevocations(file: string, flag: string): RevokedSerials {
-  const bytes = readTlsFile(file, flag);
+  const bytes = readFlagFile(file, flag);
   try {
     return parseRevocationList(Buffer.from(normalizePem(bytes)));
   } catch (error) {

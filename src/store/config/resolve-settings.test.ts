@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { localAddressFrom } from "./local-address.ts";
+import { localAddressFrom } from "./resolve-settings.ts";
 
 test("picks the first advertised address that other machines can reach", () => {
   expect(localAddressFrom(["http://127.0.0.1:2380", "http://10.0.0.7:2380"])).toBe("10.0.0.7");
