@@ -2,6 +2,7 @@
 // must be rejected with a clear error, or yield a database on which a store works.
 
 import { expect, test } from "vitest";
+import { runSteps } from "../../src/base/async/steps.ts";
 import { readUint32, writeUint32 } from "../../src/base/bytes.ts";
 import { Random } from "../../src/base/random.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
@@ -61,7 +62,9 @@ function writeSome(random: Random, store: Store, leaseIds: readonly bigint[]): v
   const txn = store.begin();
   const prefix = random.pick(["k", "k", "k", "z\0", "l".repeat(949), "m".repeat(2000)]);
   if (random.chance(0.15)) {
-    txn.deleteRange(Buffer.from(`${prefix}${random.below(9)}`), Buffer.from(`${prefix}:`), false);
+    runSteps(
+      txn.deleteInSteps(Buffer.from(`${prefix}${random.below(9)}`), Buffer.from(`${prefix}:`)),
+    );
   } else {
     for (const number of new Set([random.below(30), random.below(30)])) {
       const value = random.bytes(random.chance(0.03) ? 5000 : random.below(20));

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { isShort } from "../../../test/support/length.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { emptyBytes, latin1Bytes } from "../../base/bytes.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { DeleteLayer } from "./memtable/packed-deletes.ts";
@@ -30,7 +31,7 @@ test("a page of very long keys is bounded in bytes, in both directions and at pa
   check();
 
   txn = store.begin();
-  expect(txn.deleteRange(everything.key, everything.rangeEnd, false).deleted).toBe(40);
+  expect(runSteps(txn.deleteInSteps(everything.key, everything.rangeEnd))).toBe(40);
   txn.end();
   await store.flush(2);
   check(2);
@@ -47,7 +48,7 @@ test.skipIf(isShort)(
     txn.end();
     await store.flush(1);
     txn = store.begin();
-    txn.deleteRange(everything.key, everything.rangeEnd, false);
+    runSteps(txn.deleteInSteps(everything.key, everything.rangeEnd));
     txn.end();
 
     const slices = vi.spyOn(DeleteLayer.prototype, "sliceDescending");

@@ -53,38 +53,38 @@ import type { StoreMetadata } from "./tables/meta-table.ts";
 export type LeaseChangeListener = (key: string, oldLease: bigint, newLease: bigint) => void;
 
 export class StoreState {
-  backend: Backend;
-  reader: Reader;
-  counts: KeyCounts;
-  zones: ZoneMap;
-  cache: ReadCache;
+  backend!: Backend;
+  reader!: Reader;
+  counts!: KeyCounts;
+  zones!: ZoneMap;
+  cache!: ReadCache;
   newestBatch: WeakRef<ValueBatch> | undefined;
   readonly prefetcher: Prefetcher = new Prefetcher(this);
   readonly remainingCounts = new RemainingCounts();
   /** Number of keys that one step of a long operation processes. */
   readonly stepKeys: number;
-  currentRevision: number;
+  currentRevision!: number;
   /**
    * The revision that reads see. It is `currentRevision`, or one more while a transaction that has
    * made changes is running and not paused.
    */
-  visibleRevision: number;
+  visibleRevision!: number;
   /**
    * The lowest revision that can still be read from the data. It lags behind `compactRevision`
    * until compaction starts to remove versions, which a hold delays.
    */
-  intactRevision: number;
+  intactRevision!: number;
   /**
    * New reads below this revision fail as compacted. As in etcd, it is -1 before the first
    * compaction.
    */
-  compactRevision: number;
+  compactRevision!: number;
   /** All changes up to this revision are in the backend. */
-  flushedRevision: number;
+  flushedRevision!: number;
   /** Index of the last log entry whose effects are in the backend. */
-  consistentIndex: number;
+  consistentIndex!: number;
   onLeaseChange: LeaseChangeListener | undefined;
-  active: Memtable;
+  active!: Memtable;
   /** The memtables that are waiting to be flushed, oldest first. */
   immutable: ImmutableMemtable[] = [];
   readonly #maxFoldedBytes: number;
@@ -92,7 +92,7 @@ export class StoreState {
 
   constructor(
     backend: Backend,
-    { consistentIndex, revision, scheduledCompaction: compactRevision }: StoreMetadata,
+    metadata: StoreMetadata,
     stepKeys: number,
     maxFoldedBytes: number,
     cacheBytes: number,
@@ -100,19 +100,7 @@ export class StoreState {
     this.#cacheBytes = cacheBytes;
     this.#maxFoldedBytes = maxFoldedBytes;
     this.stepKeys = stepKeys;
-    this.backend = backend;
-    this.reader = new Reader(backend, this.#maxFoldedBytes, revision);
-    this.counts = new KeyCounts(backend);
-    this.zones = new ZoneMap(this.stepKeys / 4);
-    this.cache = new ReadCache(this.#cacheBytes);
-    this.currentRevision = revision;
-    this.visibleRevision = revision;
-    this.intactRevision = compactRevision;
-    this.flushedRevision = revision;
-    this.consistentIndex = consistentIndex;
-    this.compactRevision = compactRevision;
-    this.active = new Memtable(this.reader);
-    this.reader.memtables = [this.active];
+    this.adopt(backend, metadata);
   }
 
   /** Switches to another database and discards all memtables. */

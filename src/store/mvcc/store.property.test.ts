@@ -8,6 +8,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { scaled } from "../../../test/support/length.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import {
   KeyValueView,
@@ -20,6 +21,7 @@ import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { HistoryHasher } from "./history-hash.ts";
+import { copyInto } from "./reader.ts";
 import { Store } from "./store.ts";
 import type { StoreOptions } from "./store-options.ts";
 import { checkTables } from "./tables/check-tables.ts";
@@ -174,7 +176,8 @@ function run(store: Store, command: Command): unknown {
       return { deleted: 0, previous: previous ? [decode(previous)] : [] };
     }
     const rangeEnd = operation.rangeEnd === undefined ? undefined : bytes(operation.rangeEnd);
-    const { deleted, previous } = txn.deleteRange(bytes(operation.key), rangeEnd, true);
+    const previous: Uint8Array[] = [];
+    const deleted = runSteps(txn.deleteInSteps(bytes(operation.key), rangeEnd, copyInto(previous)));
     return { deleted, previous: previous.map(decode) };
   });
   return { revision: txn.end(), outcomes };

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { scaled } from "../../../test/support/length.ts";
+import { runSteps } from "../../base/async/steps.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { WriteBatch } from "../storage/backend.ts";
@@ -24,7 +25,7 @@ function put(store: Store, key: string, value = "v", lease = 0n): number {
 
 function remove(store: Store, key: string, rangeEnd?: string): number {
   const txn = store.begin();
-  txn.deleteRange(bytes(key), rangeEnd === undefined ? undefined : bytes(rangeEnd), false);
+  runSteps(txn.deleteInSteps(bytes(key), rangeEnd === undefined ? undefined : bytes(rangeEnd)));
   return txn.end();
 }
 
@@ -241,7 +242,7 @@ describe("Store", () => {
       check();
     }
     const txn = store.begin();
-    txn.deleteRange(bytes("key2"), bytes("key9"), false);
+    runSteps(txn.deleteInSteps(bytes("key2"), bytes("key9")));
     txn.end();
     for (const key of live) if (key >= "key2" && key < "key9") live.delete(key);
     check();

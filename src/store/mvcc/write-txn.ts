@@ -40,12 +40,12 @@
 // change as it is made.
 
 import { assert } from "../../base/assert.ts";
-import { runSteps, type Steps } from "../../base/async/steps.ts";
+import type { Steps } from "../../base/async/steps.ts";
 import { type KeySpan, spanOf } from "./key-span.ts";
 import type { Change } from "./memtable/change.ts";
 import { prefetchedValues } from "./prefetcher.ts";
 import { stepBytes } from "./range/range-scan.ts";
-import { type BytesVisitor, copyInto, type Page } from "./reader.ts";
+import type { BytesVisitor, Page } from "./reader.ts";
 import type { StoreState } from "./store-state.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
 import type { KeyMeta } from "./tables/row-codec.ts";
@@ -199,17 +199,6 @@ export class WriteTxn {
       yield;
     }
     this.#deleteAll(live, metas);
-  }
-
-  /** Like `deleteInSteps`, but runs to completion in one call. */
-  deleteRange(
-    key: Buffer,
-    rangeEnd: Buffer | undefined,
-    needsPrevious: boolean,
-  ): { readonly deleted: number; readonly previous: Uint8Array[] } {
-    const previous: Uint8Array[] = [];
-    const keep = needsPrevious ? copyInto(previous) : undefined;
-    return { deleted: runSteps(this.deleteInSteps(key, rangeEnd, keep)), previous };
   }
 
   has(key: Buffer): boolean {

@@ -13,29 +13,19 @@ import type { Row, ValueView } from "./row.ts";
 
 /** The tables of a member's database. */
 export const tableNames = [
-  "current",
-  "history",
-  "versions",
-  "counts",
-  "lease",
-  "leaseKeys",
-  "meta",
-  "auth",
+  "current", // live user key -> revisions, version, lease and the location of its value in `history`
+  "history", // first revision -> chunk of consecutive changes, each with its encoded mvccpb.KeyValue
+  "versions", // user key + revision -> locations of the key's earlier versions in `history`
+  "counts", // lower bound of a key range -> number of live keys up to the next bound
+  "lease", // lease id -> encoded leasepb.Lease
+  "leaseKeys", // lease id + user key -> empty value
+  "meta", // consistent index, term, conf state, MVCC compaction revisions, members, alarms
+  "auth", // this table and the next two mirror etcd's buckets of the same names
   "authUsers",
   "authRoles",
 ] as const;
 
-export type TableName =
-  | "current" // live user key -> revisions, version, lease and the location of its value in `history`
-  | "history" // first revision -> chunk of consecutive changes, each with its encoded mvccpb.KeyValue
-  | "versions" // user key + revision -> locations of the key's earlier versions in `history`
-  | "counts" // lower bound of a key range -> number of live keys up to the next bound
-  | "lease" // lease id -> encoded leasepb.Lease
-  | "leaseKeys" // lease id + user key -> empty value
-  | "meta" // consistent index, term, conf state, MVCC compaction revisions, members, alarms
-  | "auth" // this table and the next two mirror etcd's buckets of the same names
-  | "authUsers"
-  | "authRoles";
+export type TableName = (typeof tableNames)[number];
 
 /** A half-open range of keys in byte order. A missing bound leaves that side unbounded. */
 export interface ScanRange {

@@ -3,7 +3,7 @@
 // just as they are on disk.
 
 import { SerialQueue } from "../../base/async/serial-queue.ts";
-import { latin1Bytes } from "../../base/bytes.ts";
+import { latin1, latin1Bytes } from "../../base/bytes.ts";
 import { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import type {
   Backend,
@@ -21,13 +21,8 @@ import type {
 const pageKeys = 64;
 
 class MemoryTable {
-  readonly values: Map<string, Buffer>;
-  readonly keys: SortedKeys;
-
-  constructor() {
-    this.values = new Map();
-    this.keys = new SortedKeys();
-  }
+  readonly values = new Map<string, Buffer>();
+  readonly keys = new SortedKeys();
 
   copy(): MemoryTable {
     const copy = new MemoryTable();
@@ -45,8 +40,8 @@ class MemoryTable {
   }
 
   scan(range: ScanRange, visit: (key: string) => boolean | undefined): void {
-    let start = range.start ? toKey(range.start) : "";
-    let end = range.end && toKey(range.end);
+    let start = range.start ? latin1(range.start) : "";
+    let end = range.end && latin1(range.end);
     for (let left = range.limit ?? Number.POSITIVE_INFINITY; left > 0; left -= pageKeys) {
       const limit = Math.min(left, pageKeys);
       const keys = range.reverse
@@ -64,7 +59,7 @@ class MemoryReader {
   protected readonly tables = new Map<TableName, MemoryTable>();
 
   get(table: TableName, key: Uint8Array): Buffer | undefined {
-    const value = this.tables.get(table)?.values.get(toKey(key));
+    const value = this.tables.get(table)?.values.get(latin1(key));
     return value && Buffer.from(value);
   }
 
@@ -90,7 +85,7 @@ export class MemoryBackend extends MemoryReader implements Backend {
   readonly #commits = new SerialQueue();
 
   view(table: TableName, key: Uint8Array): Buffer | undefined {
-    return this.tables.get(table)?.values.get(toKey(key));
+    return this.tables.get(table)?.values.get(latin1(key));
   }
 
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void {
@@ -127,7 +122,7 @@ export class MemoryBackend extends MemoryReader implements Backend {
         table = new MemoryTable();
         this.tables.set(name, table);
       }
-      const key = toKey(bytes);
+      const key = latin1(bytes);
       const old = table.values.get(key);
       if (old) this.#bytes -= key.length + old.length;
       if (value) {
@@ -138,11 +133,4 @@ export class MemoryBackend extends MemoryReader implements Backend {
       }
     }
   }
-}
-
-function toKey(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer as ArrayBuffer, bytes.byteOffset, bytes.length).latin1Slice(
-    0,
-    bytes.length,
-  );
 }

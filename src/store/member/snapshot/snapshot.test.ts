@@ -5,6 +5,7 @@ import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
+import { runSteps } from "../../../base/async/steps.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
@@ -67,7 +68,7 @@ async function filledStore(backend: Backend, puts = 50): Promise<Store> {
   for (let i = 0; i < puts; i++) {
     const txn = store.begin();
     const key = i % 20;
-    if (i % 7 === 6) txn.deleteRange(bytes(`key${key}`), bytes(`key${key}0`), false);
+    if (i % 7 === 6) runSteps(txn.deleteInSteps(bytes(`key${key}`), bytes(`key${key}0`)));
     else
       txn.put(
         bytes(`key${key}`),

@@ -4,6 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byLength, scaled } from "../../../../test/support/length.ts";
+import { runSteps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
@@ -57,10 +58,11 @@ function applyTo(store: Store, operations: readonly Operation[]): void {
       txn.put(bytes(operation.key), bytes(operation.value), operation.lease, false);
     } else {
       const { rangeEnd } = operation;
-      txn.deleteRange(
-        bytes(operation.key),
-        rangeEnd === undefined ? undefined : bytes(rangeEnd),
-        false,
+      runSteps(
+        txn.deleteInSteps(
+          bytes(operation.key),
+          rangeEnd === undefined ? undefined : bytes(rangeEnd),
+        ),
       );
     }
   }

@@ -74,7 +74,9 @@ test("packed deletes give the same reads, events and hashes before and after a f
     }
     write(store, (txn) => {
       put(txn, keys.slice(1000, 1500));
-      txn.deleteRange(latin1Bytes(keys[200] as string), latin1Bytes(keys[2900] as string), false);
+      runSteps(
+        txn.deleteInSteps(latin1Bytes(keys[200] as string), latin1Bytes(keys[2900] as string)),
+      );
       put(txn, keys.slice(1400, 1410));
     });
     const unflushed = observe(store);
@@ -94,7 +96,7 @@ test("a large delete takes a few bytes per key, and its events are read from his
   const calls: string[] = [];
   store.onEvents = () => calls.push("events");
   store.onLargeRevision = () => calls.push(`large ${store.currentRevision}`);
-  write(store, (txn) => txn.deleteRange(everything.key, everything.rangeEnd, false));
+  write(store, (txn) => runSteps(txn.deleteInSteps(everything.key, everything.rangeEnd)));
   expect(calls).toEqual(["large 4"]);
   expect(store.memtableBytes).toBeLessThan(keys.length * 20);
   const pieces = eventsInPieces(store, 4);
@@ -105,7 +107,7 @@ test("a large delete takes a few bytes per key, and its events are read from his
 test("a hash during the compaction of a large delete keeps no Set of the dead versions", async () => {
   const store = await filled(10_000);
   write(store, (txn) =>
-    txn.deleteRange(latin1Bytes(keys[1] as string), everything.rangeEnd, false),
+    runSteps(txn.deleteInSteps(latin1Bytes(keys[1] as string), everything.rangeEnd)),
   );
   store.compact(store.currentRevision);
   await store.flush(2);

@@ -1,6 +1,7 @@
 // Tests the cost of range reads, measured in backend rows.
 
 import { beforeAll, expect, test } from "vitest";
+import { runSteps } from "../../../base/async/steps.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
@@ -88,7 +89,7 @@ test("counts a queue without scanning the keys deleted from its head", () => {
   const names = Array.from({ length: 2000 }, (_, i) => `k/${1000 + i}`);
   for (const name of ["before", ...names, "later"])
     txn.put(Buffer.from(name), Buffer.from("v"), 0n, false);
-  txn.deleteRange(prefix.key, Buffer.from("k/2990"), false);
+  runSteps(txn.deleteInSteps(prefix.key, Buffer.from("k/2990")));
   txn.end();
   const scan = queue.scan({ ...prefix, countOnly: true }) as RangeScan;
   expect([...scan.read(() => {})].length).toBeLessThan(10);

@@ -5,6 +5,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { scaled } from "../../../../test/support/length.ts";
+import { runSteps } from "../../../base/async/steps.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
 import { ArrayHistory, type Change, RecordingSink, runHub } from "../testing/watch-fakes.ts";
@@ -57,7 +58,7 @@ function storeSubject(limits: Limits): Subject {
     apply(changes) {
       const txn = store.begin();
       for (const { key, value } of changes) {
-        if (value === undefined) txn.deleteRange(Buffer.from(key), undefined, false);
+        if (value === undefined) runSteps(txn.deleteInSteps(Buffer.from(key), undefined));
         else txn.put(Buffer.from(key), Buffer.from(value), 0n, false);
       }
       txn.end();

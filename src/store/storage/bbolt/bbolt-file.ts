@@ -91,7 +91,7 @@ export class BboltFile {
   async get(bucket: string | Uint8Array, key: Uint8Array): Promise<Buffer | undefined> {
     const root = this.#bucket(bucket)?.root;
     if (root === undefined) return undefined;
-    const leaf = typeof root === "number" ? await this.#leafFor(root, key) : this.#inlineLeaf(root);
+    const leaf = await this.#descend(root, (branch) => childFor(branch, key));
     const index = leaf.lowerBound(key);
     if (index === leaf.count || leaf.compareKey(index, key) !== 0) return undefined;
     return Buffer.from(leaf.value(index));
@@ -101,7 +101,7 @@ export class BboltFile {
   async lastKey(bucket: string | Uint8Array): Promise<Buffer | undefined> {
     const root = this.#bucket(bucket)?.root;
     if (root === undefined) return undefined;
-    const leaf = typeof root === "number" ? await this.#lastLeaf(root) : this.#inlineLeaf(root);
+    const leaf = await this.#descend(root, (branch) => branch.count - 1);
     return leaf.count === 0 ? undefined : Buffer.from(leaf.key(leaf.count - 1));
   }
 
@@ -155,16 +155,9 @@ export class BboltFile {
     return this.#buckets.get(Buffer.from(name).toString("latin1"));
   }
 
-  #leafFor(rootPage: number, key: Uint8Array): Promise<Entries> {
-    return this.#descend(rootPage, (branch) => childFor(branch, key));
-  }
-
-  #lastLeaf(rootPage: number): Promise<Entries> {
-    return this.#descend(rootPage, (branch) => branch.count - 1);
-  }
-
-  async #descend(rootPage: number, choose: (branch: Entries) => number): Promise<Entries> {
-    let pageId = rootPage;
+  async #descend(root: Bucket["root"], choose: (branch: Entries) => number): Promise<Entries> {
+    if (typeof root !== "number") return this.#inlineLeaf(root);
+    let pageId = root;
     for (let depth = 0; depth <= maxDepth; depth++) {
       const { header, entries } = await this.#source.read(pageId);
       if (header.isLeaf) {

@@ -33,24 +33,6 @@ export interface BboltWriterOptions {
   readonly chunkBytes?: number;
 }
 
-/** Accepts the records of one bucket, until the next bucket starts or the file is finished. */
-export interface BboltBucket {
-  /**
-   * Appends a copy of a record. Returns false if the caller should await `writer.drained()` before
-   * adding more. A synchronous caller may add a limited number of further records first.
-   */
-  add(key: Uint8Array, value: Uint8Array): boolean;
-  /** Like `add`, but takes the key and the value as ranges of buffers. */
-  addRange(
-    key: Buffer,
-    keyStart: number,
-    keyEnd: number,
-    value: Buffer,
-    valueStart: number,
-    valueEnd: number,
-  ): boolean;
-}
-
 export class BboltWriter {
   readonly #disk: Disk;
   readonly #path: string;
@@ -58,7 +40,7 @@ export class BboltWriter {
   readonly #output: ChunkOutput;
   readonly #tree: TreeBuilder;
   readonly #buckets: { readonly name: Buffer; readonly entry: Buffer }[] = [];
-  #open: { readonly name: Buffer; readonly bucket: OpenBucket } | undefined;
+  #open: { readonly name: Buffer; readonly bucket: BboltBucket } | undefined;
   #isEnded = false;
   #isClosed = false;
 
@@ -86,11 +68,6 @@ export class BboltWriter {
     return new BboltWriter(options, file, output);
   }
 
-  /** Number of bytes written or buffered so far. */
-  get sizeBytes(): number {
-    return this.#output.position;
-  }
-
   /**
    * Ends the current bucket and starts a new one. Buckets may be written in any order, but each
    * name only once.
@@ -105,7 +82,7 @@ export class BboltWriter {
     );
     const isNew = this.#buckets.every((bucket) => !bucket.name.equals(bytes));
     assert(isNew, "a bucket must not be written twice");
-    const bucket = new OpenBucket(this.#tree, this.#output);
+    const bucket = new BboltBucket(this.#tree, this.#output);
     this.#open = { name: bytes, bucket };
     return bucket;
   }
@@ -180,7 +157,8 @@ export class BboltWriter {
   }
 }
 
-class OpenBucket implements BboltBucket {
+/** Accepts the records of one bucket, until the next bucket starts or the file is finished. */
+export class BboltBucket {
   readonly #tree: TreeBuilder;
   readonly #output: ChunkOutput;
   #isEnded = false;
@@ -194,10 +172,15 @@ class OpenBucket implements BboltBucket {
     this.#isEnded = true;
   }
 
+  /**
+   * Appends a copy of a record. Returns false if the caller should await `writer.drained()` before
+   * adding more. A synchronous caller may add a limited number of further records first.
+   */
   add(key: Uint8Array, value: Uint8Array): boolean {
     return this.addRange(asBuffer(key), 0, key.length, asBuffer(value), 0, value.length);
   }
 
+  /** Like `add`, but takes the key and the value as ranges of buffers. */
   addRange(
     key: Buffer,
     keyStart: number,
