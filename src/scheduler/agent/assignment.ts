@@ -1,6 +1,6 @@
-// Executes one order on this agent, from its arrival until its processes and keys are gone. The
-// desired state can change at any time. A single loop (`#step`) converges on it, and never starts a
-// process before the previous one has exited.
+// Executes one order on this agent, from its arrival until its processes and keys are gone. A single
+// loop (`#step`) converges on the goal, and never starts a process before the previous one has
+// exited. assignment-state.ts describes the states and their invariants.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { errorText } from "../../base/error-text.ts";
@@ -13,16 +13,27 @@ import type {
   InstanceFacts,
   InstanceOutcome,
 } from "../instance/types.ts";
+import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { OrderRecord, StateRecord } from "../model/records.ts";
+import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../model/records.ts";
+import { restartPolicy } from "../model/worker-spec.ts";
+import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import type { InstanceTraffic } from "../traffic/instance-traffic.ts";
 import type { Traffic } from "../traffic/traffic.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
-import { EnvironmentError, resolveEnvironment } from "./environment.ts";
-import { EnvironmentWait } from "./environment-wait.ts";
+import {
+  type AssignmentEvent,
+  type AssignmentState,
+  initialState,
+  isOver,
+  killTimeMs,
+  mayRunAgain,
+  type Occupant,
+  transition,
+} from "./assignment-state.ts";
+import { EnvironmentError, EnvironmentWait, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
-import { hasExitedBefore } from "./has-exited-before.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { LogTails } from "./log-tails.ts";
 import { SlotChannel } from "./slot-channel.ts";
@@ -60,17 +71,6 @@ export interface AssignmentDependencies {
 }
 
 /**
- * The desired state of an assignment.
- *
- * - `run`: the instance should be running.
- * - `hold`: the order remains, but no process may run, because the agent has lost contact or is
- *   shutting down.
- * - `stop`: the planner has asked the instance to stop.
- * - `gone`: the order was deleted, so another agent may already own the slot.
- */
-type DesiredState = "run" | "hold" | "stop" | "gone";
-
-/**
  * Delay before a failed step is retried. A missing key may be written, or a full disk cleared, in
  * the meantime.
  */
@@ -88,26 +88,18 @@ export class Assignment {
   readonly #traffic: InstanceTraffic;
   readonly #channel: SlotChannel;
   readonly #wait = new EnvironmentWait();
-  #order: OrderRecord;
-  /** The order that `#instance` was created for. */
-  #instanceOrder: OrderRecord;
-  #desired: DesiredState = "run";
-  #instance: Instance | undefined;
+  readonly #detached = new AbortController();
+  /** Detaches the latest instance, when the agent detaches or the next instance is created. */
+  #handedOver = new AbortController();
+  /** Only `#apply` replaces it. */
+  #state: AssignmentState;
+
+  // The remaining fields affect only what is reported.
   #facts: InstanceFacts | undefined;
-  #outcome: InstanceOutcome | undefined;
-  /** False once it is certain that no process of this slot is alive on this machine. */
-  #mayHaveProcesses = true;
-  #isStopping = false;
-  /** Deadline by which the processes of a held assignment must be dead. */
-  #killAtMs = Number.POSITIVE_INFINITY;
   /** Explains why the instance has not been started. */
   #message = "";
   /** Reported until adoption, so that the planner does not replace a scheduled run that has begun. */
   #earlierStart: number | undefined;
-  readonly #detached = new AbortController();
-  /** Detaches the latest instance, when the agent detaches or the next instance is created. */
-  #handedOver = new AbortController();
-  #isFinished = false;
   /** True if the instance was adopted and that has not been logged yet. */
   #isAdoptionUnlogged = false;
 
@@ -115,23 +107,21 @@ export class Assignment {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#wakeup = new AutoResetEvent(dependencies.clock, this.#detached.signal);
-    this.#order = options.order;
+    this.#state = initialState(options.order);
     this.#release = new SlotRelease(options.order, dependencies.releases, () => this.#wakeup.set());
-    this.#instanceOrder = options.order;
     const onChange = () => this.#report();
     this.#traffic = dependencies.traffic.track(options.order, options.createRevision, onChange);
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
     const name = `${this.id}/${this.createRevision}`;
     this.#channel = new SlotChannel(name, dependencies, (message) =>
-      this.#instance?.receive(message),
+      this.#occupant?.instance?.receive(message),
     );
-    if (options.order.stop) this.#desired = "stop";
     this.finished = this.#run();
   }
 
   get order(): OrderRecord {
-    return this.#order;
+    return this.#state.order;
   }
 
   /**
@@ -139,23 +129,24 @@ export class Assignment {
    * order is then stale.
    */
   get isFinished(): boolean {
-    return this.#isFinished && this.#desired !== "gone";
+    return this.#state.goal.kind === "released";
   }
 
   /** Whether no process of this assignment is alive. */
   get isStopped(): boolean {
-    return !this.#mayHaveProcesses || this.#outcome !== undefined;
+    return this.#state.slot.kind === "empty" || "outcome" in this.#state.slot;
   }
 
   /** Whether the instance must be dead before another agent can take over its slot. */
   get stopsWhenCutOff(): boolean {
-    return this.#order.spec.whenCutOff === "stop";
+    return this.order.spec.whenCutOff === "stop";
   }
 
   get state(): StateRecord {
-    const { worker, slot, generation } = this.#order;
+    const { worker, slot, generation } = this.order;
+    const occupant = this.#occupant;
     const none = {
-      phase: this.#desired === "run" ? ("starting" as const) : ("stopping" as const),
+      phase: this.#shouldRun ? ("starting" as const) : ("stopping" as const),
       ready: false,
       restarts: 0,
       message: this.#message,
@@ -164,24 +155,22 @@ export class Assignment {
       cpuUsed: 0,
       memoryBytes: 0,
     };
-    const release = this.#release.report(this.#order, this.#instance, this.#desired === "run");
-    if (this.#instance === undefined) return { worker, slot, generation, ...none, ...release };
+    const release = this.#release.report(this.order, occupant?.instance, this.#shouldRun);
+    if (!occupant) return { worker, slot, generation, ...none, ...release };
     // An instance that is being replaced reports its own generation, so that its restarts do not
     // count against its successor.
-    const own = this.#traffic.describe(this.#instance.facts);
-    const { generation: running = this.#instanceOrder.generation, ...facts } = own;
+    const own = this.#traffic.describe(occupant.instance.facts);
+    const { generation: running = occupant.order.generation, ...facts } = own;
     const message = this.#message || facts.message;
     return { worker, slot, generation: running, ...facts, message, ...release };
   }
 
   /** Applies a new version of the order, or resumes the order after a hold. */
   follow(order: OrderRecord): void {
-    const { restarts } = this.#order;
-    this.#order = order;
-    if (this.#desired === "gone" || this.#desired === "stop") return;
-    this.#desired = order.stop ? "stop" : "run";
-    this.#killAtMs = Number.POSITIVE_INFINITY;
-    if (!order.stop && order.restarts > restarts) this.#restart(order.restarts);
+    const before = this.#state;
+    this.#apply({ type: "ordered", order });
+    if (!mayRunAgain(before)) return;
+    if (!order.stop && order.restarts > before.order.restarts) this.#restart(order.restarts);
     this.#wakeup.set();
   }
 
@@ -190,18 +179,17 @@ export class Assignment {
    * called.
    */
   hold(killAtMs: number): void {
-    if (this.#desired === "run") this.#desired = "hold";
-    this.#killAtMs = killAtMs;
+    const { slot } = this.#apply({ type: "held", killAtMs });
     // Without a deadline, a stop that is already in progress continues as it is.
     if (killAtMs === Number.POSITIVE_INFINITY) return this.#wakeup.set();
     this.#traffic.hurry();
-    if (this.#isStopping) void this.#instance?.stop(this.#graceMs());
+    if (slot.kind === "stopping") void slot.instance.stop(this.#graceMs());
     this.#wakeup.set();
   }
 
   /** Kills the instance immediately, because its order was deleted. */
   drop(): void {
-    this.#desired = "gone";
+    this.#apply({ type: "dropped" });
     this.hold(this.#dependencies.clock.now());
   }
 
@@ -212,86 +200,90 @@ export class Assignment {
     this.#traffic.hurry();
   }
 
-  get #isDetached(): boolean {
-    return this.#detached.signal.aborted;
-  }
-
   /** See `Instance.signal`. */
   async signal(signal: NodeJS.Signals): Promise<number[]> {
-    return this.#instance?.signal(signal) ?? [];
+    return this.#occupant?.instance?.signal(signal) ?? [];
   }
 
   async sample(): Promise<void> {
-    await this.#instance?.sample();
+    await this.#occupant?.instance?.sample();
+  }
+
+  #apply(event: AssignmentEvent): AssignmentState {
+    this.#state = transition(this.#state, event);
+    return this.#state;
+  }
+
+  get #occupant(): Occupant | undefined {
+    return "instance" in this.#state.slot ? this.#state.slot : undefined;
+  }
+
+  get #shouldRun(): boolean {
+    return this.#state.goal.kind === "run";
+  }
+
+  get #isDetached(): boolean {
+    return this.#detached.signal.aborted;
   }
 
   async #run(): Promise<void> {
     const { folder, tails } = this.#dependencies;
     await this.#options.after;
-    if (this.#order.spec.schedule) {
-      this.#earlierStart = await folder.findStart(this.#order, this.createRevision);
+    if (this.order.spec.schedule) {
+      this.#earlierStart = await folder.findStart(this.order, this.createRevision);
     }
-    while (!this.#isDetached) {
+    while (!this.#isDetached && !isOver(this.#state)) {
       try {
-        if (await this.#step()) break;
+        await this.#step();
       } catch (error) {
         this.#setMessage(`Retrying after an error: ${errorText(error)}`);
         await this.#wakeup.wait(retryMs);
       }
     }
     await this.#channel.close();
-    const { worker, slot } = this.#order;
+    const { worker, slot } = this.order;
     if (this.#isDetached) return;
     this.#release.close();
     this.#traffic.close();
     for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
 
-  /** Takes one step towards the desired state. Returns true when the assignment has finished. */
-  async #step(): Promise<boolean> {
-    const isDone = this.#outcome !== undefined && this.#order.spec.kind === "job";
-    // The outcome of an earlier generation does not count for the current one.
-    const isCurrent = this.#instanceOrder.generation === this.#order.generation;
-    if (isDone && isCurrent && this.#desired !== "gone") return this.#finish();
-    if (this.#desired === "run") {
-      const release = this.#release.require(this.#order);
-      if (release.state !== "ready") return this.#stepWithoutRelease(release);
-      if (this.#instance === undefined) return this.#start();
-      if (isCurrent) await this.#wakeup.wait();
-      else if (this.#instance.canReload(this.#order.spec)) return this.#start();
-      else await this.#stop();
-      return false;
+  /** Takes one step towards the goal. */
+  async #step(): Promise<void> {
+    const { order, goal, slot } = this.#state;
+    const isCurrent = this.#occupant?.order.generation === order.generation;
+    if (slot.kind === "ended" && isCurrent && order.spec.kind === "job" && goal.kind !== "gone") {
+      return this.#finish(slot.outcome);
     }
-    if (this.#mayHaveProcesses) {
-      await this.#stop();
-      return false;
+    if (goal.kind !== "run") {
+      if (slot.kind !== "empty") return this.#stop();
+      return goal.kind === "stop" ? this.#finish(undefined) : this.#wakeup.wait();
     }
-    if (this.#desired === "stop") return this.#finish();
-    if (this.#desired === "hold") await this.#wakeup.wait();
-    return this.#desired === "gone";
+    const release = this.#release.require(order);
+    if (release.state !== "ready") return this.#stepWithoutRelease(release);
+    if (isCurrent) return this.#wakeup.wait();
+    const mustStop = "instance" in slot && !slot.instance.canReload(order.spec);
+    return mustStop ? this.#stop() : this.#start();
   }
 
   /** A service keeps its earlier generation running until the new release is installed. */
-  async #stepWithoutRelease({ state, message }: ReleaseStatus): Promise<boolean> {
-    const isJob = this.#order.spec.kind === "job";
-    if (this.#outcome !== undefined || (isJob && state === "failed" && this.#mayHaveProcesses)) {
-      await this.#stop();
-    } else if (isJob && state === "failed") {
-      return this.#failUnstarted(message);
-    } else {
-      this.#changed();
-      await this.#wakeup.wait();
+  #stepWithoutRelease({ state, message }: ReleaseStatus): Promise<void> {
+    const { order, slot } = this.#state;
+    if (slot.kind === "ended") return this.#stop();
+    if (order.spec.kind === "job" && state === "failed") {
+      return slot.kind === "empty" ? this.#failUnstarted(message) : this.#stop();
     }
-    return false;
+    this.#changed();
+    return this.#wakeup.wait();
   }
 
   /**
    * Adopts the process that an earlier agent left running, or starts a new one. If there is an
-   * instance, the new one takes over its cluster and reloads it. Returns true if the job has
-   * failed instead, because its environment was unavailable for its whole time limit.
+   * instance, the new one takes over its cluster and reloads it. A job fails instead if
+   * its environment was unavailable for its whole time limit.
    */
-  async #start(): Promise<boolean> {
-    const order = this.#order;
+  async #start(): Promise<void> {
+    const order = this.order;
     let environment: Record<string, string> = {};
     let failure: string | undefined;
     try {
@@ -302,52 +294,55 @@ export class Assignment {
       if (failure === undefined) {
         if (!(error instanceof EnvironmentError)) throw error;
         this.#setMessage(error.message);
-        await this.#wakeup.wait(retryMs);
-        return false;
+        return this.#wakeup.wait(retryMs);
       }
     }
-    if (this.#desired !== "run" || this.#isDetached) return false;
+    if (!this.#shouldRun || this.#isDetached) return;
     // Even an overdue job adopts first, because an earlier agent may have started it.
     const instance = await this.#create(order, environment, failure === undefined);
-    this.#mayHaveProcesses = true;
+    this.#apply({ type: "adopting" });
     const { store } = this.#dependencies;
     const isAdopted = await instance.adopt(true).catch((error) => {
-      this.#instance = undefined; // It has been detached.
+      this.#apply({ type: "discarded" }); // `#create` has detached the previous instance.
       throw error;
     });
     if (!isAdopted && (await hasExitedBefore(order, this.createRevision, store))) {
       // Release the order. The planner's record of the exit keeps the slot empty.
-      this.follow({ ...this.#order, stop: true });
-      return false;
+      return this.follow({ ...this.order, stop: true });
     }
-    if (this.#isDetached) return false;
+    if (this.#isDetached) return;
     if (failure !== undefined && !isAdopted) {
-      this.#mayHaveProcesses = false;
-      return this.#order === order && this.#desired === "run" && this.#failUnstarted(failure);
+      this.#apply({ type: "emptied" });
+      if (this.order === order && this.#shouldRun) await this.#failUnstarted(failure);
+      return;
     }
-    this.#instance = instance;
-    this.#instanceOrder = order;
-    this.#message = "";
     if (failure === undefined) this.#channel.followConfiguration(instance, order, environment);
+    this.#occupy({ instance, order }, isAdopted);
+  }
+
+  /** Makes the instance the slot's own, and starts it unless the goal has changed meanwhile. */
+  #occupy(occupant: Occupant, isAdopted: boolean): void {
+    const { instance, order } = occupant;
+    this.#apply({ type: "occupied", occupant });
+    this.#message = "";
     this.#dependencies.tails.follow(order, instance);
     this.#isAdoptionUnlogged = isAdopted;
-    if (this.#desired === "run") {
+    if (this.#shouldRun) {
       if (!isAdopted) instance.start();
-      else if (this.#order.restarts > order.restarts) instance.restart(this.#order.restarts);
+      else if (this.order.restarts > order.restarts) instance.restart(this.order.restarts);
     }
     void instance.ended.then((outcome) => {
-      if (this.#instance !== instance) return;
-      this.#outcome = outcome;
+      if (this.#occupant?.instance !== instance) return;
+      this.#apply({ type: "ended", outcome });
       const { succeeded, message } = outcome;
       // A failure is logged separately, as a change of phase.
       if (succeeded) this.#dependencies.log.info(`${this.id} is done`, { message });
       this.#wakeup.set();
     });
     this.#changed();
-    return false;
   }
 
-  #failUnstarted(message: string): Promise<true> {
+  #failUnstarted(message: string): Promise<void> {
     const endedAt = Math.round(this.#dependencies.clock.wallNow());
     return this.#finish({ succeeded: false, message, endedAt });
   }
@@ -377,7 +372,7 @@ export class Assignment {
       {
         detached: this.#handedOver.signal,
         changed: () => {
-          if (this.#instance === instance) this.#changed();
+          if (this.#occupant?.instance === instance) this.#changed();
         },
         warn: (message, eventKind) => this.#dependencies.onWarning(this, message, eventKind),
         mayBegin: () => mayStart && (!this.stopsWhenCutOff || this.#dependencies.isSafe()),
@@ -388,100 +383,79 @@ export class Assignment {
   }
 
   #restart(restartsAsked: number): void {
-    if (this.#isStopping) return;
-    const instance = this.#instance;
+    if (this.#state.slot.kind === "stopping") return;
+    const instance = this.#occupant?.instance;
     void this.#traffic.drainThen(() => {
-      if (this.#isStopping || this.#instance !== instance) return;
-      if (this.#outcome === undefined) return instance?.restart(restartsAsked);
+      if (this.#occupant?.instance !== instance) return;
+      const { slot } = this.#state;
+      if (slot.kind === "running") slot.instance.restart(restartsAsked);
+      if (slot.kind !== "ended") return;
       // The instance had stopped permanently. Create a new one, with a fresh restart budget.
-      this.#outcome = undefined;
-      this.#instance = undefined;
+      this.#apply({ type: "discarded" });
       this.#wakeup.set();
     });
   }
 
   /** Stops the instance, and resolves when no process of this slot is left on this machine. */
   async #stop(): Promise<void> {
-    let instance = this.#instance;
-    if (instance === undefined) {
+    if (this.#state.slot.kind === "unknown") {
       // An earlier agent may have left a process that has not been adopted yet.
-      instance = await this.#create(this.#order, {});
-      this.#instanceOrder = this.#order;
-      if (await instance.adopt()) this.#instance = instance;
-    }
-    if (this.#isDetached) return;
-    if (this.#instance !== undefined) {
-      this.#isStopping = true;
-      const { ready, lastLines } = instance.facts;
-      const stop = () => instance.stop(this.#graceMs());
-      this.#traffic.update(this.#instanceOrder, instance.facts);
-      // A deadline means that the store is unreachable or the slot is lost, so no drain can work.
-      await (this.#killAtMs === Number.POSITIVE_INFINITY ? this.#traffic.drainThen(stop) : stop());
-      await this.#dependencies.tails.finish(
-        this.#order,
-        instance,
-        ready && !lastLines ? "well" : "unwell",
-      );
-      this.#isStopping = false;
+      const occupant = { instance: await this.#create(this.order, {}), order: this.order };
+      if (await occupant.instance.adopt()) this.#apply({ type: "occupied", occupant });
       if (this.#isDetached) return;
     }
-    this.#instance = undefined;
-    this.#outcome = undefined;
-    this.#mayHaveProcesses = false;
+    const { slot } = this.#apply({ type: "stopping" });
+    if (slot.kind === "stopping") {
+      const { instance, order } = slot;
+      const end = instance.facts.ready && !instance.facts.lastLines ? "well" : "unwell";
+      const stop = () => instance.stop(this.#graceMs());
+      this.#traffic.update(order, instance.facts);
+      // A deadline means that the store is unreachable or the slot is lost, so no drain can work.
+      const mayDrain = killTimeMs(this.#state) === Number.POSITIVE_INFINITY;
+      await (mayDrain ? this.#traffic.drainThen(stop) : stop());
+      await this.#dependencies.tails.finish(order, instance, end);
+      if (this.#isDetached) return;
+    }
+    this.#apply({ type: "emptied" });
     this.#changed();
   }
 
   #graceMs(): number {
-    if (this.#desired === "gone") return 0;
-    const leftMs = Math.max(0, this.#killAtMs - this.#dependencies.clock.now());
-    return Math.min(this.#order.spec.stop.timeoutMs, leftMs);
+    const leftMs = Math.max(0, killTimeMs(this.#state) - this.#dependencies.clock.now());
+    return Math.min(this.order.spec.stop.timeoutMs, leftMs);
   }
 
-  async #finish(outcome = this.#outcome): Promise<true> {
+  async #finish(outcome: InstanceOutcome | undefined): Promise<void> {
     const { store, clock, log, tails } = this.#dependencies;
-    const { createRevision } = this;
     // Capture the order before awaiting anything, because a later version of it does not belong to
     // this outcome.
-    const finished = {
-      agent: this.#options.agent,
-      order: this.#order,
-      createRevision,
-      outcome,
-    };
-    if (this.#instance)
-      await tails.finish(
-        this.#order,
-        this.#instance,
-        finished.outcome?.succeeded ? "well" : "unwell",
-      );
+    const { order, createRevision } = this;
+    const instance = this.#occupant?.instance;
+    if (instance) await tails.finish(order, instance, outcome?.succeeded ? "well" : "unwell");
     // Once the claim is deleted, only the tail record shows which agent has a service's log.
     await tails.flush();
-    await finishOrder(finished, {
-      store,
-      clock,
-      log,
-      isNeeded: () => !this.#isDetached && this.#desired !== "gone",
-    });
-    this.#isFinished = !this.#isDetached && this.#desired !== "gone";
-    return true;
+    const finished = { agent: this.#options.agent, order, createRevision, outcome };
+    const isNeeded = () => !this.#isDetached && this.#state.goal.kind !== "gone";
+    await finishOrder(finished, { store, clock, log, isNeeded });
+    if (!this.#isDetached) this.#apply({ type: "released" });
   }
 
   #changed(): void {
-    const facts = this.#instance?.facts;
+    const facts = this.#occupant?.instance?.facts;
     if (this.#isAdoptionUnlogged && facts?.pid !== undefined) {
       this.#isAdoptionUnlogged = false;
       // Prevents the adopted process from being reported as newly started.
       this.#facts = facts;
       this.#dependencies.log.info(`found ${this.id} running (pid ${facts.pid})`);
     }
-    if (facts) this.#traffic.update(this.#instanceOrder, facts);
-    else if (!this.#mayHaveProcesses) this.#traffic.update(this.#order, undefined);
+    if (this.#occupant) this.#traffic.update(this.#occupant.order, facts);
+    else if (this.#state.slot.kind === "empty") this.#traffic.update(this.order, undefined);
     this.#report();
   }
 
   #report(): void {
     const before = this.#facts;
-    this.#facts = this.#instance && this.#traffic.describe(this.#instance.facts);
+    this.#facts = this.#occupant && this.#traffic.describe(this.#occupant.instance.facts);
     this.#dependencies.onChange(this, before);
   }
 
@@ -491,4 +465,20 @@ export class Assignment {
     this.#dependencies.log.warn(`${this.id}: ${message}`);
     this.#changed();
   }
+}
+
+/**
+ * Whether the planner has recorded a final exit of this order. An agent that returns with an empty
+ * data directory inherits its orders, but has no record of its own that a program has already run.
+ */
+async function hasExitedBefore(
+  { worker, slot, generation, spec }: OrderRecord,
+  createRevision: number,
+  store: Pick<Store, "readKeys">,
+): Promise<boolean> {
+  if (spec.kind === "job" || restartPolicy(spec) === "always") return false;
+  const [entry] = (await store.readKeys([keys.setback(worker, slot)])).entries;
+  if (!entry || entry.modRevision < createRevision) return false;
+  const setback = recordOf(setbackRecordSchema, entry);
+  return setback?.final !== undefined && setback.generation === generation;
 }
