@@ -8,8 +8,8 @@ import {
   noSuchAgent,
 } from "../../scheduler/control/drain-agent.ts";
 import { rebalance } from "../../scheduler/control/rebalance.ts";
+import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { agentView, agentViewOrLost, agentViews } from "../../scheduler/view/agent-view.ts";
-import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal, printText } from "./operation-actions.ts";

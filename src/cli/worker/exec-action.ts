@@ -24,7 +24,7 @@ import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { inherit } from "../../scheduler/instance/create-instances.ts";
 import { oneOffName } from "../../scheduler/model/names.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
-import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
+import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError } from "../exit-code.ts";

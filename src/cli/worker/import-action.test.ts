@@ -1,10 +1,11 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the imported formats use this syntax for variables.
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { parseCalendar } from "../../scheduler/import/systemd-unit.ts";
-import { nextRunAt } from "../../scheduler/view/next-run.ts";
+import { nextRunAt } from "../../scheduler/view/schedule-view.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 

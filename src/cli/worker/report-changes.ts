@@ -3,8 +3,8 @@
 
 import type { Applied } from "../../scheduler/control/apply-workers.ts";
 import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
+import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
-import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";

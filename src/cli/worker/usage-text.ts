@@ -1,7 +1,7 @@
 // Formats CPU and memory usage as sparklines. Periods without measurements are blank.
 
 import { humanBytes } from "../../base/text/human-bytes.ts";
-import type { UsageSpan } from "../../scheduler/model/usage.ts";
+import type { UsageSpan } from "../../scheduler/model/records.ts";
 import type { UsageView } from "../../scheduler/transfer/api.ts";
 import { plainTable } from "../output/plain-table.ts";
 import type { Screen } from "./describe.ts";

@@ -21,14 +21,12 @@ import {
 import { prefixes } from "../../scheduler/model/keys.ts";
 import type { WorkerRecord } from "../../scheduler/model/records.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
-import type { WorkerState } from "../../scheduler/planner/cluster-state.ts";
+import { readClusterState, type WorkerState } from "../../scheduler/planner/cluster-state.ts";
 import { currentResults } from "../../scheduler/planner/replica-set.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
-import { jobViews } from "../../scheduler/view/job-view.ts";
-import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
-import { workerList, workerView } from "../../scheduler/view/worker-view.ts";
+import { jobViews, workerList, workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import {

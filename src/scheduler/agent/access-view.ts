@@ -2,20 +2,18 @@
 // whether it rejects the other agents too. The records are watched in advance, because a rejected
 // agent can no longer read them.
 
-import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type AccessRecord, accessRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
-import type { Change, Store } from "../store/store.ts";
+import { type Change, putJson, type Store, type StoreDependencies } from "../store/store.ts";
 
 /**
  * Returns the write of an agent's access record. Commit it in the same transaction as the agent's
  * record.
  */
 export function accessChange(agent: string, record: AccessRecord): Change {
-  return { put: keys.access(agent), value: JSON.stringify(record) };
+  return putJson(keys.access(agent), record);
 }
 
 export interface AccessOptions {
@@ -37,10 +35,7 @@ export class AccessView {
   readonly #view: LiveView;
   #user: string;
 
-  constructor(
-    options: AccessOptions,
-    dependencies: { readonly store: Store; readonly clock: Clock; readonly log: Logger },
-  ) {
+  constructor(options: AccessOptions, dependencies: StoreDependencies) {
     this.#options = options;
     this.#user = options.user;
     this.#store = dependencies.store;

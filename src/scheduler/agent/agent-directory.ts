@@ -12,6 +12,7 @@
 
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import {
@@ -25,7 +26,7 @@ import { scrubRunRecord } from "../instance/compat/scrub-run-record.ts";
 import { RunFiles } from "../instance/run-files.ts";
 import { runFileName } from "../instance/run-record.ts";
 import type { OrderRecord } from "../model/records.ts";
-import { instancesFolderName } from "./orphan-reaper.ts";
+import { instanceFolders, instancesFolderName } from "./orphan-reaper.ts";
 
 export interface SavedLease {
   /** Name under which the agent was registered. */
@@ -107,7 +108,7 @@ export class AgentDirectory {
     const instances = join(options.path, instancesFolderName);
     folder.#isCaseBlind = await ignoresCase(disk, options.path);
     await renameEntries(disk, instances, (name) => folder.#nameOf(withoutCaseTag(name)));
-    for (const path of await folder.#instanceFolders()) {
+    for (const path of await instanceFolders(disk, options.path)) {
       folder.#retired.add(path);
       // If the disk is full, the next start retries.
       await scrubRunRecord(path, disk).catch(() => undefined);
@@ -116,7 +117,7 @@ export class AgentDirectory {
   }
 
   async readLease(): Promise<FoundLease | undefined> {
-    const saved = parse(await readTextFile(this.#disk, join(this.path, "lease.json")));
+    const saved = parseJsonObject(await readTextFile(this.#disk, join(this.path, "lease.json")));
     const { agent, id, bootId, refusedAs } = saved ?? {};
     if (typeof agent !== "string" || typeof id !== "string" || !/^[0-9a-f]{1,16}$/.test(id)) {
       return undefined;
@@ -215,17 +216,6 @@ export class AgentDirectory {
     if ((await this.#disk.list(parent)).length === 0) await this.#disk.remove(parent);
     return true;
   }
-
-  async #instanceFolders(): Promise<string[]> {
-    const root = join(this.path, instancesFolderName);
-    const folders: string[] = [];
-    for (const worker of await this.#disk.list(root)) {
-      for (const slot of await this.#disk.list(join(root, worker))) {
-        folders.push(join(root, worker, slot));
-      }
-    }
-    return folders;
-  }
 }
 
 interface Identity {
@@ -236,18 +226,9 @@ interface Identity {
 /** Reads the directory's identity and secret, and generates them on first use. */
 async function loadIdentity(path: string, disk: Disk, randomId: () => string): Promise<Identity> {
   const file = join(path, "agent.json");
-  const { identity, secret } = parse(await readTextFile(disk, file)) ?? {};
+  const { identity, secret } = parseJsonObject(await readTextFile(disk, file)) ?? {};
   if (typeof identity === "string" && typeof secret === "string") return { identity, secret };
   const generated = { identity: randomId(), secret: randomId() };
   await writeTextFile(disk, file, `${JSON.stringify(generated)}\n`, { durable: true });
   return generated;
-}
-
-function parse(text: string | undefined): Record<string, unknown> | undefined {
-  try {
-    const value: unknown = JSON.parse(text ?? "");
-    return typeof value === "object" && value !== null ? { ...value } : undefined;
-  } catch {
-    return undefined;
-  }
 }

@@ -13,7 +13,7 @@ import type { PortalError } from "../../client/index.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Machine } from "../../io/runtime/machine-stats.ts";
-import type { Clock } from "../../io/time/clock.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import type { Releases } from "../artifacts/releases.ts";
 import { EventQueue } from "../events/event-queue.ts";
 import { EventWriter } from "../events/event-writer.ts";
@@ -22,7 +22,7 @@ import { keys, prefixes } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
 import type { PlannerLoop } from "../planner/planner-loop.ts";
 import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
-import type { Entry, KeyChange, Store, StoreLease } from "../store/store.ts";
+import type { Entry, KeyChange, StoreDependencies, StoreLease } from "../store/store.ts";
 import type { Traffic } from "../traffic/traffic.ts";
 import { AccessView } from "./access-view.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
@@ -32,7 +32,7 @@ import { describeChange } from "./describe-change.ts";
 import { KeyWatches } from "./key-watches.ts";
 import { type Guard, LeaseWatchdog } from "./lease-watchdog.ts";
 import { LogTails } from "./log-tails.ts";
-import { agentRecord, type MachineOptions, MachineReport } from "./machine-report.ts";
+import { agentRecord, type MachineOptions, startMachineReport } from "./machine-report.ts";
 import type { OrphanReaper } from "./orphan-reaper.ts";
 import { NameTakenError, type Registration, register } from "./registration.ts";
 import { serveRequests } from "./serve-requests.ts";
@@ -58,9 +58,7 @@ export interface AgentOptions extends Omit<MachineOptions, "identity"> {
 }
 
 /** Everything outside the agent. The simulator passes a fake for each. */
-export interface AgentDependencies {
-  readonly store: Store;
-  readonly clock: Clock;
+export interface AgentDependencies extends StoreDependencies {
   readonly disk: Disk;
   readonly folder: AgentDirectory;
   readonly machine: Machine;
@@ -72,7 +70,6 @@ export interface AgentDependencies {
   readonly traffic: Traffic;
   /** Kills processes that an earlier agent left running in this data directory. */
   readonly orphans: Pick<OrphanReaper, "killLeaseBound" | "killAllExcept">;
-  readonly log: Logger;
   /** Campaigns to plan for the whole cluster. Undefined if planning is disabled on this agent. */
   readonly planner?: Pick<PlannerLoop, "start" | "stop"> | undefined;
 }
@@ -80,6 +77,7 @@ export interface AgentDependencies {
 type ShutdownMode = "stop-workers" | "leave-workers";
 
 const registerBackoff = { initialMs: 500, maxMs: 5_000 } as const;
+const mustStop = (assignment: Assignment): boolean => assignment.stopsWhenCutOff;
 
 export class Agent {
   /**
@@ -288,7 +286,7 @@ export class Agent {
     else if (watchdog.isExtended) lease.release();
     else await this.#onLeaseLost(lease);
     if (this.#shutdownMode !== undefined) watchdog.close();
-    machine.close();
+    machine.cancel();
     reporter.close();
     await Promise.all([orders.close(), requests.close(), access.close()]);
   }
@@ -316,7 +314,6 @@ export class Agent {
 
   #watchLease(lease: StoreLease, access: AccessView, resume: () => void): LeaseWatchdog {
     const { clock, guard } = this.#dependencies;
-    const mustStop = (assignment: Assignment) => assignment.stopsWhenCutOff;
     return new LeaseWatchdog(lease, {
       clock,
       guard,
@@ -377,11 +374,9 @@ export class Agent {
     }
   }
 
-  #reportMachine(registration: Registration, access: AccessView): MachineReport {
-    const { store, clock } = this.#dependencies;
-    return new MachineReport(registration, {
-      store,
-      clock,
+  #reportMachine(registration: Registration, access: AccessView): Timer {
+    return startMachineReport(registration, {
+      ...this.#dependencies,
       record: () => this.#record(),
       beforeReport: (record) => {
         this.#usage.recordMachine({ ...record, cpus: record.cpus + this.#options.reserveCpu });
@@ -449,7 +444,6 @@ export class Agent {
    * the next registration if its order still exists.
    */
   async #killLeaseBoundWorkers(): Promise<void> {
-    const mustStop = (assignment: Assignment) => assignment.stopsWhenCutOff;
     this.#assignments.hold(this.#dependencies.clock.now(), mustStop);
     await this.#assignments.untilStopped(mustStop);
   }

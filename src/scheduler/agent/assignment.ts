@@ -4,8 +4,6 @@
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { Logger } from "../../base/log/logger.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import type { Releases } from "../artifacts/releases.ts";
 import type {
   CreateInstance,
@@ -18,7 +16,7 @@ import { instanceId } from "../model/names.ts";
 import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../model/records.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
-import type { Store } from "../store/store.ts";
+import type { Store, StoreDependencies } from "../store/store.ts";
 import type { InstanceTraffic } from "../traffic/instance-traffic.ts";
 import type { Traffic } from "../traffic/traffic.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
@@ -51,9 +49,7 @@ export interface AssignmentOptions {
   readonly after: Promise<void> | undefined;
 }
 
-export interface AssignmentDependencies {
-  readonly clock: Clock;
-  readonly store: Store;
+export interface AssignmentDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
@@ -61,7 +57,6 @@ export interface AssignmentDependencies {
   readonly tails: LogTails;
   readonly keyWatches: KeyWatches;
   readonly traffic: Pick<Traffic, "track">;
-  readonly log: Logger;
   /** Whether the lease is guaranteed to last long enough to start a process. */
   readonly isSafe: () => boolean;
   /** Called after the assignment's `state` has changed. */

@@ -2,6 +2,9 @@
 // directory after each lease renewal, and the guard reads it. Times are on a clock that all
 // processes of the machine share (`uptimeMs`), so they remain valid when the agent restarts.
 
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
+import type { ProcessIdentity } from "../../io/process/processes.ts";
+
 export interface Deadline {
   /** Boot in which the deadline was written. After a reboot, none of the processes is left. */
   readonly bootId: string;
@@ -19,17 +22,24 @@ export interface Deadline {
 export const deadlineFileName = "deadline.json";
 
 export function parseDeadline(text: string | undefined): Deadline | undefined {
-  if (text === undefined) return undefined;
-  try {
-    const { bootId, stopAtMs, killAtMs, agent } = JSON.parse(text);
-    const isValid =
-      typeof bootId === "string" &&
-      Number.isFinite(stopAtMs) &&
-      Number.isFinite(killAtMs) &&
-      Number.isInteger(agent?.pid) &&
-      typeof agent?.startTime === "string";
-    return isValid ? { bootId, stopAtMs, killAtMs, agent } : undefined;
-  } catch {
-    return undefined;
-  }
+  const found: Partial<Deadline> = parseJsonObject(text) ?? {};
+  const isValid =
+    typeof found.bootId === "string" &&
+    Number.isFinite(found.stopAtMs) &&
+    Number.isFinite(found.killAtMs) &&
+    Number.isInteger(found.agent?.pid) &&
+    typeof found.agent?.startTime === "string";
+  return isValid ? (found as Deadline) : undefined;
+}
+
+/**
+ * Identifies the guard process of a data directory. The agent writes the file, and both the agent
+ * and the guard read it.
+ */
+export const guardFileName = "guard.json";
+
+export function parseGuard(text: string | undefined): ProcessIdentity | undefined {
+  const { pid, startTime } = parseJsonObject(text) ?? {};
+  const isValid = Number.isInteger(pid) && typeof startTime === "string";
+  return isValid ? { pid: Number(pid), startTime } : undefined;
 }

@@ -2,13 +2,11 @@
 // then the claim remains, and no other agent can get the slot.
 
 import { Backoff } from "../../base/async/backoff.ts";
-import type { Logger } from "../../base/log/logger.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { InstanceOutcome } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { OrderRecord, ResultRecord } from "../model/records.ts";
-import type { Change, Store } from "../store/store.ts";
+import { type Change, putJson, type StoreDependencies } from "../store/store.ts";
 
 export interface FinishedOrder {
   readonly agent: string;
@@ -30,12 +28,7 @@ const retryBackoff = { initialMs: 250, maxMs: 10_000 } as const;
  */
 export async function finishOrder(
   finished: FinishedOrder,
-  dependencies: {
-    readonly store: Pick<Store, "commit">;
-    readonly clock: Clock;
-    readonly log: Logger;
-    readonly isNeeded: () => boolean;
-  },
+  dependencies: StoreDependencies<"commit"> & { readonly isNeeded: () => boolean },
 ): Promise<void> {
   const { agent, order, createRevision, outcome } = finished;
   const { worker, slot, generation } = order;
@@ -47,7 +40,7 @@ export async function finishOrder(
   ];
   if (outcome !== undefined) {
     const result: ResultRecord = { worker, slot, generation, agent, ...outcome };
-    changes.push({ put: keys.result(worker, slot, generation), value: JSON.stringify(result) });
+    changes.push(putJson(keys.result(worker, slot, generation), result));
   }
   const backoff = new Backoff(retryBackoff);
   while (dependencies.isNeeded()) {

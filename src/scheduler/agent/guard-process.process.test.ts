@@ -7,9 +7,8 @@ import { expect, test } from "vitest";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { runFileName } from "../instance/run-record.ts";
-import { deadlineFileName } from "./deadline.ts";
+import { deadlineFileName, guardFileName } from "./deadline.ts";
 import { guard } from "./guard.ts";
-import { guardFileName } from "./guard-file.ts";
 
 test.runIf(process.platform === "linux")(
   "the guard survives read errors and kills a process that left the group",

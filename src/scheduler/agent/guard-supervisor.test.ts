@@ -12,7 +12,7 @@ test("updates the guard's deadline on a full disk", async () => {
   const disk = new MemoryDisk(1);
   const processes = new MemoryProcesses({ clock, disk });
   await disk.makeFolder("/data");
-  const supervisor = new GuardSupervisor({ dataFolder: "/data" }, { clock, disk, processes });
+  const supervisor = new GuardSupervisor("/data", { clock, disk, processes });
   const killAtMs = async () =>
     parseDeadline(await readTextFile(disk, `/data/${deadlineFileName}`))?.killAtMs ?? 0;
   await supervisor.watch({ stopAtMs: 10_000, killAtMs: 20_000 });

@@ -10,13 +10,8 @@ import { installation } from "../../io/installation.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
-import { type Deadline, deadlineFileName } from "./deadline.ts";
-import { guardFileName, parseGuard } from "./guard-file.ts";
+import { type Deadline, deadlineFileName, guardFileName, parseGuard } from "./deadline.ts";
 import type { Guard, WorkDeadline } from "./lease-watchdog.ts";
-
-export interface GuardSupervisorOptions {
-  readonly dataFolder: string;
-}
 
 export interface GuardSupervisorDependencies {
   readonly processes: Processes;
@@ -28,13 +23,13 @@ export interface GuardSupervisorDependencies {
 const nodeFlags = ["--max-old-space-size=32", "--max-semi-space-size=1"];
 
 export class GuardSupervisor implements Guard {
-  readonly #options: GuardSupervisorOptions;
+  readonly #dataFolder: string;
   readonly #dependencies: GuardSupervisorDependencies;
   /** Serializes updates, so that the most recent deadline is written last. */
   readonly #queue = new SerialQueue();
 
-  constructor(options: GuardSupervisorOptions, dependencies: GuardSupervisorDependencies) {
-    this.#options = options;
+  constructor(dataFolder: string, dependencies: GuardSupervisorDependencies) {
+    this.#dataFolder = dataFolder;
     this.#dependencies = dependencies;
   }
 
@@ -71,11 +66,10 @@ export class GuardSupervisor implements Guard {
 
   async #ensureGuard(): Promise<void> {
     const { processes, disk } = this.#dependencies;
-    const { dataFolder } = this.#options;
     const current = parseGuard(await readTextFile(disk, this.#path(guardFileName)));
     if (current && (await processes.startTimeOf(current.pid)) === current.startTime) return;
     const guard = await processes.spawn({
-      command: [...installation.commandOf("agent/guard-process", nodeFlags), dataFolder],
+      command: [...installation.commandOf("agent/guard-process", nodeFlags), this.#dataFolder],
       // Do not pass on the agent's environment, which may contain passwords.
       environment: { PATH: process.env.PATH ?? "" },
       outputPath: this.#path("guard.log"),
@@ -86,7 +80,7 @@ export class GuardSupervisor implements Guard {
   }
 
   #path(name: string): string {
-    return join(this.#options.dataFolder, name);
+    return join(this.#dataFolder, name);
   }
 }
 

@@ -11,8 +11,13 @@ import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
-import { type Deadline, deadlineFileName, parseDeadline } from "./deadline.ts";
-import { guardFileName, parseGuard } from "./guard-file.ts";
+import {
+  type Deadline,
+  deadlineFileName,
+  guardFileName,
+  parseDeadline,
+  parseGuard,
+} from "./deadline.ts";
 import { killAll, readRuns, treeOf } from "./orphan-reaper.ts";
 
 /** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */

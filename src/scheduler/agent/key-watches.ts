@@ -1,10 +1,8 @@
 // Watches the configuration keys of this agent's workers. Each key has one watch, which is shared
 // by all instances that use the key and closed with the last of them.
 
-import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import type { Clock } from "../../io/time/clock.ts";
-import type { Store } from "../store/store.ts";
+import type { StoreDependencies } from "../store/store.ts";
 import { findValueProblem } from "./environment.ts";
 
 interface Watched {
@@ -21,14 +19,10 @@ type Values = Readonly<Record<string, string>>;
 const maxBytes = 16 * 1024 * 1024;
 
 export class KeyWatches {
-  readonly #dependencies: { readonly store: Store; readonly clock: Clock; readonly log: Logger };
+  readonly #dependencies: StoreDependencies;
   readonly #watched = new Map<string, Watched>();
 
-  constructor(dependencies: {
-    readonly store: Store;
-    readonly clock: Clock;
-    readonly log: Logger;
-  }) {
+  constructor(dependencies: StoreDependencies) {
     this.#dependencies = dependencies;
   }
 

@@ -5,22 +5,20 @@
 // else depends on them, and failed writes are retried.
 
 import { join } from "node:path";
-import type { Logger } from "../../base/log/logger.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
+import { repeat } from "../../io/time/repeat.ts";
 import type { Instance, LogTail } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";
-import type { Store } from "../store/store.ts";
+import type { StoreDependencies } from "../store/store.ts";
 
-export interface LogTailsDependencies {
-  readonly store: Store;
-  readonly clock: Clock;
+export interface LogTailsDependencies extends StoreDependencies {
   readonly disk: Disk;
   readonly folder: { readonly path: string };
-  readonly log: Logger;
 }
 
 type Slot = Pick<TailRecord, "worker" | "slot">;
@@ -52,15 +50,14 @@ export class LogTails {
   readonly #bytesLeft = { running: budget.maxBytes, ended: budget.maxBytes };
   #lease: bigint | undefined;
   #renewAtMs = 0;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue();
   #isFailing = false;
-  #isClosed = false;
-  #timer: Timer | undefined;
+  readonly #timer: Timer;
 
   constructor(agent: string, dependencies: LogTailsDependencies) {
     this.#agent = agent;
     this.#dependencies = dependencies;
-    this.#schedule();
+    this.#timer = repeat(dependencies.clock, pollMs, () => this.#poll());
   }
 
   follow(slot: Slot, source: Source): void {
@@ -87,17 +84,8 @@ export class LogTails {
   }
 
   close(): Promise<void> {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#timer.cancel();
     return this.flush();
-  }
-
-  #schedule(): void {
-    if (this.#isClosed) return;
-    this.#timer = this.#dependencies.clock.setTimer(
-      pollMs,
-      () => void this.#poll().then(() => this.#schedule()),
-    );
   }
 
   async #poll(): Promise<void> {
@@ -142,15 +130,14 @@ export class LogTails {
   }
 
   #writeSerially(): Promise<void> {
-    this.#writing = this.#writing
-      .then(() => this.#write())
-      .catch((error) => {
+    return this.#writes.run(() =>
+      this.#write().catch((error) => {
         if (!this.#isFailing)
           this.#dependencies.log.debug("cannot copy log tails to the store", { error });
         this.#isFailing = true;
         this.#renewAtMs = 0; // The lease may have expired.
-      });
-    return this.#writing;
+      }),
+    );
   }
 
   async #write(): Promise<void> {

@@ -4,9 +4,9 @@
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { repeat } from "../../io/time/repeat.ts";
-import { agentFeatures } from "../model/features.ts";
 import { keys } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
+import { agentFeatures } from "../model/worker-spec.ts";
 import type { Store } from "../store/store.ts";
 import type { Registration } from "./registration.ts";
 
@@ -56,24 +56,12 @@ export interface MachineReportDependencies {
   readonly onDeregistered: () => void;
 }
 
-export class MachineReport {
-  readonly #registration: Registration;
-  readonly #dependencies: MachineReportDependencies;
-  readonly #timer: Timer;
-
-  constructor(registration: Registration, dependencies: MachineReportDependencies) {
-    this.#registration = registration;
-    this.#dependencies = dependencies;
-    this.#timer = repeat(dependencies.clock, intervalMs, (signal) => this.#report(signal));
-  }
-
-  close(): void {
-    this.#timer.cancel();
-  }
-
-  async #report(signal: AbortSignal): Promise<void> {
-    const { store, record, beforeReport, onDeregistered } = this.#dependencies;
-    const { lease, createRevision } = this.#registration;
+/** Reports periodically until the returned timer is cancelled. */
+export function startMachineReport(
+  { lease, createRevision }: Registration,
+  { store, clock, record, beforeReport, onDeregistered }: MachineReportDependencies,
+): Timer {
+  return repeat(clock, intervalMs, async (signal) => {
     try {
       const value = record();
       beforeReport(value);
@@ -84,5 +72,5 @@ export class MachineReport {
     } catch {
       // The next report supersedes this one. The lease watchdog handles a lasting loss of contact.
     }
-  }
+  });
 }

@@ -19,8 +19,7 @@ import { createInstances } from "../instance/create-instances.ts";
 import type { PortRange } from "../instance/port-allocator.ts";
 import { PlannerLoop } from "../planner/planner-loop.ts";
 import type { Store } from "../store/store.ts";
-import { advertisedHost } from "../traffic/advertised-host.ts";
-import { Traffic } from "../traffic/traffic.ts";
+import { advertisedHost, Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
@@ -94,7 +93,7 @@ export async function openAgent(
         : undefined,
       releases: new Releases(dataFolder, { store, clock, log }),
       machine: systemMachine(dataFolder),
-      guard: new GuardSupervisor({ dataFolder }, common),
+      guard: new GuardSupervisor(dataFolder, common),
       orphans: new OrphanReaper(dataFolder, { ...common, log }),
       openChannel: async (channel) => {
         await sockets.ensure();

@@ -25,20 +25,24 @@ export interface FoundRun extends RunRecord {
 /** Reads all run.json files in a data directory, including those of dead processes. */
 export async function readRuns(disk: Disk, dataFolder: string): Promise<FoundRun[]> {
   const runs: FoundRun[] = [];
-  const root = join(dataFolder, instancesFolderName);
-  for (const worker of await disk.list(root)) {
-    for (const slot of await disk.list(join(root, worker))) {
-      const folder = join(root, worker, slot);
-      const run = await readRun(disk, folder);
-      if (run !== undefined) runs.push({ ...run, folder });
-    }
+  for (const folder of await instanceFolders(disk, dataFolder)) {
+    const run = await readRun(disk, folder);
+    if (run !== undefined) runs.push({ ...run, folder });
   }
   return runs;
 }
 
+export async function instanceFolders(disk: Disk, dataFolder: string): Promise<string[]> {
+  const root = join(dataFolder, instancesFolderName);
+  const folders: string[] = [];
+  for (const worker of await disk.list(root)) {
+    for (const slot of await disk.list(join(root, worker))) folders.push(join(root, worker, slot));
+  }
+  return folders;
+}
+
 async function readRun(disk: Disk, folder: string): Promise<RunRecord | undefined> {
-  const text = await readTextFile(disk, join(folder, runFileName));
-  return text === undefined ? undefined : parseRunRecord(text);
+  return parseRunRecord(await readTextFile(disk, join(folder, runFileName)));
 }
 
 /** Whether the directory's run.json still names this run. */

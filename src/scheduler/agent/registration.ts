@@ -2,13 +2,11 @@
 // same data directory if it can, and otherwise takes a new lease. In the second case its slots may
 // have been reassigned, so it first kills the processes that were left running.
 
-import type { Logger } from "../../base/log/logger.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { keys } from "../model/keys.ts";
 import { type AgentRecord, agentRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
-import type { Entry, Store, StoreLease } from "../store/store.ts";
+import type { Entry, Store, StoreDependencies, StoreLease } from "../store/store.ts";
 import { accessChange } from "./access-view.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 
@@ -19,10 +17,7 @@ export interface RegistrationOptions {
   readonly user?: string | undefined;
 }
 
-export interface RegistrationDependencies {
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface RegistrationDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
   readonly record: () => AgentRecord;
   /** Kills the processes that must not outlive the lease, and resolves when they are dead. */

@@ -4,13 +4,11 @@
 import { gzipSync } from "node:zlib";
 import type { z } from "zod";
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
-import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { gzipSuffix, keys, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
-import type { Change, Entry, KeyChange, Store } from "../store/store.ts";
+import type { Change, Entry, KeyChange, StoreDependencies } from "../store/store.ts";
 
 export interface Chunk {
   /** Between 1 byte and 64 KiB. */
@@ -31,19 +29,13 @@ export interface RequestServerOptions<Request> {
   readonly respond: (request: Request, signal: AbortSignal) => Chunks;
 }
 
-export interface RequestServerDependencies {
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly log: Logger;
-}
-
 const maxUnread = 4;
 const maxReaders = 64;
 const minGzipBytes = 512;
 
 export class RequestServer<Request extends AgentRequest> {
   readonly #options: RequestServerOptions<Request>;
-  readonly #dependencies: RequestServerDependencies;
+  readonly #dependencies: StoreDependencies;
   readonly #view: LiveView;
   readonly #readers = new Map<string, AbortController>();
   /**
@@ -52,7 +44,7 @@ export class RequestServer<Request extends AgentRequest> {
    */
   readonly #seen = new Set<string>();
 
-  constructor(options: RequestServerOptions<Request>, dependencies: RequestServerDependencies) {
+  constructor(options: RequestServerOptions<Request>, dependencies: StoreDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
     const onChange = (changes: readonly KeyChange[]): void => {
@@ -107,7 +99,7 @@ async function write(
   request: AgentRequest,
   chunks: Chunks,
   signal: AbortSignal,
-  dependencies: RequestServerDependencies,
+  dependencies: StoreDependencies,
 ): Promise<void> {
   const { key, createRevision } = entry;
   const id = key.slice(key.lastIndexOf("/") + 1);

@@ -1,6 +1,7 @@
 // Handles the requests that an agent receives through the store: reading or searching a log, reading
 // usage history and sending a signal.
 
+import type { z } from "zod";
 import { errorText } from "../../base/error-text.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { errorFolderOf } from "../instance/log-files.ts";
@@ -9,6 +10,7 @@ import { LogTimes } from "../instance/log-times.ts";
 import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
 import {
+  type AgentRequest,
   type LogRequest,
   logRequestSchema,
   type SignalRequest,
@@ -17,12 +19,13 @@ import {
 } from "../model/records.ts";
 import type { Delivery } from "../model/signals.ts";
 import { formatTimedLine } from "../model/timed-lines.ts";
+import type { StoreDependencies } from "../store/store.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
 import type { Assignment } from "./assignment.ts";
-import { type Chunk, RequestServer, type RequestServerDependencies } from "./request-server.ts";
+import { type Chunk, RequestServer, type RequestServerOptions } from "./request-server.ts";
 import type { UsageHistory } from "./usage-history.ts";
 
-export interface ServeRequestsDependencies extends RequestServerDependencies {
+export interface ServeRequestsDependencies extends StoreDependencies {
   readonly disk: Disk;
   readonly folder: Pick<AgentDirectory, "instanceFolder">;
   readonly usage: Pick<UsageHistory, "read">;
@@ -38,33 +41,23 @@ export function serveRequests(
   agent: string,
   dependencies: ServeRequestsDependencies,
 ): { close(): Promise<unknown> } {
-  const logs = new RequestServer(
-    {
-      prefix: keys.logRequest(agent, ""),
-      schema: logRequestSchema,
-      respond: (request, signal) => serveLog(request, signal, dependencies),
-    },
-    dependencies,
-  );
-  const usage = new RequestServer(
-    {
-      prefix: keys.usageRequest(agent, ""),
-      schema: usageRequestSchema,
-      async *respond(request) {
-        yield* chunksOf(JSON.stringify(await dependencies.usage.read(request)));
-      },
-    },
-    dependencies,
-  );
-  const signals = new RequestServer(
-    {
-      prefix: keys.signalRequest(agent, ""),
-      schema: signalRequestSchema,
-      respond: (request) => serveSignal(agent, request, dependencies),
-    },
-    dependencies,
-  );
-  return { close: () => Promise.all([logs.close(), usage.close(), signals.close()]) };
+  const serve = <Request extends AgentRequest>(
+    prefix: string,
+    schema: z.ZodType<Request>,
+    respond: RequestServerOptions<Request>["respond"],
+  ) => new RequestServer({ prefix, schema, respond }, dependencies);
+  const servers = [
+    serve(keys.logRequest(agent, ""), logRequestSchema, (request, signal) =>
+      serveLog(request, signal, dependencies),
+    ),
+    serve(keys.usageRequest(agent, ""), usageRequestSchema, async function* (request) {
+      yield* chunksOf(JSON.stringify(await dependencies.usage.read(request)));
+    }),
+    serve(keys.signalRequest(agent, ""), signalRequestSchema, (request) =>
+      serveSignal(agent, request, dependencies),
+    ),
+  ];
+  return { close: () => Promise.all(servers.map((server) => server.close())) };
 }
 
 /**

@@ -3,21 +3,13 @@
 // no state behind.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
-import type { Logger } from "../../base/log/logger.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
-import type { Change, Condition, Store } from "../store/store.ts";
+import type { Change, Condition, StoreDependencies } from "../store/store.ts";
 import type { Assignment } from "./assignment.ts";
 
 export interface StateReporterOptions {
   readonly agent: string;
   readonly lease: bigint;
-}
-
-export interface StateReporterDependencies {
-  readonly store: Pick<Store, "commit">;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 const batchDelayMs = 250;
@@ -27,7 +19,7 @@ const statesPerCommit = 50;
 
 export class StateReporter {
   readonly #options: StateReporterOptions;
-  readonly #dependencies: StateReporterDependencies;
+  readonly #dependencies: StoreDependencies<"commit">;
   /**
    * Assignments with unreported changes, by instance id. A transaction can write each key only
    * once.
@@ -37,7 +29,7 @@ export class StateReporter {
   readonly #wakeup: AutoResetEvent;
   #isClosed = false;
 
-  constructor(options: StateReporterOptions, dependencies: StateReporterDependencies) {
+  constructor(options: StateReporterOptions, dependencies: StoreDependencies<"commit">) {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#wakeup = new AutoResetEvent(dependencies.clock);

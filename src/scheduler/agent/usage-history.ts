@@ -4,11 +4,19 @@
 
 import { join } from "node:path";
 import { z } from "zod";
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import type { AgentRecord, StateRecord, UsageRequest } from "../model/records.ts";
-import { stepOf, type UsagePoints, usagePointsSchema, usageSpans } from "../model/usage.ts";
+import {
+  type AgentRecord,
+  type StateRecord,
+  stepOf,
+  type UsagePoints,
+  type UsageRequest,
+  usagePointsSchema,
+  usageSpans,
+} from "../model/records.ts";
 
 const seriesSchema = z.object({ hour: usagePointsSchema, day: usagePointsSchema });
 type Series = z.output<typeof seriesSchema>;
@@ -102,8 +110,9 @@ export class UsageHistory {
 
   async #load(): Promise<void> {
     for (const file of await this.#disk.list(this.#folder)) {
-      const path = join(this.#folder, file);
-      const series = file.endsWith(fileSuffix) && parseSeries(await readTextFile(this.#disk, path));
+      if (!file.endsWith(fileSuffix)) continue;
+      const text = await readTextFile(this.#disk, join(this.#folder, file));
+      const series = seriesSchema.safeParse(tryParseJson(text)).data;
       if (series) this.#series.set(file.slice(0, -fileSuffix.length), series);
     }
   }
@@ -118,13 +127,5 @@ export class UsageHistory {
         await this.#disk.remove(path);
       }
     }
-  }
-}
-
-function parseSeries(text = ""): Series | undefined {
-  try {
-    return seriesSchema.parse(JSON.parse(text));
-  } catch {
-    return undefined;
   }
 }

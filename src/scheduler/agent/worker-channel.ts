@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { z } from "zod";
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
 import { platform } from "../../io/platform/platform.ts";
@@ -190,10 +191,6 @@ class ChannelConnection {
 }
 
 function parseMessage(line: string): WorkerMessage | undefined {
-  try {
-    // The types differ only in that zod's optional fields also allow an explicit undefined.
-    return messageSchema.safeParse(JSON.parse(line)).data as WorkerMessage | undefined;
-  } catch {
-    return undefined;
-  }
+  // The types differ only in that zod's optional fields also allow an explicit undefined.
+  return messageSchema.safeParse(tryParseJson(line)).data as WorkerMessage | undefined;
 }

@@ -10,9 +10,7 @@
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { backoffDelayMs } from "../../base/async/backoff.ts";
-import type { Logger } from "../../base/log/logger.ts";
 import type { LiveView } from "../../client/watch/live-view.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import {
   type AlertRecord,
@@ -29,19 +27,17 @@ import {
   type Condition,
   type Entry,
   maxCommitSteps,
-  type Store,
+  type StoreDependencies,
+  unchangedKey,
 } from "../store/store.ts";
 import type { PostAlert, PostFailure } from "./post-alert.ts";
 
-export interface WebhookSenderDependencies {
-  readonly store: Pick<Store, "commit">;
+export interface WebhookSenderDependencies extends StoreDependencies<"commit"> {
   /** Must mirror `alertPrefixes`. */
   readonly view: LiveView;
   /** Holds as long as this process is the planner. */
   readonly isOurs: Condition;
   readonly post: PostAlert;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 export const alertPrefixes = [prefixes.webhooks, prefixes.alerts] as const;
@@ -179,10 +175,7 @@ export class WebhookSender {
       const value = JSON.stringify({ ...jsonOf(webhook.entry), ...edit(webhook.value) });
       changes.push({ put: key, value });
     }
-    return this.#commit(
-      [entry ? { key, modRevision: entry.modRevision } : { missing: key }],
-      changes,
-    );
+    return this.#commit([unchangedKey(key, entry)], changes);
   }
 
   /** Resolves when the view shows the commit, or after a pause if its conditions failed. */

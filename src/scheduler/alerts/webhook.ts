@@ -11,14 +11,14 @@ import {
 } from "../model/alerts.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { recordOf } from "../store/record.ts";
-import type { Entry, Store } from "../store/store.ts";
+import { type Entry, putJson, type Store } from "../store/store.ts";
 import type { WebhookView } from "../transfer/operations-api.ts";
 import { alertPrefixes } from "./webhook-sender.ts";
 
 /** Sets the URL and resets the counters. Alerts that are still queued go to the new URL. */
 export async function setWebhook({ store, by, now, events }: Author, url: string): Promise<void> {
   const record: WebhookRecord = { url, changedAt: now(), changedBy: by, delivered: 0, dropped: 0 };
-  await store.commit([], [{ put: keys.webhook, value: JSON.stringify(record) }]);
+  await store.commit([], [putJson(keys.webhook, record)]);
   const message = `the webhook was set to ${new URL(url).origin} by ${by}`;
   await events.write([{ kind: "change", message }]);
 }
@@ -39,7 +39,7 @@ export async function testWebhook({ store, by, now }: Author): Promise<void> {
   }
   const at = now();
   const alert: AlertRecord = { at, kind: "test", message: `Test alert from ${by}`, attempts: 0 };
-  await store.commit([], [{ put: keys.alert(at, randomUUID()), value: JSON.stringify(alert) }]);
+  await store.commit([], [putJson(keys.alert(at, randomUUID()), alert)]);
 }
 
 export async function readWebhook(store: Store): Promise<WebhookView> {

@@ -5,21 +5,14 @@
 // bound the space, the pruner instead shortens a history whose artifacts are too large in total.
 
 import { z } from "zod";
-import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { repeat } from "../../io/time/repeat.ts";
 import { artifactLimits, artifactRecordSchema } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { deploymentRecordSchema } from "../model/records.ts";
 import { parseRecord } from "../store/record.ts";
-import type { Entry, Store } from "../store/store.ts";
+import type { Entry, Store, StoreDependencies } from "../store/store.ts";
 import { chunkKeys } from "./stored-artifacts.ts";
-
-export interface ArtifactPrunerDependencies {
-  readonly store: Pick<Store, "read" | "commit">;
-  readonly clock: Clock;
-  readonly log?: Logger;
-}
 
 const intervalMs = 300_000;
 /** An unused artifact is kept this long after its last write, for the deploy that will name it. */
@@ -35,13 +28,13 @@ const referenceSchema = z.object({
 
 /** Prunes periodically, from construction until `close`. */
 export class ArtifactPruner {
-  readonly #store: ArtifactPrunerDependencies["store"];
+  readonly #store: Store;
   readonly #clock: Clock;
   /** When each unused artifact was first seen unused, by the mod revision of its record. */
   #unusedSinceMs = new Map<number, number>();
   readonly #timer: Timer;
 
-  constructor({ store, clock, log = silentLogger }: ArtifactPrunerDependencies) {
+  constructor({ store, clock, log }: StoreDependencies) {
     this.#store = store;
     this.#clock = clock;
     this.#timer = repeat(clock, intervalMs, (signal) =>

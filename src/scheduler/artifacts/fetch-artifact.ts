@@ -7,17 +7,11 @@ import { PortalError } from "../../client/index.ts";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import type { DiskFile } from "../../io/disk/disk.ts";
 import { DownloadError, download } from "../../io/net/download.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { type Artifact, artifactLimits } from "../model/artifact.ts";
 import { isAuthError } from "../store/auth-errors.ts";
-import type { Store } from "../store/store.ts";
+import type { StoreDependencies } from "../store/store.ts";
 import { readArtifact } from "./stored-artifacts.ts";
-
-export interface FetchDependencies {
-  readonly store: Pick<Store, "readKeys">;
-  readonly clock: Clock;
-}
 
 const downloadTimeouts = { idleTimeoutMs: 30_000, timeoutMs: 600_000 } as const;
 const maxDownloadAttempts = 4;
@@ -31,7 +25,7 @@ export async function fetchArtifact(
   artifact: Artifact,
   file: DiskFile,
   signal: AbortSignal,
-  dependencies: FetchDependencies,
+  dependencies: StoreDependencies<"readKeys">,
 ): Promise<void> {
   const backoff = new Backoff(retryBackoff);
   for (let attempt = 1; ; attempt++) {
@@ -53,7 +47,7 @@ async function fetchOnce(
   { sha256, url }: Artifact,
   file: DiskFile,
   signal: AbortSignal,
-  { store, clock }: FetchDependencies,
+  { store, clock }: StoreDependencies<"readKeys">,
 ): Promise<void> {
   const { maxDownloadBytes } = artifactLimits;
   const chunks =

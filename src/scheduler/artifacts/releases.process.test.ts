@@ -17,9 +17,9 @@ import { openAgent } from "../agent/open-agent.ts";
 import { applyWorkers } from "../control/apply-workers.ts";
 import { type Author, deleteWorker, restartWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
+import { readClusterState } from "../planner/cluster-state.ts";
 import { specOf, type TestSpec } from "../planner/testing/plan-world.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
 import { workerView } from "../view/worker-view.ts";
 import { storeArtifact } from "./stored-artifacts.ts";
 

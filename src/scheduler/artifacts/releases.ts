@@ -10,7 +10,6 @@ import { createHash, randomUUID } from "node:crypto";
 import { dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { Logger } from "../../base/log/logger.ts";
 import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
@@ -21,7 +20,8 @@ import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
-import { type FetchDependencies, fetchArtifact } from "./fetch-artifact.ts";
+import type { StoreDependencies } from "../store/store.ts";
+import { fetchArtifact } from "./fetch-artifact.ts";
 
 export interface ReleaseRequest {
   readonly worker: string;
@@ -41,10 +41,6 @@ export interface ReleaseHandle {
   close(): void;
 }
 
-export interface ReleasesDependencies extends FetchDependencies {
-  readonly log: Logger;
-}
-
 interface Use {
   handles: number;
   installation?: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
@@ -57,7 +53,7 @@ const pruneIntervalMs = 600_000;
 export class Releases {
   readonly #root: string;
   readonly #staging: string;
-  readonly #dependencies: ReleasesDependencies;
+  readonly #dependencies: StoreDependencies<"readKeys">;
   /** The releases that have open handles, by path. */
   readonly #uses = new Map<string, Use>();
   /** The paths of the releases that this process has used, least recently closed first. */
@@ -71,7 +67,7 @@ export class Releases {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(dataFolder: string, dependencies: ReleasesDependencies) {
+  constructor(dataFolder: string, dependencies: StoreDependencies<"readKeys">) {
     this.#root = join(dataFolder, "releases");
     this.#staging = join(dataFolder, "staging");
     this.#dependencies = dependencies;

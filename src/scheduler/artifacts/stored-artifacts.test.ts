@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { silentLogger } from "../../base/log/logger.ts";
 import { tarOf } from "../../io/archive/testing/archives.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { applyWorkers } from "../control/apply-workers.ts";
@@ -37,7 +38,7 @@ beforeEach(() => {
   };
   store = client as Store;
   author = { store, by: "anna", now: () => 0, events: { write: async () => {} } };
-  pruner = new ArtifactPruner({ store, clock });
+  pruner = new ArtifactPruner({ store, clock, log: silentLogger });
 });
 afterEach(() => pruner.close());
 

@@ -24,7 +24,7 @@ import {
 } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { parseRecord } from "../store/record.ts";
-import type { Change, Condition, Store } from "../store/store.ts";
+import { type Change, type Condition, putJson, type Store } from "../store/store.ts";
 
 type Reader = Pick<Store, "readKeys">;
 
@@ -59,12 +59,14 @@ export async function storeArtifact(store: Store, archive: Uint8Array): Promise<
     // Rewriting an existing record restarts the pruner's grace period.
     const begun = await store.commit(
       [{ key, modRevision: found?.entry.modRevision ?? 0 }],
-      [putRecord(sha256, { bytes, isComplete: wasComplete })],
+      [putJson(key, { bytes, isComplete: wasComplete } satisfies ArtifactRecord)],
     );
     if (!begun.committed) continue;
     const exists = [{ key, createRevision: found?.entry.createRevision ?? begun.revision }];
     if (!(await writeChunks(store, sha256, archive, exists))) continue;
-    const ended = await store.commit(exists, [putRecord(sha256, { bytes, isComplete: true })]);
+    const ended = await store.commit(exists, [
+      putJson(key, { bytes, isComplete: true } satisfies ArtifactRecord),
+    ]);
     if (ended.committed) return { sha256, bytes, isNew: !wasComplete };
   }
   throw new ControlError("conflict", "Cannot store the artifact: too many concurrent changes", {
@@ -140,8 +142,4 @@ async function requireSpace(store: Store, bytes: number): Promise<void> {
     `Cannot store an artifact of ${describeBytes(bytes)}: the store already uses ${usage}`,
     { hint: "compact its history, raise --quota-backend-bytes, or serve the artifact from a URL" },
   );
-}
-
-function putRecord(sha256: string, record: ArtifactRecord): Change {
-  return { put: keys.artifact(sha256), value: JSON.stringify(record) };
 }

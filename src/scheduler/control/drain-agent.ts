@@ -2,8 +2,13 @@
 
 import { keys } from "../model/keys.ts";
 import type { DrainRecord } from "../model/records.ts";
-import { type Allocation, agentOf, type ClusterState } from "../planner/cluster-state.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
+import {
+  type Allocation,
+  agentOf,
+  type ClusterState,
+  readClusterState,
+} from "../planner/cluster-state.ts";
+import { putJson } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 import { replacementsGoal } from "./rebalance.ts";
 import type { Goal } from "./wait-for-goal.ts";
@@ -31,7 +36,7 @@ export async function drainAgent(
   // An agent that is no longer registered may still hold claims that have to move.
   if (isGone && !cluster.accesses.has(name) && instances.length === 0) throw noSuchAgent(name);
   const record: DrainRecord = { since: now(), by, reason, ...(isGone && { isGone }) };
-  await store.commit([], [{ put: keys.drain(name), value: JSON.stringify(record) }]);
+  await store.commit([], [putJson(keys.drain(name), record)]);
   const message = `agent ${name} was drained${reason ? ` (${reason})` : ""} by ${by}`;
   await events.write([{ kind: "drain", agent: name, message }]);
   const jobs = isGone ? 0 : instances.filter(isJob).length;

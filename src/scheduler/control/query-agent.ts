@@ -3,7 +3,8 @@
 
 import { randomUUID } from "node:crypto";
 import { gunzipSync } from "node:zlib";
-import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { gzipSuffix, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
@@ -30,7 +31,6 @@ const maxOutputLength = 1024 * 1024;
 export async function* queryAgent<Request extends AgentRequest>(
   store: Store,
   query: AgentQuery<Request>,
-  clock: Clock = systemClock,
 ): AsyncGenerator<Uint8Array, void> {
   const { agent, keyOf, request, subject, timeoutMs } = query;
   const stop = new AbortController();
@@ -47,7 +47,8 @@ export async function* queryAgent<Request extends AgentRequest>(
     return;
   }
   const giveUp = () => stop.abort();
-  const wait = () => (timeoutMs === undefined ? undefined : clock.setTimer(timeoutMs, giveUp));
+  const wait = () =>
+    timeoutMs === undefined ? undefined : systemClock.setTimer(timeoutMs, giveUp);
   let timer = wait();
   lease.lost.addEventListener("abort", giveUp, { once: true });
   try {
@@ -81,5 +82,28 @@ export async function* queryAgent<Request extends AgentRequest>(
   } finally {
     timer?.cancel();
     stop.abort();
+  }
+}
+
+/**
+ * Returns an agent's JSON response, or undefined if the agent does not respond or the response is
+ * malformed or longer than `maxBytes`.
+ */
+export async function queryAgentJson<Request extends AgentRequest>(
+  store: Store,
+  query: Omit<AgentQuery<Request>, "signal" | "subject">,
+  maxBytes = Number.POSITIVE_INFINITY,
+): Promise<unknown> {
+  const { signal } = new AbortController();
+  let bytes = Buffer.alloc(0);
+  try {
+    for await (const chunk of queryAgent(store, { ...query, subject: "", signal })) {
+      bytes = Buffer.concat([bytes, chunk]);
+      if (bytes.length > maxBytes) return undefined;
+    }
+    return tryParseJson(bytes.toString());
+  } catch (error) {
+    if (error instanceof ControlError) return undefined;
+    throw error;
   }
 }

@@ -2,22 +2,21 @@
 // step.
 
 import { keys } from "../model/keys.ts";
-import type { UsageRequest } from "../model/records.ts";
 import {
   stepOf,
   type UsagePoints,
+  type UsageRequest,
   type UsageSpan,
   usagePointsSchema,
   usageSpans,
-} from "../model/usage.ts";
+} from "../model/records.ts";
+import { readClusterState } from "../planner/cluster-state.ts";
 import type { Store } from "../store/store.ts";
 import type { UsageView } from "../transfer/api.ts";
 import { agentView } from "../view/agent-view.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
-import { ControlError } from "./control-error.ts";
 import { noSuchAgent } from "./drain-agent.ts";
 import { readLogSources } from "./log-sources.ts";
-import { queryAgent } from "./query-agent.ts";
+import { queryAgentJson } from "./query-agent.ts";
 
 /** Timeout for an agent's response. Agents of earlier releases never respond. */
 const timeoutMs = 5_000;
@@ -91,24 +90,7 @@ async function queryUsage(
   agent: string,
   request: Pick<UsageRequest, "worker" | "span">,
 ): Promise<UsagePoints | undefined> {
-  const { signal } = new AbortController();
-  const query = {
-    agent,
-    keyOf: keys.usageRequest,
-    request,
-    subject: "usage history",
-    timeoutMs,
-    signal,
-  };
-  let text = "";
-  try {
-    for await (const chunk of queryAgent<UsageRequest>(store, query)) {
-      text += Buffer.from(chunk).toString();
-      if (text.length > maxAnswerBytes) return undefined;
-    }
-    return usagePointsSchema.safeParse(JSON.parse(text)).data;
-  } catch (error) {
-    if (error instanceof ControlError || error instanceof SyntaxError) return undefined;
-    throw error;
-  }
+  const query = { agent, keyOf: keys.usageRequest, request, timeoutMs };
+  const answer = await queryAgentJson<UsageRequest>(store, query, maxAnswerBytes);
+  return usagePointsSchema.safeParse(answer).data;
 }

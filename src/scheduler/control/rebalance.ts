@@ -2,13 +2,18 @@
 // planner/moves.ts chooses the instances and moves them.
 
 import { instanceId } from "../model/names.ts";
-import { type Allocation, agentOf, type ClusterState, jsonOf } from "../planner/cluster-state.ts";
+import {
+  type Allocation,
+  agentOf,
+  type ClusterState,
+  jsonOf,
+  readClusterState,
+} from "../planner/cluster-state.ts";
 import { commitActions } from "../planner/commit-actions.ts";
 import { chooseMoves } from "../planner/moves.ts";
 import type { Action } from "../planner/plan-builder.ts";
 import { isReady } from "../planner/replica-set.ts";
 import type { RebalanceView } from "../transfer/operations-api.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
 import { ControlError } from "./control-error.ts";
 import type { Goal, Remaining } from "./wait-for-goal.ts";
 import { type Author, noSuchWorker } from "./worker-changes.ts";

@@ -11,11 +11,11 @@ import {
   type Allocation,
   type ClusterState,
   jsonOf,
+  readClusterState,
   type WorkerState,
 } from "../planner/cluster-state.ts";
 import { describeAllocation, isReady } from "../planner/replica-set.ts";
-import type { Change, Condition } from "../store/store.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
+import { type Change, type Condition, putJson, unchangedKey } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 import type { Goal } from "./wait-for-goal.ts";
 import { type Author, maxAttempts, noSuchWorker, tooManyConflicts } from "./worker-changes.ts";
@@ -75,15 +75,9 @@ function restartOf(cluster: ClusterState, worker: WorkerState, slot: string): Tr
     const hasEnded =
       order.value.spec.kind === "service" && (state?.isDone || state?.phase === "failed");
     const next = hasEnded ? { stop: true } : { restarts: Number(stored.restarts ?? 0) + 1 };
-    const isUnchanged: Condition = setback
-      ? { key: setback.entry.key, modRevision: setback.entry.modRevision }
-      : { missing: keys.setback(name, slot) };
     return {
-      conditions: [{ key, modRevision }, isUnchanged],
-      changes: [
-        { put: key, value: JSON.stringify({ ...stored, ...next }) },
-        ...(hasEnded ? forget : []),
-      ],
+      conditions: [{ key, modRevision }, unchangedKey(keys.setback(name, slot), setback?.entry)],
+      changes: [putJson(key, { ...stored, ...next }), ...(hasEnded ? forget : [])],
     };
   }
   const results = [...worker.results.values()].filter((result) => result.slot === slot);

@@ -3,11 +3,11 @@
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import { jsonOf } from "../planner/cluster-state.ts";
+import { jsonOf, readClusterState } from "../planner/cluster-state.ts";
 import { runOf } from "../planner/replica-set.ts";
 import { activeRuns, describeUnstarted, maxRuns, slotsOfRun } from "../planner/schedules.ts";
+import { putJson, unchangedKey } from "../store/store.ts";
 import type { RunView } from "../transfer/api.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
 import { ControlError } from "./control-error.ts";
 import { jobGoal } from "./restart-instance.ts";
 import type { Goal } from "./wait-for-goal.ts";
@@ -59,9 +59,9 @@ export async function runSchedule(author: Author, name: string): Promise<Request
     const { committed, revision } = await store.commit(
       [
         { key: keys.worker(name), modRevision: worker.written.entry.modRevision },
-        entry ? { key, modRevision: entry.modRevision } : { missing: key },
+        unchangedKey(key, entry),
       ],
-      [{ put: key, value: JSON.stringify({ ...before, runs: [...active, run] }) }],
+      [putJson(key, { ...before, runs: [...active, run] })],
     );
     if (!committed) continue;
     const slot = `at-${run}`;

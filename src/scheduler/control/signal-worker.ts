@@ -10,12 +10,11 @@ import {
   type SignalName,
   signalSchema,
 } from "../model/signals.ts";
-import { agentOf } from "../planner/cluster-state.ts";
+import { agentOf, readClusterState } from "../planner/cluster-state.ts";
 import type { Store } from "../store/store.ts";
 import { bySlot } from "../view/instance-view.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
 import { ControlError } from "./control-error.ts";
-import { queryAgent } from "./query-agent.ts";
+import { queryAgentJson } from "./query-agent.ts";
 import { type Author, noSuchWorker } from "./worker-changes.ts";
 
 export interface Signalled {
@@ -85,21 +84,6 @@ async function askAgent(
   agent: string,
   request: Pick<SignalRequest, "worker" | "slots" | "signal">,
 ): Promise<Delivery[] | undefined> {
-  const { signal } = new AbortController();
-  const query = {
-    agent,
-    keyOf: keys.signalRequest,
-    request,
-    subject: "a signal",
-    timeoutMs,
-    signal,
-  };
-  const chunks: Uint8Array[] = [];
-  try {
-    for await (const chunk of queryAgent<SignalRequest>(store, query)) chunks.push(chunk);
-    return deliverySchema.array().safeParse(JSON.parse(Buffer.concat(chunks).toString())).data;
-  } catch (error) {
-    if (error instanceof ControlError || error instanceof SyntaxError) return undefined;
-    throw error;
-  }
+  const query = { agent, keyOf: keys.signalRequest, request, timeoutMs };
+  return deliverySchema.array().safeParse(await queryAgentJson<SignalRequest>(store, query)).data;
 }

@@ -5,7 +5,7 @@ import type { z } from "zod";
 import { errorText } from "../../base/error-text.ts";
 import type { RequestedSpec, WorkerSpec } from "../model/worker-spec.ts";
 import type { createRequestSchema } from "../transfer/api.ts";
-import { nextRunAt } from "../view/next-run.ts";
+import { nextRunAt } from "../view/schedule-view.ts";
 import { findPortProblem } from "./check-ports.ts";
 import { ControlError } from "./control-error.ts";
 

@@ -3,7 +3,6 @@
 // safe. model/spec-changes.ts defines which changes start a new generation.
 
 import { isDeepStrictEqual } from "node:util";
-import type { z } from "zod";
 import { pinArtifact } from "../artifacts/stored-artifacts.ts";
 import type { EventWriter } from "../events/event-writer.ts";
 import { keys, prefixes } from "../model/keys.ts";
@@ -21,10 +20,14 @@ import {
   workerRecordSchema,
 } from "../model/records.ts";
 import { needsGeneration, specsDiffer } from "../model/spec-changes.ts";
-import { describeExcess } from "../model/worker-size.ts";
-import { type RequestedSpec, type WorkerSpec, withCount } from "../model/worker-spec.ts";
-import { recordOf } from "../store/record.ts";
-import { type Change, type Entry, maxCommitSteps, type Store } from "../store/store.ts";
+import {
+  describeExcess,
+  type RequestedSpec,
+  type WorkerSpec,
+  withCount,
+} from "../model/worker-spec.ts";
+import { recordOf, recordsUnder } from "../store/record.ts";
+import { type Change, maxCommitSteps, putJson, type Store } from "../store/store.ts";
 import { checkAddressIsFree } from "./check-ports.ts";
 import { ControlError } from "./control-error.ts";
 
@@ -200,7 +203,7 @@ export async function rollBackWorker(
 ): Promise<Changed> {
   const { store } = author;
   const { entries } = await store.read([`${prefixes.revisions}${name}/`, keys.deployment(name)]);
-  const revisions = records(entries, prefixes.revisions, revisionRecordSchema);
+  const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
   const deploymentEntry = entries.find(({ key }) => key === keys.deployment(name));
   const deployment = deploymentEntry && recordOf(deploymentRecordSchema, deploymentEntry);
   return change(author, name, expectedRevision, (record) => {
@@ -375,10 +378,12 @@ async function firstGeneration(store: Store, name: string): Promise<number> {
   const isClaimed = entries.some(({ key }) => key.startsWith(prefixes.claims));
   const orders = isClaimed ? (await store.read([prefixes.orders])).entries : [];
   const used = [
-    ...records(entries, prefixes.revisions, revisionRecordSchema),
-    ...records(entries, prefixes.results, resultRecordSchema),
-    ...records(entries, prefixes.setbacks, setbackRecordSchema),
-    ...records(orders, prefixes.orders, orderRecordSchema).filter(({ worker }) => worker === name),
+    ...recordsUnder(entries, prefixes.revisions, revisionRecordSchema),
+    ...recordsUnder(entries, prefixes.results, resultRecordSchema),
+    ...recordsUnder(entries, prefixes.setbacks, setbackRecordSchema),
+    ...recordsUnder(orders, prefixes.orders, orderRecordSchema).filter(
+      ({ worker }) => worker === name,
+    ),
   ];
   return used.reduce((highest, { generation }) => Math.max(highest, generation), 0) + 1;
 }
@@ -399,21 +404,6 @@ async function deleteHistory(store: Store, name: string): Promise<void> {
   }
 }
 
-function records<Schema extends z.ZodType>(
-  entries: readonly Entry[],
-  prefix: string,
-  schema: Schema,
-): z.output<Schema>[] {
-  return entries
-    .filter(({ key }) => key.startsWith(prefix))
-    .map((entry) => recordOf(schema, entry))
-    .filter((record) => record !== undefined);
-}
-
-function put(key: string, record: unknown): Change {
-  return { put: key, value: JSON.stringify(record) };
-}
-
 /**
  * Returns the write of a worker's record. Throws a ControlError if the worker would take too much
  * space in the store.
@@ -428,7 +418,14 @@ function putWorker(record: WorkerRecord): Change {
 
 function putRevision(record: WorkerRecord, reason: string): Change {
   const { spec, generation, changedAt: at, changedBy: by, restores } = record;
-  return put(keys.revision(spec.name, generation), { spec, generation, at, by, reason, restores });
+  return putJson(keys.revision(spec.name, generation), {
+    spec,
+    generation,
+    at,
+    by,
+    reason,
+    restores,
+  });
 }
 
 export function tooManyConflicts(name: string): ControlError {

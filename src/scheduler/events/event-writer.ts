@@ -1,11 +1,10 @@
 // Writes scheduler events, which expire after a day. Events are informational, so a failed write is
 // only logged.
 
-import { type Logger, silentLogger } from "../../base/log/logger.ts";
-import type { Clock } from "../../io/time/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
 import { keys } from "../model/keys.ts";
 import type { EventRecord } from "../model/records.ts";
-import { maxCommitSteps, type Store, type StoreLease } from "../store/store.ts";
+import { maxCommitSteps, type StoreDependencies, type StoreLease } from "../store/store.ts";
 
 const retentionMs = 86_400_000;
 /** All events within this period share one lease. */
@@ -13,26 +12,22 @@ const sameLeaseMs = 3_600_000;
 /** Maximum number of events in one call. The remainder is summarized in one more event. */
 const maxEvents = 100;
 
+type EventWriterDependencies = Omit<StoreDependencies, "log"> & { readonly log?: Logger };
+
 export class EventWriter {
-  readonly #store: Store;
-  readonly #clock: Clock;
-  readonly #log: Logger;
+  readonly #dependencies: EventWriterDependencies;
   /** Makes this writer's keys distinct from those of other writers. */
   readonly #name: string;
   #lease: { readonly lease: StoreLease; readonly sinceMs: number } | undefined;
   #count = 0;
 
-  constructor(
-    name: string,
-    dependencies: { readonly store: Store; readonly clock: Clock; readonly log?: Logger },
-  ) {
+  constructor(name: string, dependencies: EventWriterDependencies) {
     this.#name = name;
-    this.#store = dependencies.store;
-    this.#clock = dependencies.clock;
-    this.#log = dependencies.log ?? silentLogger;
+    this.#dependencies = dependencies;
   }
 
   async write(events: readonly Omit<EventRecord, "at">[]): Promise<void> {
+    const { clock, store, log } = this.#dependencies;
     if (events.length === 0) return;
     const shown: Omit<EventRecord, "at">[] = events.slice(0, maxEvents);
     const more = events.length - shown.length;
@@ -40,7 +35,7 @@ export class EventWriter {
       const message = `... and ${more} more events at the same time`;
       shown.push({ kind: events.at(-1)?.kind ?? "more", message });
     }
-    const at = Math.floor(this.#clock.wallNow());
+    const at = Math.floor(clock.wallNow());
     try {
       const lease = await this.#currentLease();
       for (let from = 0; from < shown.length; from += maxCommitSteps) {
@@ -49,18 +44,18 @@ export class EventWriter {
           value: JSON.stringify({ at, ...event }),
           lease: lease.id,
         }));
-        await this.#store.commit([], changes);
+        await store.commit([], changes);
       }
     } catch (error) {
       this.#lease = undefined;
-      this.#log.warn("cannot write events", { error, events: events.length });
+      log?.warn("cannot write events", { error, events: events.length });
     }
   }
 
   async #currentLease(): Promise<StoreLease> {
-    const now = this.#clock.now();
+    const now = this.#dependencies.clock.now();
     if (this.#lease === undefined || now - this.#lease.sinceMs > sameLeaseMs) {
-      const lease = await this.#store.grantLease(retentionMs);
+      const lease = await this.#dependencies.store.grantLease(retentionMs);
       lease.release(); // The lease is never renewed, so the events expire after its TTL.
       this.#lease = { lease, sinceMs: now };
     }

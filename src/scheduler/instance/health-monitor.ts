@@ -1,11 +1,10 @@
 // Runs the health checks for one run of an instance. The startup check comes first. The readiness
 // and liveness checks then run concurrently. A run without checks becomes ready after one second.
 
-import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import type { Check, WorkerSpec } from "../model/worker-spec.ts";
 import { describeMs } from "./describe.ts";
-import type { RunProbe } from "./probes.ts";
-import { RepeatedCheck } from "./repeated-check.ts";
+import { RepeatedCheck, type RepeatedCheckDependencies } from "./repeated-check.ts";
 
 export interface HealthMonitorOptions {
   readonly checks: WorkerSpec["checks"];
@@ -20,13 +19,6 @@ export interface HealthListener {
   onUnhealthy(why: string): void;
 }
 
-export interface HealthMonitorDependencies {
-  readonly clock: Clock;
-  readonly runProbe: RunProbe;
-  /** Returns a random number in [0, 1). */
-  readonly random: () => number;
-}
-
 const readyAfterMs = 1_000;
 /** Heartbeat timeout for a worker that sends heartbeats but has no liveness check that sets one. */
 const defaultHeartbeatTimeoutMs = 30_000;
@@ -37,7 +29,7 @@ const heartbeatSteps = 10;
 export class HealthMonitor {
   readonly #checks: WorkerSpec["checks"];
   readonly #listener: HealthListener;
-  readonly #dependencies: HealthMonitorDependencies;
+  readonly #dependencies: RepeatedCheckDependencies;
   readonly #running = new Set<RepeatedCheck>();
   readonly #timers = new Map<"start" | "ready" | "heartbeat", Timer>();
   #isStarted = false;
@@ -49,7 +41,7 @@ export class HealthMonitor {
   constructor(
     options: HealthMonitorOptions,
     listener: HealthListener,
-    dependencies: HealthMonitorDependencies,
+    dependencies: RepeatedCheckDependencies,
   ) {
     this.#checks = options.checks;
     this.#listener = listener;
@@ -154,7 +146,6 @@ export class HealthMonitor {
     isEager: boolean,
     onResult: (why: string | undefined, failures: number) => void,
   ): RepeatedCheck | undefined {
-    if (isMessage(check)) return undefined;
     const { probe } = check;
     if ("message" in probe) return undefined;
     const repeated = new RepeatedCheck({ check, probe, isEager, onResult }, this.#dependencies);

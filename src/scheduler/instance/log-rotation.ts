@@ -14,6 +14,7 @@ import { createHash } from "node:crypto";
 import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { withFile as withRequiredFile } from "../../io/disk/with-file.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { blockBytes, type CollapseRange, canCollapseRange } from "./collapse-range.ts";
 import { recoverLogPart } from "./compat/recover-log-part.ts";
@@ -191,12 +192,9 @@ export class LogRotation {
       for (const segment of segments) {
         const path = this.#path(rotatedName(segment.number) + newSuffix);
         await this.#disk.remove(path);
-        const copy = await this.#disk.open(path, "create-exclusive");
-        try {
-          await copyBytes(log, copy, segment);
-        } finally {
-          await copy.close();
-        }
+        await withRequiredFile(this.#disk, path, "create-exclusive", (copy) =>
+          copyBytes(log, copy, segment),
+        );
       }
       return true;
     } catch {
@@ -208,16 +206,11 @@ export class LogRotation {
   /** Appends any new output to the last copy, and then truncates the log. */
   async #truncate(log: DiskFile, last: Segment | undefined): Promise<void> {
     if (last === undefined) return log.truncate(0);
-    const copy = await this.#disk.open(
-      this.#path(rotatedName(last.number) + newSuffix),
-      "read-write",
-    );
-    try {
+    const path = this.#path(rotatedName(last.number) + newSuffix);
+    await withRequiredFile(this.#disk, path, "read-write", async (copy) => {
       await copyBytes(log, copy, { ...last, to: Number.POSITIVE_INFINITY }, last.to);
       await log.truncate(0);
-    } finally {
-      await copy.close();
-    }
+    });
   }
 
   /**

@@ -27,8 +27,7 @@ export class RunFiles {
   }
 
   async readRun(): Promise<RunRecord | undefined> {
-    const text = await readTextFile(this.#disk, this.#runPath);
-    return text === undefined ? undefined : parseRunRecord(text);
+    return parseRunRecord(await readTextFile(this.#disk, this.#runPath));
   }
 
   writeRun(record: RunRecord): Promise<void> {

@@ -4,11 +4,8 @@
 import { expandPorts, loopback, portVariables, trafficPort } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { describeBytes, describeProcessEnd } from "./describe.ts";
-import {
-  type HealthListener,
-  HealthMonitor,
-  type HealthMonitorDependencies,
-} from "./health-monitor.ts";
+import { type HealthListener, HealthMonitor } from "./health-monitor.ts";
+import type { RepeatedCheckDependencies } from "./repeated-check.ts";
 import type { Run, RunEnd } from "./run.ts";
 import type { RunFiles } from "./run-files.ts";
 import type { RunRecord } from "./run-record.ts";
@@ -22,7 +19,7 @@ export interface RunMonitorOptions {
   readonly warning?: string | undefined;
 }
 
-export interface RunMonitorDependencies extends HealthMonitorDependencies {
+export interface RunMonitorDependencies extends RepeatedCheckDependencies {
   readonly run: Pick<Run, "usage">;
   readonly files: Pick<RunFiles, "writeRun">;
 }

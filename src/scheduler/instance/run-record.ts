@@ -2,6 +2,7 @@
 // restarted agent. The file exists as long as any process of the run may be alive. It omits the
 // environment, which contains secrets. The parser uses no libraries, to keep the guard small.
 
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { upgradeStartTime } from "../../io/process/ps-table.ts";
 import type { Ports } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
@@ -55,14 +56,9 @@ export function formatRunRecord(record: RunRecord): string {
  * Parses run.json. Returns undefined if the record is invalid or incomplete, for example after a
  * crash during the write.
  */
-export function parseRunRecord(text: string): RunRecord | undefined {
-  let record: Partial<Record<keyof RunRecord, unknown>>;
-  try {
-    record = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-  if (typeof record !== "object" || record === null) return undefined;
+export function parseRunRecord(text: string | undefined): RunRecord | undefined {
+  const record: Partial<Record<keyof RunRecord, unknown>> | undefined = parseJsonObject(text);
+  if (record === undefined) return undefined;
   const texts = [record.worker, record.slot, record.startTime, record.bootId, record.whenCutOff];
   const numbers = [record.generation, record.fencingToken, record.startedAt, record.restarts];
   const isValid =

@@ -183,7 +183,7 @@ export const agentRecordSchema = z.object({
   host: z.string(),
   version: z.string(),
   platform: z.string(),
-  /** The newer fields of a specification that this agent supports. See features.ts. */
+  /** The newer fields of a specification that this agent supports. See `agentFeatures`. */
   features: z.array(z.string()).optional(),
   labels: z.record(z.string(), z.string()),
   startedAt: time,
@@ -382,7 +382,7 @@ export const logRequestSchema = requestSchema.extend({
 
 /**
  * A request for a worker's usage history on one machine, or for the whole machine's if `worker` is
- * omitted. See usage.ts.
+ * omitted. See `usagePointsSchema`.
  */
 export const usageRequestSchema = requestSchema.extend({
   worker: nameSchema.optional(),
@@ -433,3 +433,28 @@ export type StateRecord = z.output<typeof stateRecordSchema>;
 export type ResultRecord = z.output<typeof resultRecordSchema>;
 export type EventRecord = z.output<typeof eventRecordSchema>;
 export type LogRequest = z.output<typeof logRequestSchema>;
+
+/**
+ * The format of CPU and memory history. Each agent keeps its own history and serves it on request,
+ * because the readings would otherwise be most of the store's writes. Agents take a reading
+ * slightly more than ten seconds apart. A step must be longer than that, or some steps would be
+ * empty.
+ */
+export const usageSpans = {
+  hour: { stepMs: 15_000, steps: 240 },
+  day: { stepMs: 300_000, steps: 288 },
+} as const;
+
+/**
+ * Points of the form [start of step, mean cores, peak memory, number of readings], oldest first.
+ */
+export const usagePointsSchema = z
+  .array(z.tuple([z.number(), z.number(), z.number(), z.number()]))
+  .max(1000);
+
+export type UsageSpan = keyof typeof usageSpans;
+export type UsagePoints = z.output<typeof usagePointsSchema>;
+
+export function stepOf(at: number, span: UsageSpan): number {
+  return at - (at % usageSpans[span].stepMs);
+}

@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { artifactSchema } from "./artifact.ts";
 import { nameSchema } from "./names.ts";
-import { exposeSchema, isProbeUrl, portsSchema, publishSchema } from "./ports.ts";
+import { exposeSchema, isProbeUrl, portsSchema, probeVariables, publishSchema } from "./ports.ts";
 
 /**
  * Returns a string schema that also accepts numbers and booleans, such as `3000` and `true`, and
@@ -267,4 +267,47 @@ export function withCount(requested: RequestedSpec, current?: WorkerSpec): Worke
  */
 export function restartPolicy(spec: WorkerSpec): "always" | "on-failure" | "never" {
   return spec.restart.policy ?? (spec.kind === "service" ? "always" : "on-failure");
+}
+
+const maxSpecBytes = 512 * 1024;
+const maxOrdersBytes = 64 * 1024 * 1024;
+
+/**
+ * Limits the space that one worker may take in the store. Each instance's order contains the whole
+ * specification, and the planner holds all orders in memory. An oversized worker could therefore
+ * halt planning for the whole cluster. Returns a description of the exceeded limit with a remedy,
+ * or undefined if the worker fits. `bytes` is the size of its record.
+ */
+export function describeExcess(bytes: number, count: number): string | undefined {
+  const hint = "keep large values in files, or in keys that `secrets` or `configuration` refer to";
+  if (bytes > maxSpecBytes)
+    return `it has ${bytes} bytes, but the limit is ${maxSpecBytes}; ${hint}`;
+  if (bytes * count <= maxOrdersBytes) return undefined;
+  return `${count} instances of ${bytes} bytes each exceed the limit of ${maxOrdersBytes} bytes; ${hint}`;
+}
+
+/**
+ * The fields that an agent must support. Agents list them as `features` in their record.
+ * Agents of earlier releases drop the fields of a specification that they do not know. For some
+ * fields they would then run the worker wrongly, so the planner uses only agents that list them.
+ */
+export const agentFeatures = [
+  "artifact",
+  "ports",
+  "expose",
+  "publish",
+  "timeLimitMs",
+  "ipc",
+  "stdin",
+] as const satisfies readonly (keyof WorkerSpec)[];
+
+export function featuresOf(spec: WorkerSpec): string[] {
+  // Earlier agents would take a probe's placeholders literally, or fail to read the order.
+  const probes = [spec.checks.start, spec.checks.ready, spec.checks.live];
+  const hasPlaceholder = probes.some((check) => check && probeVariables(check.probe).length > 0);
+  return agentFeatures.filter((field) =>
+    field === "stdin"
+      ? spec.stdin === "open"
+      : spec[field] !== undefined || (field === "ports" && hasPlaceholder),
+  );
 }

@@ -30,9 +30,9 @@ import {
   type WorkerRecord,
   workerRecordSchema,
 } from "../model/records.ts";
-import { describeExcess } from "../model/worker-size.ts";
+import { describeExcess } from "../model/worker-spec.ts";
 import { parseKnownPart, parseRecord, textOf } from "../store/record.ts";
-import type { Entry, KeyChange } from "../store/store.ts";
+import type { Entry, KeyChange, Store } from "../store/store.ts";
 import { type OrderFacts, orderFactsSchema } from "./order-facts.ts";
 
 /** The key prefixes that must be read or watched to maintain a ClusterState. */
@@ -259,18 +259,14 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
   [
     prefixes.accesses,
     (cluster, entry, { names: [name = ""], nowMs }) => {
-      const access = observe(accessRecordSchema, entry, nowMs);
-      if (access) cluster.accesses.set(name, access);
-      else cluster.accesses.delete(name);
+      setOrDelete(cluster.accesses, name, observe(accessRecordSchema, entry, nowMs));
       return true;
     },
   ],
   [
     prefixes.drains,
     (cluster, entry, { names: [name = ""] }) => {
-      const drain = entry && parseRecord(drainRecordSchema, entry);
-      if (drain) cluster.drains.set(name, drain);
-      else cluster.drains.delete(name);
+      setOrDelete(cluster.drains, name, entry && parseRecord(drainRecordSchema, entry));
       return true;
     },
   ],
@@ -301,11 +297,8 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     (cluster, entry, { names: [name = ""], key }) => {
       const worker = cluster.worker(name);
       const record = entry && parseRecord(resultRecordSchema, entry);
-      if (entry && record) {
-        worker.results.set(key, { ...record, key, createRevision: entry.createRevision, entry });
-      } else {
-        worker.results.delete(key);
-      }
+      const result = record && { ...record, key, createRevision: entry.createRevision, entry };
+      setOrDelete(worker.results, key, result);
       pruneIfEmpty(cluster, worker);
       return true;
     },
@@ -314,9 +307,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.setbacks,
     (cluster, entry, { names: [name = "", slot = ""], nowMs }) => {
       const worker = cluster.worker(name);
-      const setback = observe(setbackRecordSchema, entry, nowMs);
-      if (setback) worker.setbacks.set(slot, setback);
-      else worker.setbacks.delete(slot);
+      setOrDelete(worker.setbacks, slot, observe(setbackRecordSchema, entry, nowMs));
       pruneIfEmpty(cluster, worker);
       return true;
     },
@@ -391,10 +382,8 @@ function applyListener(
   if (isDeepStrictEqual(next?.value.addresses, byAgent.get(agent)?.value.addresses)) {
     if (next?.value.machine === byAgent.get(agent)?.value.machine) return false;
   }
-  if (next) byAgent.set(agent, next);
-  else byAgent.delete(agent);
-  if (byAgent.size > 0) cluster.listeners.set(worker, byAgent);
-  else cluster.listeners.delete(worker);
+  setOrDelete(byAgent, agent, next);
+  setOrDelete(cluster.listeners, worker, byAgent.size > 0 ? byAgent : undefined);
   return true;
 }
 
@@ -445,4 +434,14 @@ function observe<Schema extends z.ZodType>(
 /** Parses an entry without a schema, so that rewriting it preserves unknown fields. */
 export function jsonOf(entry: Entry): Record<string, unknown> {
   return JSON.parse(textOf(entry)) as Record<string, unknown>;
+}
+
+function setOrDelete<Value>(map: Map<string, Value>, key: string, value: Value | undefined): void {
+  if (value === undefined) map.delete(key);
+  else map.set(key, value);
+}
+
+/** Reads the whole cluster state at one revision. */
+export async function readClusterState(store: Store): Promise<ClusterState> {
+  return clusterStateOf((await store.read(clusterStatePrefixes)).entries);
 }

@@ -17,7 +17,7 @@ import {
   restoredBy,
   type WorkerRecord,
 } from "../model/records.ts";
-import type { Condition } from "../store/store.ts";
+import { type Condition, putJson, unchangedKey } from "../store/store.ts";
 import { findOutage } from "./addresses.ts";
 import { dependencyGenerations } from "./dependencies.ts";
 import { describeExit } from "./exits.ts";
@@ -287,9 +287,9 @@ function rollBack(
     conditions: [builder.unchanged(name), unchanged(replicaSet)],
     changes: [
       ...builder.alert({ kind: "rolled-back", worker: name, message }),
-      { put: keys.worker(name), value: JSON.stringify(next) },
-      { put: keys.revision(name, generation), value: JSON.stringify(revision) },
-      { put: keys.deployment(name), value: JSON.stringify(deployment) },
+      putJson(keys.worker(name), next),
+      putJson(keys.revision(name, generation), revision),
+      putJson(keys.deployment(name), deployment),
       ...(forgotten > 0 ? [{ delete: keys.revision(name, forgotten) }] : []),
     ],
     event: { kind: "roll-back", worker: name, message },
@@ -316,9 +316,7 @@ function write(builder: PlanBuilder, replicaSet: ReplicaSet, record: DeploymentR
 }
 
 function unchanged({ worker }: ReplicaSet): Condition {
-  const entry = worker.deployment?.entry;
-  if (!entry) return { missing: keys.deployment(worker.name) };
-  return { key: entry.key, modRevision: entry.modRevision };
+  return unchangedKey(keys.deployment(worker.name), worker.deployment?.entry);
 }
 
 function goodOf({ state, generation, goodGeneration }: DeploymentRecord): number | undefined {

@@ -18,6 +18,7 @@ import {
   type WorkerRecord,
 } from "../model/records.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
+import { putJson, unchangedEntry } from "../store/store.ts";
 import type { Allocation, WorkerState } from "./cluster-state.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 
@@ -68,9 +69,7 @@ export function recordExits(
 ): void {
   const slots = new Set(exits.map(({ slot }) => slot));
   for (const [slot, { value, entry }] of worker.setbacks) {
-    if (!value.final || slots.has(slot)) continue;
-    const { key, modRevision } = entry;
-    builder.addAction({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+    if (value.final && !slots.has(slot)) builder.deleteEntry(entry);
   }
   for (const exit of exits) {
     const again = `\`portal worker restart ${worker.name}\` starts it again`;
@@ -113,9 +112,9 @@ function store(builder: PlanBuilder, { worker, order }: Allocation, exit: Exit):
   const report = { worker, agent, slot, message: describeExit(worker, exit) };
   const alert = succeeded ? [] : builder.alert({ kind: "instance-failed", ...report });
   builder.addAction({
-    conditions: [{ key: order.entry.key, modRevision: order.entry.modRevision }],
+    conditions: [unchangedEntry(order.entry)],
     changes: [
-      { put: key, value: JSON.stringify(record) },
+      putJson(key, record),
       ...alert,
       // Rewriting the order invalidates the condition, so that a stale plan cannot repeat the alert.
       ...alert.map(() => ({ put: order.entry.key, value: order.entry.value })),

@@ -4,6 +4,7 @@
 import { keys } from "../model/keys.ts";
 import { instanceId, isOneOffName } from "../model/names.ts";
 import { isCurrent } from "../model/records.ts";
+import { putJson } from "../store/store.ts";
 import { jsonOf, type Result } from "./cluster-state.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
@@ -74,7 +75,7 @@ export function alertFailedResults(builder: PlanBuilder, { worker }: ReplicaSet)
     builder.addAction({
       conditions: [{ key, modRevision: entry.modRevision }],
       changes: [
-        { put: key, value: JSON.stringify({ ...jsonOf(entry), isReported: true }) },
+        putJson(key, { ...jsonOf(entry), isReported: true }),
         ...builder.alert({ kind: "job-failed", worker: worker.name, agent, slot, message }),
       ],
     });

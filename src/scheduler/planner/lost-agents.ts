@@ -5,6 +5,7 @@
 // agent/lease-watchdog.ts). Reassigning its slots would run instances twice.
 
 import { keys } from "../model/keys.ts";
+import { putJson } from "../store/store.ts";
 import { jsonOf } from "./cluster-state.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 
@@ -61,7 +62,7 @@ export function pruneAccessRecords(builder: PlanBuilder): void {
     const alert = value.isReported ? [] : builder.alert({ kind: "agent-lost", agent, message });
     if (working.has(agent) && alert.length === 0) continue;
     const { key, modRevision } = entry;
-    const marked = { put: key, value: JSON.stringify({ ...jsonOf(entry), isReported: true }) };
+    const marked = putJson(key, { ...jsonOf(entry), isReported: true });
     builder.addAction({
       conditions: [{ missing: keys.agent(agent) }, { key, modRevision }],
       changes: [working.has(agent) ? marked : { delete: key }, ...alert],
@@ -77,7 +78,7 @@ export function pruneAccessRecords(builder: PlanBuilder): void {
     if (hasReturned) rest.isReported = undefined;
     builder.addAction({
       conditions: [{ key, modRevision }],
-      changes: [{ put: key, value: JSON.stringify(rest) }],
+      changes: [putJson(key, rest)],
     });
   }
 }

@@ -5,6 +5,7 @@
 // order, so each request moves an instance at most once, even if the planner changes.
 
 import { isCurrent } from "../model/records.ts";
+import { putJson, unchangedEntry } from "../store/store.ts";
 import { type Allocation, type ClusterState, jsonOf } from "./cluster-state.ts";
 import { isBetter } from "./machines.ts";
 import { placementRequestOf } from "./pending-placements.ts";
@@ -78,8 +79,8 @@ export function cancelImpossibleMoves(builder: PlanBuilder, replicaSet: ReplicaS
     const { move: _, ...rest } = jsonOf(entry);
     const message = `${worker.name}/${slot} stays on agent ${agent}: no other agent can take it`;
     builder.addAction({
-      conditions: [{ key: entry.key, modRevision: entry.modRevision }],
-      changes: [{ put: entry.key, value: JSON.stringify(rest) }],
+      conditions: [unchangedEntry(entry)],
+      changes: [putJson(entry.key, rest)],
       event: { kind: "place", worker: worker.name, agent, slot, message },
     });
     if (isCurrent(record, order.value.generation)) cancelled.add(allocation);

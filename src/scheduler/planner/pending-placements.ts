@@ -2,10 +2,10 @@
 // out. A claim and its order are written in one transaction, which requires that the slot has no
 // claim and that the agent is still registered.
 
-import { featuresOf } from "../model/features.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { Condition } from "../store/store.ts";
+import { featuresOf } from "../model/worker-spec.ts";
+import { type Condition, putJson } from "../store/store.ts";
 import type { Machine, PlacementRequest, Reservation } from "./machines.ts";
 import { resourceRequestOf } from "./order-facts.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
@@ -106,7 +106,7 @@ function place(
   builder.addAction({
     conditions,
     changes: [
-      { put: claim, value: JSON.stringify({ agent }) },
+      putJson(claim, { agent }),
       // Splice in the specification, which is serialized only once for all instances.
       { put: keys.order(agent, worker.name, slot), value: `${head.slice(0, -1)},"spec":${spec}}` },
     ],

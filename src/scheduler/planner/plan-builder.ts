@@ -4,7 +4,14 @@ import type { Alert, AlertRecord } from "../model/alerts.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { EventRecord } from "../model/records.ts";
-import type { Change, Condition } from "../store/store.ts";
+import {
+  type Change,
+  type Condition,
+  type Entry,
+  putJson,
+  unchangedEntry,
+  unchangedKey,
+} from "../store/store.ts";
 import { type Allocation, type ClusterState, jsonOf } from "./cluster-state.ts";
 import { type Machine, Machines, type Reservation } from "./machines.ts";
 import { resourceRequestOf } from "./order-facts.ts";
@@ -70,6 +77,11 @@ export class PlanBuilder {
     this.actions.push(action);
   }
 
+  /** Deletes an entry unless it has changed since it was read. */
+  deleteEntry(entry: Entry): void {
+    this.addAction({ conditions: [unchangedEntry(entry)], changes: [{ delete: entry.key }] });
+  }
+
   /**
    * Records a sentence that explains why a worker is not in its desired state. Add the most
    * important reasons first.
@@ -99,7 +111,7 @@ export class PlanBuilder {
     const message = alert.message.slice(0, maxAlertLength);
     const key = keys.alert(at, [kind, worker ?? agent, slot].filter(Boolean).join("-"));
     const record: AlertRecord = { at, ...alert, message, attempts: 0 };
-    return [{ put: key, value: JSON.stringify(record) }];
+    return [putJson(key, record)];
   }
 
   /** Requests another plan at the given time, even if nothing changes. */
@@ -137,11 +149,8 @@ export class PlanBuilder {
     const { entry, agent } = order;
     const message = `${instanceId(worker, slot)} is stopping on agent ${agent}: ${why}`;
     this.addAction({
-      conditions: [{ key: entry.key, modRevision: entry.modRevision }],
-      changes: [
-        { put: entry.key, value: JSON.stringify({ ...jsonOf(entry), stop: true }) },
-        ...more,
-      ],
+      conditions: [unchangedEntry(entry)],
+      changes: [putJson(entry.key, { ...jsonOf(entry), stop: true }), ...more],
       event: { kind: "stop", worker, agent, slot, message },
     });
   }
@@ -158,8 +167,6 @@ export class PlanBuilder {
 
   /** Returns a condition that holds as long as the worker's record is unmodified. */
   unchanged(worker: string): Condition {
-    const entry = this.cluster.workers.get(worker)?.record?.entry;
-    const key = keys.worker(worker);
-    return entry ? { key, modRevision: entry.modRevision } : { missing: key };
+    return unchangedKey(keys.worker(worker), this.cluster.workers.get(worker)?.record?.entry);
   }
 }

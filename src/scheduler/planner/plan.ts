@@ -2,9 +2,9 @@
 // of the cluster state and the time. It is safe to commit a plan partially or twice, and then plan
 // again.
 
+import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import type { ClusterState, WorkerState } from "./cluster-state.ts";
-import { cleanUpDeletedWorker } from "./deleted-workers.ts";
+import type { Allocation, ClusterState, WorkerState } from "./cluster-state.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
@@ -123,4 +123,28 @@ function instanceProblems(worker: WorkerState): string[] {
     }
   }
   return lines;
+}
+
+/**
+ * Cleans up after a deleted worker. Its instances are stopped first, and then the planner's records
+ * of it are deleted.
+ */
+function cleanUpDeletedWorker(
+  builder: PlanBuilder,
+  worker: WorkerState,
+  living: readonly Allocation[],
+): void {
+  for (const allocation of living) builder.stop(allocation, "the worker is deleted");
+  if (worker.slots.size > 0) return;
+  const left = [
+    ...[worker.deployment, worker.schedule, ...worker.setbacks.values()].map(
+      (kept) => kept?.entry.key,
+    ),
+    ...worker.results.keys(),
+  ];
+  for (const key of left) {
+    // Keep the records if a new worker has taken the name in the meantime.
+    const conditions = [{ missing: keys.worker(worker.name) }];
+    if (key !== undefined) builder.addAction({ conditions, changes: [{ delete: key }] });
+  }
 }

@@ -11,7 +11,7 @@ import { delay } from "../../io/time/delay.ts";
 import { type PostAlert, postAlert } from "../alerts/post-alert.ts";
 import { alertPrefixes, WebhookSender } from "../alerts/webhook-sender.ts";
 import { ArtifactPruner } from "../artifacts/artifact-pruner.ts";
-import { EventPruner } from "../events/event-pruner.ts";
+import { startEventPruner } from "../events/event-pruner.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
 import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
@@ -46,10 +46,7 @@ const maxIdleMs = 30_000;
 /** Campaigns for leadership and plans while it leads, from `start` until `stop`. */
 export class PlannerLoop {
   readonly #options: PlannerLoopOptions;
-  readonly #store: Store;
-  readonly #clock: Clock;
-  readonly #log: Logger;
-  readonly #post: PostAlert;
+  readonly #dependencies: Required<PlannerLoopDependencies>;
   readonly #abort = new AbortController();
   #running: Promise<void> | undefined;
   #isLeading = false;
@@ -60,12 +57,10 @@ export class PlannerLoop {
 
   constructor(options: PlannerLoopOptions, dependencies: PlannerLoopDependencies) {
     this.#options = options;
-    this.#store = dependencies.store;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#post = dependencies.post ?? postAlert;
-    this.#refusals = new Reminder(this.#clock);
-    this.#anonymousAccess = new AnonymousAccessMonitor(this.#store, this.#clock);
-    this.#log = (dependencies.log ?? silentLogger).named("scheduler/planner");
+    const { store, clock = systemClock, log = silentLogger, post = postAlert } = dependencies;
+    this.#dependencies = { store, clock, post, log: log.named("scheduler/planner") };
+    this.#refusals = new Reminder(clock);
+    this.#anonymousAccess = new AnonymousAccessMonitor(store, clock);
   }
 
   /** Whether this process believes that it is the leader. The value can be stale. */
@@ -90,11 +85,12 @@ export class PlannerLoop {
   }
 
   async #run(): Promise<void> {
+    const { store } = this.#dependencies;
     const { signal } = this.#abort;
     const backoff = new Backoff(retryBackoff);
     while (!signal.aborted) {
       try {
-        const leadership = await this.#store.campaign(plannerElection, this.#options.name, signal);
+        const leadership = await store.campaign(plannerElection, this.#options.name, signal);
         backoff.reset();
         await this.#lead(leadership);
       } catch (error) {
@@ -107,23 +103,23 @@ export class PlannerLoop {
 
   #logFailure(error: unknown): void {
     if (!isAuthError(error)) {
-      this.#log.warn("cannot campaign for the planner role, retrying", { error });
+      this.#dependencies.log.warn("cannot campaign for the planner role, retrying", { error });
       return;
     }
     if (!this.#refusals.isDue(error.message)) return;
     const advice = remedyFor(error, "portal agent` or `portal transfer");
-    this.#log.warn(
+    this.#dependencies.log.warn(
       `the store rejects this process (${error.message}): it cannot plan, and keeps retrying. To fix this, ${advice}`,
     );
   }
 
   async #lead(leadership: Leadership): Promise<void> {
-    this.#log.info("this process is now the planner");
+    const { log, clock } = this.#dependencies;
+    log.info("this process is now the planner");
     const { lost } = leadership;
     const requestPlan = () => this.#requestPlan();
     lost.addEventListener("abort", requestPlan, { once: true });
     const cluster = new ClusterState();
-    const clock = this.#clock;
     const view = new LiveView(
       {
         prefixes: [...clusterStatePrefixes, ...alertPrefixes],
@@ -134,66 +130,56 @@ export class PlannerLoop {
           }
         },
       },
-      { store: this.#store, clock, log: this.#log },
+      this.#dependencies,
     );
-    const events = new EventPruner({}, { store: this.#store, clock, log: this.#log });
-    const artifacts = new ArtifactPruner({ store: this.#store, clock, log: this.#log });
+    const events = startEventPruner(this.#dependencies);
+    const artifacts = new ArtifactPruner(this.#dependencies);
     const { isOurs } = leadership;
-    const alerts = new WebhookSender({
-      store: this.#store,
-      view,
-      isOurs,
-      post: this.#post,
-      clock,
-      log: this.#log,
-    });
+    const alerts = new WebhookSender({ ...this.#dependencies, view, isOurs });
     this.#isLeading = true;
     try {
       await this.#readyOrLost(view, lost);
       await this.#planWhileLeading({ leadership, cluster, view, alerts });
     } finally {
       this.#isLeading = false;
-      events.close();
+      events.cancel();
       artifacts.close();
       lost.removeEventListener("abort", requestPlan);
-      this.#log.info("this process is no longer the planner");
+      log.info("this process is no longer the planner");
       await Promise.all([alerts.close(), view.close(), this.#resign(leadership)]);
     }
   }
 
   async #planWhileLeading(session: LeaderSession): Promise<void> {
+    const { clock, log } = this.#dependencies;
     const { leadership, cluster, view } = session;
     const isOver = () => this.#abort.signal.aborted || leadership.lost.aborted;
-    const events = new EventWriter(eventName(leadership), {
-      store: this.#store,
-      clock: this.#clock,
-      log: this.#log,
-    });
+    const events = new EventWriter(eventName(leadership), this.#dependencies);
     let failingSinceMs: number | undefined;
     let needsAuthStatus = false;
     while (!isOver()) {
       // Poll just before planning, because authentication may have been enabled since the last
       // plan.
       if (needsAuthStatus) await this.#anonymousAccess.poll();
-      const startedMs = this.#clock.now();
+      const startedMs = clock.now();
       this.#needsPlan = false;
-      const wallMs = this.#clock.wallNow();
+      const wallMs = clock.wallNow();
       const anonymousSinceMs = needsAuthStatus ? this.#anonymousAccess.sinceMs : undefined;
       const alertsSince = session.alerts.sinceRevision;
       const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs, alertsSince });
-      const tookMs = this.#clock.now() - startedMs;
+      const tookMs = clock.now() - startedMs;
       if (next.needsAuthStatus && !needsAuthStatus) this.#needsPlan = true;
       needsAuthStatus = next.needsAuthStatus;
       try {
         if (!(await this.#execute(next, session, events))) return;
       } catch (error) {
         if (isOver()) return;
-        this.#log.warn("cannot commit the plan, planning again", { error });
+        log.warn("cannot commit the plan, planning again", { error });
         await this.#sleep(retryBackoff.initialMs);
       }
       failingSinceMs = view.failure === undefined ? undefined : (failingSinceMs ?? startedMs);
       if (failingSinceMs !== undefined && startedMs - failingSinceMs > maxWatchFailureMs) {
-        this.#log.warn("cannot watch the store, resigning as the planner");
+        log.warn("cannot watch the store, resigning as the planner");
         return;
       }
       await this.#untilNextPlan(next.replanAtMs, tookMs);
@@ -205,10 +191,11 @@ export class PlannerLoop {
    * lost.
    */
   async #execute(next: Plan, session: LeaderSession, events: EventWriter): Promise<boolean> {
+    const { store, log } = this.#dependencies;
     const { leadership, cluster, view } = session;
     const { needs, actions } = next;
     if (needs.length > 0) {
-      cluster.cacheRevisions(needs, (await this.#store.read(needs)).entries);
+      cluster.cacheRevisions(needs, (await store.read(needs)).entries);
       this.#needsPlan = true;
     }
     if (actions.length === 0) return true;
@@ -216,8 +203,8 @@ export class PlannerLoop {
       done,
       revision,
       conflicts: refused,
-    } = await commitActions(this.#store, leadership.isOurs, actions);
-    for (const { event } of done) if (event) this.#log.info(event.message);
+    } = await commitActions(store, leadership.isOurs, actions);
+    for (const { event } of done) if (event) log.info(event.message);
     await Promise.all([
       events.write(done.flatMap(({ event }) => (event ? [event] : []))),
       // The cluster state must include these writes before the next plan.
@@ -233,19 +220,20 @@ export class PlannerLoop {
 
   async #isStillLeader({ isOurs }: Leadership): Promise<boolean> {
     if (!("createRevision" in isOurs)) return true;
-    const { entries } = await this.#store.read([isOurs.key]);
+    const { entries } = await this.#dependencies.store.read([isOurs.key]);
     return entries.some(
       ({ key, createRevision }) => key === isOurs.key && createRevision === isOurs.createRevision,
     );
   }
 
   async #untilNextPlan(replanAtMs: number, tookMs: number): Promise<void> {
+    const { clock } = this.#dependencies;
     if (!this.#needsPlan) {
-      await this.#sleep(Math.min(maxIdleMs, Math.max(0, replanAtMs - this.#clock.now())));
+      await this.#sleep(Math.min(maxIdleMs, Math.max(0, replanAtMs - clock.now())));
     }
     if (this.#abort.signal.aborted) return;
     const pauseMs = Math.max(debounceMs, tookMs / maxDutyCycle - tookMs);
-    await delay(this.#clock, pauseMs);
+    await delay(clock, pauseMs);
   }
 
   async #readyOrLost(view: LiveView, lost: AbortSignal): Promise<void> {
@@ -261,7 +249,7 @@ export class PlannerLoop {
     try {
       await leadership.resign();
     } catch (error) {
-      this.#log.warn(
+      this.#dependencies.log.warn(
         "cannot resign as the planner; another process takes over when the lease expires",
         { error },
       );
@@ -275,7 +263,7 @@ export class PlannerLoop {
 
   /** Waits until the cluster state changes, the loop is stopped or `ms` have passed. */
   #sleep(ms: number): Promise<void> {
-    return this.#wakeup.waitAtMost(this.#clock, ms, { signal: this.#abort.signal });
+    return this.#wakeup.waitAtMost(this.#dependencies.clock, ms, { signal: this.#abort.signal });
   }
 }
 

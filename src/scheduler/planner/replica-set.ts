@@ -4,7 +4,7 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent, type LastWords, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { Condition } from "../store/store.ts";
+import { putJson, unchangedKey } from "../store/store.ts";
 import type { Allocation, Result, WorkerState } from "./cluster-state.ts";
 import { type Exit, exitsOf } from "./exits.ts";
 import { mayBeRejected } from "./lost-agents.ts";
@@ -214,11 +214,8 @@ function stopUnordered(builder: PlanBuilder, worker: WorkerState, allocation: Al
   const order = { worker: worker.name, slot, spec, generation, stop: true, restarts: 0 };
   const orderKey = keys.order(agent, worker.name, slot);
   const broken = allocation.corruptOrder?.key === orderKey ? allocation.corruptOrder : undefined;
-  const isStillBroken: Condition = broken
-    ? { key: orderKey, modRevision: broken.modRevision }
-    : { missing: orderKey };
   builder.addAction({
-    conditions: [{ key, createRevision }, isStillBroken],
-    changes: [{ put: orderKey, value: JSON.stringify(order) }],
+    conditions: [{ key, createRevision }, unchangedKey(orderKey, broken)],
+    changes: [putJson(orderKey, order)],
   });
 }

@@ -7,6 +7,7 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent, type ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import { putJson, unchangedKey } from "../store/store.ts";
 import { type Allocation, agentOf, type WorkerState } from "./cluster-state.ts";
 import { blockingDependency } from "./dependencies.ts";
 import { pruneResults } from "./jobs.ts";
@@ -55,11 +56,7 @@ export function planSchedule(
   if (record.stopped) {
     // Delete the record, so that runs that are due while the worker is stopped are not made up
     // later.
-    const entry = worker.schedule?.entry;
-    if (entry) {
-      const { key, modRevision } = entry;
-      builder.addAction({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
-    }
+    if (worker.schedule) builder.deleteEntry(worker.schedule.entry);
     return [];
   }
   const misses = describeMisses(worker);
@@ -269,11 +266,8 @@ function write(
         })
       : [];
   builder.addAction({
-    conditions: [
-      builder.unchanged(name),
-      entry ? { key, modRevision: entry.modRevision } : { missing: key },
-    ],
-    changes: [{ put: key, value: JSON.stringify(record) }, ...alert],
+    conditions: [builder.unchanged(name), unchangedKey(key, entry)],
+    changes: [putJson(key, record), ...alert],
     ...(message !== undefined && { event: { kind: "schedule", worker: name, message } }),
   });
 }

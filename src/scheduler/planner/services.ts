@@ -8,6 +8,7 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { stableAddress } from "../model/ports.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
+import { putJson } from "../store/store.ts";
 import { findOutage } from "./addresses.ts";
 import { type Allocation, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
@@ -158,8 +159,7 @@ function stopFailed(builder: PlanBuilder, replicaSet: ReplicaSet): void {
       const { state, order, slot } = allocation;
       const setback = worker.setbacks.get(slot);
       if (setback && !setback.value.final && isHealthy(builder, allocation, recoveredMs)) {
-        const { key, modRevision } = setback.entry;
-        builder.addAction({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+        builder.deleteEntry(setback.entry);
       }
       if (state?.phase !== "failed" || state.generation !== order?.value.generation) continue;
       const next: SetbackRecord = {
@@ -172,7 +172,7 @@ function stopFailed(builder: PlanBuilder, replicaSet: ReplicaSet): void {
       };
       if (state.generation === record.generation)
         replicaSet.failure ??= describeAllocation(allocation);
-      const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };
+      const put = putJson(keys.setback(worker.name, slot), next);
       // The failure of an older generation must not delay the start of the current one.
       const changes = isCurrent(record, state.generation) ? [put] : [];
       const message = `${describeAllocation(allocation)}; the agent has given it up`;
@@ -267,7 +267,7 @@ export function replace(
         { key, modRevision },
         { key: claim.entry.key, createRevision: claim.entry.createRevision },
       ],
-      changes: [{ put: key, value: JSON.stringify(next) }],
+      changes: [putJson(key, next)],
       event: {
         kind: "update",
         worker: worker.name,

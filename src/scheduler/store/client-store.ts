@@ -18,7 +18,6 @@ import type {
   Change,
   Commit,
   Condition,
-  KeyChange,
   Leadership,
   Snapshot,
   Store,
@@ -34,19 +33,14 @@ export interface ClientStoreOptions {
 }
 
 /** The caller remains responsible for closing the client. */
-export class ClientStore implements Store {
+export class ClientStore extends ClientKeySource implements Store {
   readonly #client: KeyspaceClient;
-  readonly #source: ClientKeySource;
   readonly #electionTtlMs: number;
 
   constructor(client: KeyspaceClient, options: ClientStoreOptions = {}) {
+    super(client);
     this.#client = client;
-    this.#source = new ClientKeySource(client);
     this.#electionTtlMs = options.electionTtlMs ?? 10_000;
-  }
-
-  read(prefixes: readonly string[]): Promise<Snapshot> {
-    return this.#source.read(prefixes);
   }
 
   async readKeys(keys: readonly string[]): Promise<Snapshot> {
@@ -68,21 +62,13 @@ export class ClientStore implements Store {
     return { committed: result.succeeded, revision: result.revision };
   }
 
-  watch(
-    prefix: string,
-    revision: number,
-    signal: AbortSignal,
-  ): AsyncIterable<readonly KeyChange[]> {
-    return this.#source.watch(prefix, revision, signal);
-  }
-
   async grantLease(ttlMs: number): Promise<StoreLease> {
-    return new HeldLease(await this.#client.lease({ ttlMs }));
+    return toStoreLease(await this.#client.lease({ ttlMs }));
   }
 
   async resumeLease(id: bigint): Promise<StoreLease | undefined> {
     try {
-      return new HeldLease(await this.#client.leases.keepAlive(id));
+      return toStoreLease(await this.#client.leases.keepAlive(id));
     } catch (error) {
       if (hasReason(error, "leaseNotFound")) return undefined;
       throw error;
@@ -122,40 +108,22 @@ export class ClientStore implements Store {
   }
 }
 
-class HeldLease implements StoreLease {
-  readonly #lease: Lease;
-
-  constructor(lease: Lease) {
-    this.#lease = lease;
-  }
-
-  get id(): bigint {
-    return this.#lease.id;
-  }
-
-  get ttlMs(): number {
-    return this.#lease.grantedTtlMs;
-  }
-
-  get safeUntilMs(): number {
-    return this.#lease.expiresAtMs;
-  }
-
-  get lost(): AbortSignal {
-    return this.#lease.signal;
-  }
-
-  async renew(): Promise<void> {
-    await this.#lease.renew();
-  }
-
-  release(): void {
-    this.#lease.release();
-  }
-
-  revoke(): Promise<void> {
-    return this.#lease.revoke();
-  }
+function toStoreLease(lease: Lease): StoreLease {
+  return {
+    id: lease.id,
+    get ttlMs() {
+      return lease.grantedTtlMs;
+    },
+    get safeUntilMs() {
+      return lease.expiresAtMs;
+    },
+    get lost() {
+      return lease.signal;
+    },
+    renew: async () => void (await lease.renew()),
+    release: () => lease.release(),
+    revoke: () => lease.revoke(),
+  };
 }
 
 function toComparison(condition: Condition): Comparison {

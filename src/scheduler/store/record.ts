@@ -57,3 +57,15 @@ export function parseKnownPart<Schema extends z.ZodType>(
 export function textOf({ value }: Entry): string {
   return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8");
 }
+
+/** Returns the valid records among the entries under `prefix`. */
+export function recordsUnder<Schema extends z.ZodType>(
+  entries: readonly Entry[],
+  prefix: string,
+  schema: Schema,
+): z.output<Schema>[] {
+  return entries
+    .filter(({ key }) => key.startsWith(prefix))
+    .map((entry) => recordOf(schema, entry))
+    .filter((record) => record !== undefined);
+}

@@ -1,9 +1,11 @@
 // The minimal key-value interface that the scheduler needs. It is implemented for Portal and etcd,
 // and by an in-memory model for the simulator. Keys are strings. Values are bytes, usually JSON.
 
+import type { Logger } from "../../base/log/logger.ts";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/index.ts";
-import type { KeySource, Snapshot } from "../../client/watch/key-source.ts";
+import type { Entry, KeySource, Snapshot } from "../../client/watch/key-source.ts";
+import type { Clock } from "../../io/time/clock.ts";
 
 export type { Entry, KeyChange, Snapshot } from "../../client/watch/key-source.ts";
 
@@ -15,6 +17,26 @@ export type Condition =
 export type Change =
   | { readonly put: string; readonly value: string | Uint8Array; readonly lease?: bigint }
   | { readonly delete: string };
+
+/** Holds while `key` is as it was read: at the revision of `entry`, or missing without one. */
+export function unchangedKey(key: string, entry: Entry | undefined): Condition {
+  return entry ? unchangedEntry(entry) : { missing: key };
+}
+
+export function unchangedEntry({ key, modRevision }: Entry): Condition {
+  return { key, modRevision };
+}
+
+export function putJson(key: string, record: object): Change {
+  return { put: key, value: JSON.stringify(record) };
+}
+
+/** What a background task needs to work on the store. `Used` names the methods that it calls. */
+export interface StoreDependencies<Used extends keyof Store = keyof Store> {
+  readonly store: Pick<Store, Used>;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
 
 export interface Commit {
   /** False if a condition failed, in which case nothing was changed. */

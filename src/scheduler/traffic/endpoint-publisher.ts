@@ -13,7 +13,7 @@ import { delay } from "../../io/time/delay.ts";
 import { type EndpointRecord, endpointRecordSchema } from "../model/endpoint-records.ts";
 import { isAuthError } from "../store/auth-errors.ts";
 import { recordOf, textOf } from "../store/record.ts";
-import type { Change, Store } from "../store/store.ts";
+import { type Change, type Store, unchangedKey } from "../store/store.ts";
 
 export interface Publication {
   readonly record: Omit<EndpointRecord, "keys">;
@@ -102,7 +102,7 @@ export class EndpointPublisher {
         ...[...discovery].map(([put, value]) => ({ put, value, lease })),
         ...obsolete.map((old) => ({ delete: old })),
       ];
-      const unchanged = entry ? { key, modRevision: entry.modRevision } : { missing: key };
+      const unchanged = unchangedKey(key, entry);
       // After a conflict, the view delivers the conflicting change, which enqueues the key again.
       const { committed, revision } = await store.commit([unchanged], changes);
       if (committed) await view.reaches(revision);

@@ -9,9 +9,7 @@
 // agent's report stays until its lease expires, and some connections never end.
 
 import { Backoff } from "../../base/async/backoff.ts";
-import type { Logger } from "../../base/log/logger.ts";
 import { formatAddress } from "../../base/text/address.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { describeMs } from "../instance/describe.ts";
 import type { InstanceFacts } from "../instance/types.ts";
@@ -21,7 +19,7 @@ import { instanceId } from "../model/names.ts";
 import { loopback, portNames } from "../model/ports.ts";
 import type { OrderRecord } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
-import type { Entry, Store } from "../store/store.ts";
+import type { Entry, StoreDependencies } from "../store/store.ts";
 import { discoveryKeys } from "./discovery-keys.ts";
 import type { Publication } from "./endpoint-publisher.ts";
 
@@ -32,10 +30,7 @@ export interface InstanceTrafficOptions {
   readonly machine: string;
 }
 
-export interface InstanceTrafficDependencies {
-  readonly store: Pick<Store, "read">;
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface InstanceTrafficDependencies extends StoreDependencies<"read"> {
   /** Returns the host at which other machines reach this agent's instances. */
   readonly host: () => string;
   /** Returns the endpoint record as the agent's view has it. */

@@ -7,7 +7,7 @@ import { EtcdErrors } from "../../wire/errors.ts";
 import { AgentWorld } from "../agent/testing/agent-world.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import type { WorkerSpecInput } from "../model/worker-spec.ts";
-import { advertisedHost } from "./advertised-host.ts";
+import { advertisedHost } from "./traffic.ts";
 
 const web = { name: "web", run: { command: ["web"] }, expose: { port: 80 } };
 const published: WorkerSpecInput = { ...web, publish: { to: ["grpc", "registry", "traefik"] } };

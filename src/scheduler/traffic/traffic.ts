@@ -1,16 +1,16 @@
 // An agent's part in serving network traffic. It publishes the endpoints of its own instances, and
 // it watches those of all agents to serve every worker's stable address.
 
-import type { Logger } from "../../base/log/logger.ts";
+import { hostOf, splitScheme } from "../../base/text/address.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
+import { isExternalAddress, isLocalHost } from "../../io/net/ip-address.ts";
 import type { Network } from "../../io/net/network.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { type EndpointRecord, endpointRecordSchema } from "../model/endpoint-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { loopback } from "../model/ports.ts";
 import type { OrderRecord } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
-import type { KeyChange, Store } from "../store/store.ts";
+import type { KeyChange, StoreDependencies } from "../store/store.ts";
 import { EndpointPublisher } from "./endpoint-publisher.ts";
 import { InstanceTraffic } from "./instance-traffic.ts";
 import { ListenerReports } from "./listener-reports.ts";
@@ -22,11 +22,8 @@ export interface TrafficOptions {
   readonly machine: string;
 }
 
-export interface TrafficDependencies {
-  readonly store: Store;
-  readonly clock: Clock;
+export interface TrafficDependencies extends StoreDependencies {
   readonly network: Network;
-  readonly log: Logger;
   /** Resolves to the host at which other machines reach this one. Never rejects. */
   readonly findHost: () => Promise<string>;
 }
@@ -158,4 +155,23 @@ export class Traffic {
     const address = new StableAddress({ worker, machine }, { ...this.#dependencies, onChange });
     this.#addresses.set(worker, address);
   }
+}
+
+/**
+ * Chooses the host at which other machines reach an agent's instances. Returns the local address
+ * from which the agent reaches the store, or the loopback address if the store is only on this
+ * machine. `endpoints` is a comma-separated list.
+ */
+export async function advertisedHost(
+  endpoints: string,
+  outboundAddress: (host: string) => Promise<string | undefined>,
+): Promise<string> {
+  for (const endpoint of endpoints.split(",")) {
+    const { scheme, rest } = splitScheme(endpoint);
+    const host = hostOf(rest.replace(/\/$/, ""));
+    if (scheme.startsWith("unix") || host === "" || isLocalHost(host)) continue;
+    const address = await outboundAddress(host);
+    if (address !== undefined && isExternalAddress(address)) return address;
+  }
+  return loopback;
 }

@@ -3,95 +3,62 @@
 import { readMetrics } from "../alerts/metrics.ts";
 import { readWebhook, removeWebhook, setWebhook, testWebhook } from "../alerts/webhook.ts";
 import { webhookRequestSchema, webhookViewSchema } from "./operations-api.ts";
-import {
-  errorReplies,
-  type RouteContext,
-  replies,
-  type TransferServer,
-  textReply,
-} from "./route-context.ts";
+import { errorReplies, type RouteContext, replies, textReply } from "./route-context.ts";
 
 const tags = ["events"];
 const url = "/manage/webhook";
 
-export function alertRoutes(server: TransferServer, { callers, now }: RouteContext): void {
-  server.get(
-    "/metrics",
-    {
-      schema: {
-        tags,
-        operationId: "getMetrics",
-        summary: "Get Prometheus metrics of workers, jobs and agents",
-        response: textReply("text/plain", "The metrics in Prometheus's text format."),
-      },
-    },
-    async (request, reply) => {
-      const text = await readMetrics((await callers.of(request)).store, now());
+export function alertRoutes({ route, now }: RouteContext): void {
+  route("GET", "/metrics", {
+    tags,
+    operationId: "getMetrics",
+    summary: "Get Prometheus metrics of workers, jobs and agents",
+    response: textReply("text/plain", "The metrics in Prometheus's text format."),
+    handle: async ({ store }, _, reply) => {
+      const text = await readMetrics(store, now());
       return reply.type("text/plain; version=0.0.4; charset=utf-8").send(text);
     },
-  );
+  });
 
-  server.get(
-    url,
-    {
-      schema: {
-        tags,
-        operationId: "getWebhook",
-        summary: "Get the webhook and the state of its deliveries",
-        response: replies(webhookViewSchema),
-      },
-    },
-    async (request) => readWebhook((await callers.of(request)).store),
-  );
+  route("GET", url, {
+    tags,
+    operationId: "getWebhook",
+    summary: "Get the webhook and the state of its deliveries",
+    response: replies(webhookViewSchema),
+    handle: async ({ store }) => readWebhook(store),
+  });
 
-  server.put(
-    url,
-    {
-      schema: {
-        tags,
-        operationId: "setWebhook",
-        summary: "Set the URL that receives alerts",
-        body: webhookRequestSchema,
-        response: replies(webhookViewSchema),
-      },
-    },
-    async (request) => {
-      const caller = await callers.of(request);
+  route("PUT", url, {
+    tags,
+    operationId: "setWebhook",
+    summary: "Set the URL that receives alerts",
+    body: webhookRequestSchema,
+    response: replies(webhookViewSchema),
+    handle: async (caller, request) => {
       await setWebhook(caller, request.body.url);
       return readWebhook(caller.store);
     },
-  );
+  });
 
-  server.delete(
-    url,
-    {
-      schema: {
-        tags,
-        operationId: "removeWebhook",
-        summary: "Remove the webhook and discard its queued alerts",
-        response: { ...errorReplies, 204: { type: "null", description: "It was removed." } },
-      },
-    },
-    async (request, reply) => {
-      await removeWebhook(await callers.of(request));
+  route("DELETE", url, {
+    tags,
+    operationId: "removeWebhook",
+    summary: "Remove the webhook and discard its queued alerts",
+    response: { ...errorReplies, 204: { type: "null", description: "It was removed." } },
+    handle: async (caller, _, reply) => {
+      await removeWebhook(caller);
       return reply.code(204).send();
     },
-  );
+  });
 
-  server.post(
-    `${url}/test`,
-    {
-      schema: {
-        tags,
-        operationId: "testWebhook",
-        summary: "Queue a test alert",
-        response: replies(webhookViewSchema, 202),
-      },
-    },
-    async (request, reply) => {
-      const caller = await callers.of(request);
+  route("POST", `${url}/test`, {
+    tags,
+    operationId: "testWebhook",
+    summary: "Queue a test alert",
+    response: replies(webhookViewSchema, 202),
+    handle: async (caller, _, reply) => {
       await testWebhook(caller);
       return reply.code(202).send(await readWebhook(caller.store));
     },
-  );
+  });
 }

@@ -14,6 +14,7 @@ import {
   agentRecordSchema,
   deploymentRecordSchema,
   drainRecordSchema,
+  eventRecordSchema,
   lastWordsSchema,
   phaseSchema,
   stateRecordSchema,
@@ -50,12 +51,8 @@ export const eventViewSchema = z
   .object({
     /** Ids increase over time. Pass one as `after` to get the events that follow it. */
     id: z.string(),
+    ...eventRecordSchema.shape,
     at: time,
-    kind: z.string(),
-    worker: z.string().optional(),
-    agent: z.string().optional(),
-    slot: z.string().optional(),
-    message: z.string(),
   })
   .meta({ id: "Event" });
 
@@ -265,11 +262,6 @@ export const workerViewSchema = z
   })
   .meta({ id: "Worker" });
 
-/**
- * Response to requests that create or change a worker. Creation returns 201, or 200 if an identical
- * worker exists.
- */
-export const workerReplySchema = workerViewSchema;
 export const workerListSchema = z
   .object({
     workers: z.array(workerViewSchema),

@@ -2,15 +2,16 @@
 // permissions, and a name for the history.
 
 import { randomUUID } from "node:crypto";
+import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Author } from "../control/worker-changes.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { ClientStore } from "../store/client-store.ts";
 import type { Store } from "../store/store.ts";
-import { RequestTokens } from "./session.ts";
-import { confirmedName } from "./user-names.ts";
+import { nameInCookie, RequestTokens } from "./session.ts";
 
 export interface Caller extends Author {
   /** The caller's auth token for the store. Empty for an anonymous request. */
@@ -114,4 +115,30 @@ function nameOf(authorization = ""): string | undefined {
   const credentials = /^basic (\S+)$/i.exec(authorization)?.[1];
   if (credentials === undefined) return undefined;
   return Buffer.from(credentials, "base64").toString().split(":", 1)[0]?.slice(0, maxNameLength);
+}
+
+/**
+ * Finds the user behind a token, for the history. The store has no call that returns it. A request
+ * therefore only claims a name, and the store confirms the claim: it lets users read their own
+ * account and, unless they have the root role, no other. Returns the name from a JWT or from the
+ * session's cookie, or undefined if the store does not confirm it. `client` must act with `token`.
+ */
+export async function confirmedName(
+  client: Client,
+  token: string,
+  headers: IncomingHttpHeaders,
+): Promise<string | undefined> {
+  const name = nameInJwt(token) ?? nameInCookie(headers, token);
+  if (name === undefined) return undefined;
+  // If the store is unreachable or rejects the token, the change itself reports that.
+  return client.auth.userGet(name).then(
+    () => name,
+    () => undefined,
+  );
+}
+
+function nameInJwt(token: string): string | undefined {
+  const [, payload = ""] = token.split(".");
+  const username = parseJsonObject(Buffer.from(payload, "base64url").toString())?.username;
+  return typeof username === "string" ? username : undefined;
 }

@@ -13,7 +13,7 @@ import {
   textReply,
 } from "./route-context.ts";
 
-export function logRoute(server: TransferServer, { callers, now }: RouteContext): void {
+export function logRoute(server: TransferServer, { route, callers, now }: RouteContext): void {
   server.get(
     "/manage/workers/:name/logs",
     {
@@ -51,22 +51,17 @@ export function logRoute(server: TransferServer, { callers, now }: RouteContext)
     },
   );
 
-  server.get(
-    "/manage/workers/:name/log-sources",
-    {
-      schema: {
-        tags: ["workers"],
-        operationId: "listLogSources",
-        summary: "List a worker's logs, including those of past instances",
-        params: namedParams,
-        response: replies(logSourceListSchema),
-      },
-    },
-    async (request) => {
-      const found = await readLogSources((await callers.of(request)).store, request.params.name);
+  route("GET", "/manage/workers/:name/log-sources", {
+    tags: ["workers"],
+    operationId: "listLogSources",
+    summary: "List a worker's logs, including those of past instances",
+    params: namedParams,
+    response: replies(logSourceListSchema),
+    handle: async ({ store }, request) => {
+      const found = await readLogSources(store, request.params.name);
       return logSourceList(found);
     },
-  );
+  });
 }
 
 async function* withFirst<Chunk>(

@@ -1,15 +1,18 @@
-// The routes that restart one instance, run a schedule, rebalance and apply several workers.
+// The routes that restart or signal instances, run a schedule, rebalance and apply several workers.
 
+import { z } from "zod";
 import { appliedView, applyAfterPreview, previewWorkers } from "../control/preview-workers.ts";
 import { rebalance } from "../control/rebalance.ts";
 import { restartInstance } from "../control/restart-instance.ts";
 import { runSchedule } from "../control/run-schedule.ts";
+import { signalWorker } from "../control/signal-worker.ts";
 import { specOfRequest } from "../control/spec-of-request.ts";
 import { noSuchWorker } from "../control/worker-changes.ts";
 import { slotSchema } from "../model/names.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
+import { deliverySchema, signalSchema } from "../model/signals.ts";
+import { readClusterState } from "../planner/cluster-state.ts";
 import { workerView } from "../view/worker-view.ts";
-import { runViewSchema, workerReplySchema } from "./api.ts";
+import { runViewSchema, workerViewSchema } from "./api.ts";
 import {
   appliedListSchema,
   applyRequestSchema,
@@ -18,54 +21,38 @@ import {
 } from "./operations-api.ts";
 import { namedParams, type RouteContext, replies, type TransferServer } from "./route-context.ts";
 
-export function operationRoutes(server: TransferServer, context: RouteContext): void {
-  instanceRoutes(server, context);
-  clusterRoutes(server, context);
-}
-
-function instanceRoutes(server: TransferServer, { callers, now }: RouteContext): void {
-  server.post(
-    "/manage/workers/:name/instances/:slot/restart",
-    {
-      schema: {
-        tags: ["workers"],
-        operationId: "restartInstance",
-        summary: "Restart one instance",
-        description: "Returns as soon as the request is stored. The generation does not change.",
-        params: namedParams.extend({ slot: slotSchema }),
-        response: replies(workerReplySchema),
-      },
-    },
-    async (request) => {
-      const caller = await callers.of(request);
+export function instanceRoutes({ route, now }: RouteContext): void {
+  route("POST", "/manage/workers/:name/instances/:slot/restart", {
+    tags: ["workers"],
+    operationId: "restartInstance",
+    summary: "Restart one instance",
+    description: "Returns as soon as the request is stored. The generation does not change.",
+    params: namedParams.extend({ slot: slotSchema }),
+    response: replies(workerViewSchema),
+    handle: async (caller, request) => {
       const { name, slot } = request.params;
       await restartInstance(caller, name, slot);
       const view = workerView(await readClusterState(caller.store), name, now());
       if (!view) throw noSuchWorker(name);
       return view;
     },
-  );
+  });
 
-  server.post(
-    "/manage/workers/:name/run",
-    {
-      schema: {
-        tags: ["workers"],
-        operationId: "runSchedule",
-        summary: "Start a run of a scheduled worker now",
-        description: "Returns 409 if `schedule.overlap` does not allow another run.",
-        params: namedParams,
-        response: replies(runViewSchema, 202),
-      },
-    },
-    async (request, reply) => {
-      const { view } = await runSchedule(await callers.of(request), request.params.name);
+  route("POST", "/manage/workers/:name/run", {
+    tags: ["workers"],
+    operationId: "runSchedule",
+    summary: "Start a run of a scheduled worker now",
+    description: "Returns 409 if `schedule.overlap` does not allow another run.",
+    params: namedParams,
+    response: replies(runViewSchema, 202),
+    handle: async (caller, request, reply) => {
+      const { view } = await runSchedule(caller, request.params.name);
       return reply.code(202).send(view);
     },
-  );
+  });
 }
 
-function clusterRoutes(server: TransferServer, { callers }: RouteContext): void {
+export function clusterRoutes(server: TransferServer, { route, callers }: RouteContext): void {
   server.post(
     "/manage/apply",
     {
@@ -84,17 +71,35 @@ function clusterRoutes(server: TransferServer, { callers }: RouteContext): void 
     },
   );
 
-  server.post(
-    "/manage/rebalance",
-    {
-      schema: {
-        tags: ["agents"],
-        operationId: "rebalance",
-        summary: "Move instances of services to agents that have fewer",
-        body: rebalanceRequestSchema,
-        response: replies(rebalanceViewSchema),
-      },
-    },
-    async (request) => (await rebalance(await callers.of(request), request.body)).view,
-  );
+  route("POST", "/manage/rebalance", {
+    tags: ["agents"],
+    operationId: "rebalance",
+    summary: "Move instances of services to agents that have fewer",
+    body: rebalanceRequestSchema,
+    response: replies(rebalanceViewSchema),
+    handle: async (caller, request) => (await rebalance(caller, request.body)).view,
+  });
+}
+
+const signalRequestSchema = z.strictObject({
+  /** A name such as "SIGHUP" or "hup". */
+  signal: z.string().max(16),
+  /** Selects one instance. The default is all of them. */
+  slot: slotSchema.optional(),
+});
+
+const signalReplySchema = z.object({ signal: signalSchema, instances: z.array(deliverySchema) });
+
+export function signalRoute({ route }: RouteContext): void {
+  route("POST", "/manage/workers/:name/signal", {
+    tags: ["workers"],
+    operationId: "signalWorker",
+    summary: "Send a signal to a worker or to one of its instances",
+    description:
+      "Returns when the agents have sent the signal. An instance that did not receive it has a `problem`. If no instance received it, the response is an error.",
+    params: namedParams,
+    body: signalRequestSchema,
+    response: replies(signalReplySchema),
+    handle: async (caller, request) => signalWorker(caller, request.params.name, request.body),
+  });
 }

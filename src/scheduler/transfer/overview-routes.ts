@@ -4,11 +4,11 @@ import { ControlError } from "../control/control-error.ts";
 import { drainAgent, endDrain } from "../control/drain-agent.ts";
 import { waitForGoal } from "../control/wait-for-goal.ts";
 import { prefixes } from "../model/keys.ts";
+import { readClusterState } from "../planner/cluster-state.ts";
 import type { Store } from "../store/store.ts";
 import { agentView, agentViewOrLost, agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";
-import { jobViews } from "../view/job-view.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
+import { jobViews } from "../view/worker-view.ts";
 import {
   type AgentView,
   agentListSchema,
@@ -20,69 +20,42 @@ import {
   jobListSchema,
 } from "./api.ts";
 import { drainRequestSchema } from "./operations-api.ts";
-import { namedParams, type RouteContext, replies, type TransferServer } from "./route-context.ts";
+import { namedParams, type RouteContext, replies } from "./route-context.ts";
 
-export function overviewRoutes(server: TransferServer, { callers, now }: RouteContext): void {
-  server.get(
-    "/manage/jobs",
-    {
-      schema: {
-        tags: ["workers"],
-        operationId: "listJobs",
-        summary: "List jobs and scheduled workers with their runs",
-        response: replies(jobListSchema),
-      },
-    },
-    async (request) => {
-      const { store } = await callers.of(request);
-      return { jobs: jobViews(await readClusterState(store), now()) };
-    },
-  );
+export function overviewRoutes({ route, now }: RouteContext): void {
+  route("GET", "/manage/jobs", {
+    tags: ["workers"],
+    operationId: "listJobs",
+    summary: "List jobs and scheduled workers with their runs",
+    response: replies(jobListSchema),
+    handle: async ({ store }) => ({ jobs: jobViews(await readClusterState(store), now()) }),
+  });
 
-  server.get(
-    "/manage/agents",
-    {
-      schema: {
-        tags: ["agents"],
-        operationId: "listAgents",
-        summary: "List agents with their instances",
-        response: replies(agentListSchema),
-      },
-    },
-    async (request) => {
-      const { store } = await callers.of(request);
-      return { agents: agentViews(await readClusterState(store)) };
-    },
-  );
+  route("GET", "/manage/agents", {
+    tags: ["agents"],
+    operationId: "listAgents",
+    summary: "List agents with their instances",
+    response: replies(agentListSchema),
+    handle: async ({ store }) => ({ agents: agentViews(await readClusterState(store)) }),
+  });
 
-  server.get(
-    "/manage/agents/:name",
-    {
-      schema: {
-        tags: ["agents"],
-        operationId: "getAgent",
-        summary: "Get an agent",
-        params: namedParams,
-        response: replies(agentViewSchema),
-      },
-    },
-    async (request) => showAgent((await callers.of(request)).store, request.params.name),
-  );
+  route("GET", "/manage/agents/:name", {
+    tags: ["agents"],
+    operationId: "getAgent",
+    summary: "Get an agent",
+    params: namedParams,
+    response: replies(agentViewSchema),
+    handle: async ({ store }, request) => showAgent(store, request.params.name),
+  });
 
-  server.post(
-    "/manage/agents/:name/drain",
-    {
-      schema: {
-        tags: ["agents"],
-        operationId: "drainAgent",
-        summary: "Drain an agent, or end the drain with `off`",
-        params: namedParams,
-        body: drainRequestSchema,
-        response: replies(agentViewSchema),
-      },
-    },
-    async (request, reply) => {
-      const caller = await callers.of(request);
+  route("POST", "/manage/agents/:name/drain", {
+    tags: ["agents"],
+    operationId: "drainAgent",
+    summary: "Drain an agent, or end the drain with `off`",
+    params: namedParams,
+    body: drainRequestSchema,
+    response: replies(agentViewSchema),
+    handle: async (caller, request, reply) => {
       const { name } = request.params;
       const { off, reason, waitMs } = request.body;
       const disconnected = new AbortController();
@@ -96,26 +69,18 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       }
       return agentViewOrLost(await readClusterState(caller.store), name);
     },
-  );
+  });
 
-  server.get(
-    "/manage/events",
-    {
-      schema: {
-        tags: ["events"],
-        operationId: "listEvents",
-        summary: "List the events of the last day, oldest first",
-        description:
-          "Returns the newest events, or those that follow the event whose `id` is given as `after`.",
-        querystring: eventsQuerySchema,
-        response: replies(eventListSchema),
-      },
-    },
-    async (request) => {
-      const { store } = await callers.of(request);
-      return { events: await readEvents(store, request.query) };
-    },
-  );
+  route("GET", "/manage/events", {
+    tags: ["events"],
+    operationId: "listEvents",
+    summary: "List the events of the last day, oldest first",
+    description:
+      "Returns the newest events, or those that follow the event whose `id` is given as `after`.",
+    querystring: eventsQuerySchema,
+    response: replies(eventListSchema),
+    handle: async ({ store }, request) => ({ events: await readEvents(store, request.query) }),
+  });
 }
 
 export async function readEvents(store: Store, query: EventsQuery): Promise<EventView[]> {

@@ -3,6 +3,9 @@
 import type {
   FastifyBaseLogger,
   FastifyInstance,
+  FastifyReply,
+  FastifyRequest,
+  FastifySchema,
   RawReplyDefaultExpression,
   RawRequestDefaultExpression,
   RawServerDefault,
@@ -10,7 +13,7 @@ import type {
 import { z } from "zod";
 import { nameSchema } from "../model/names.ts";
 import { errorReplySchema } from "./api.ts";
-import type { Callers } from "./callers.ts";
+import type { Caller, Callers } from "./callers.ts";
 import type { WatchFeeds } from "./watch-feeds.ts";
 import type { ZodTypes } from "./zod-schemas.ts";
 
@@ -23,9 +26,38 @@ export type TransferServer = FastifyInstance<
 >;
 
 export interface RouteContext {
+  readonly route: AddRoute;
   readonly callers: Callers;
   readonly feeds: WatchFeeds;
   readonly now: () => number;
+}
+
+/** A route's schema and OpenAPI description, with a handler that receives the identified caller. */
+interface Route<Params, Querystring, Body> extends FastifySchema {
+  readonly params?: z.ZodType<Params>;
+  readonly querystring?: z.ZodType<Querystring>;
+  readonly body?: z.ZodType<Body>;
+  handle(
+    caller: Caller,
+    request: FastifyRequest & { params: Params; query: Querystring; body: Body },
+    reply: FastifyReply,
+  ): Promise<unknown>;
+}
+
+type AddRoute = <Params, Querystring, Body>(
+  method: "GET" | "POST" | "PUT" | "DELETE",
+  url: string,
+  route: Route<Params, Querystring, Body>,
+) => void;
+
+/** A route that must act before the caller is identified uses the server directly instead. */
+export function routeAdder(server: TransferServer, callers: Callers): AddRoute {
+  return (method, url, { handle, ...schema }) => {
+    // Fastify has validated the request against `schema` by now.
+    const handler = async (request: FastifyRequest, reply: FastifyReply) =>
+      handle(await callers.of(request), request as never, reply);
+    server.route({ method, url, schema, handler });
+  };
 }
 
 export const namedParams = z.strictObject({ name: nameSchema });

@@ -14,11 +14,10 @@ import { errorReply } from "./error-reply.ts";
 import { HostGuard } from "./host-guard.ts";
 import { logRoute } from "./log-route.ts";
 import { documentOptions } from "./openapi.ts";
-import { operationRoutes } from "./operation-routes.ts";
+import { clusterRoutes, instanceRoutes, signalRoute } from "./operation-routes.ts";
 import { overviewRoutes } from "./overview-routes.ts";
-import type { RouteContext, TransferServer } from "./route-context.ts";
+import { type RouteContext, routeAdder, type TransferServer } from "./route-context.ts";
 import { rejectCrossSiteChange } from "./session.ts";
-import { signalRoute } from "./signal-route.ts";
 import { usageRoutes } from "./usage-routes.ts";
 import { WatchFeeds } from "./watch-feeds.ts";
 import { watchRoute } from "./watch-route.ts";
@@ -55,7 +54,8 @@ export async function transferRoutes(
   const callers = new Callers(options, clock);
   const feeds = new WatchFeeds(clock);
   const hostGuard = new HostGuard(options);
-  const context: RouteContext = { callers, feeds, now: () => clock.wallNow() };
+  const route = routeAdder(server, callers);
+  const context: RouteContext = { route, callers, feeds, now: () => clock.wallNow() };
 
   server.setValidatorCompiler(zodValidator);
   server.setSerializerCompiler(plainSerializer);
@@ -77,14 +77,15 @@ export async function transferRoutes(
   acceptEmptyJson(server);
 
   await server.register(swagger, documentOptions);
-  workerRoutes(server, context);
-  operationRoutes(server, context);
+  workerRoutes(context);
+  instanceRoutes(context);
+  clusterRoutes(server, context);
   artifactRoute(server, context);
   logRoute(server, context);
-  signalRoute(server, context);
-  usageRoutes(server, context);
-  overviewRoutes(server, context);
-  alertRoutes(server, context);
+  signalRoute(context);
+  usageRoutes(context);
+  overviewRoutes(context);
+  alertRoutes(context);
   watchRoute(server, context);
   server.get("/openapi.json", { schema: { hide: true } }, async () => server.swagger());
 }

@@ -8,7 +8,7 @@ import type { Client } from "../../client/client.ts";
 import { SignInQueue } from "./sign-in-queue.ts";
 
 const cookieName = "portal-session";
-/** Holds the user's name beside the session. user-names.ts explains how it is verified. */
+/** Holds the user's name beside the session. callers.ts explains how it is verified. */
 const nameCookie = "portal-user";
 const tokenPattern = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
 /**

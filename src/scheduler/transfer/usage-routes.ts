@@ -3,7 +3,7 @@
 
 import { readAgentUsage, readWorkerUsage } from "../control/read-usage.ts";
 import { usageQuerySchema, usageViewSchema } from "./api.ts";
-import { namedParams, type RouteContext, replies, type TransferServer } from "./route-context.ts";
+import { namedParams, type RouteContext, replies } from "./route-context.ts";
 
 const kinds = [
   {
@@ -15,19 +15,16 @@ const kinds = [
   { tag: "agents", operationId: "getAgentUsage", whose: "a machine", read: readAgentUsage },
 ];
 
-export function usageRoutes(server: TransferServer, { callers, now }: RouteContext): void {
+export function usageRoutes({ route, now }: RouteContext): void {
   for (const { tag, operationId, whose, read } of kinds) {
-    const schema = {
+    route("GET", `/manage/${tag}/:name/usage`, {
       tags: [tag],
       operationId,
       summary: `Get the CPU and memory usage of ${whose} for the last hour or day`,
       params: namedParams,
       querystring: usageQuerySchema,
       response: replies(usageViewSchema),
-    };
-    server.get(`/manage/${tag}/:name/usage`, { schema }, async (request) => {
-      const { store } = await callers.of(request);
-      return read(store, request.params.name, request.query.span, now());
+      handle: ({ store }, { params, query }) => read(store, params.name, query.span, now()),
     });
   }
 }

@@ -15,8 +15,8 @@ import {
   scaleWorker,
   stopWorker,
 } from "../control/worker-changes.ts";
+import { readClusterState } from "../planner/cluster-state.ts";
 import { readHistory } from "../view/history-view.ts";
-import { readClusterState } from "../view/read-cluster-state.ts";
 import { readWhy } from "../view/why-view.ts";
 import { workerList, workerView } from "../view/worker-view.ts";
 import {
@@ -29,21 +29,14 @@ import {
   type WorkerView,
   whyViewSchema,
   workerListSchema,
-  workerReplySchema,
+  workerViewSchema,
 } from "./api.ts";
 import type { Caller } from "./callers.ts";
-import {
-  errorReplies,
-  namedParams,
-  type RouteContext,
-  replies,
-  type TransferServer,
-} from "./route-context.ts";
+import { errorReplies, namedParams, type RouteContext, replies } from "./route-context.ts";
 
 const tags = ["workers"];
 
-export function workerRoutes(server: TransferServer, context: RouteContext): void {
-  const { callers, now } = context;
+export function workerRoutes({ route, now }: RouteContext): void {
   const show = async (caller: Caller, name: string, reply: FastifyReply): Promise<WorkerView> => {
     const view = workerView(await readClusterState(caller.store), name, now());
     if (!view) return rejectMissing(caller.store, name);
@@ -51,102 +44,71 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
     return view;
   };
 
-  server.post(
-    "/manage/create",
-    {
-      schema: {
-        tags,
-        operationId: "createWorker",
-        summary: "Create a worker",
-        description:
-          "Returns 201 if the worker was created, and 200 if an identical one exists. `taskName` is an alias for `name`, and `threadCount` for `run.threadCount`.",
-        body: createRequestSchema,
-        response: { ...replies(workerReplySchema, 201), 200: workerReplySchema },
-      },
-    },
-    async (request, reply) => {
-      const caller = await callers.of(request);
+  route("POST", "/manage/create", {
+    tags,
+    operationId: "createWorker",
+    summary: "Create a worker",
+    description:
+      "Returns 201 if the worker was created, and 200 if an identical one exists. `taskName` is an alias for `name`, and `threadCount` for `run.threadCount`.",
+    body: createRequestSchema,
+    response: { ...replies(workerViewSchema, 201), 200: workerViewSchema },
+    handle: async (caller, request, reply) => {
       const spec = specOfRequest(request.body);
       const { isNew } = await createWorker(caller, spec);
       reply.code(isNew ? 201 : 200).header("location", `/manage/workers/${spec.name}`);
       return show(caller, spec.name, reply);
     },
-  );
+  });
 
-  server.get(
-    "/manage/workers",
-    {
-      schema: {
-        tags,
-        operationId: "listWorkers",
-        summary: "List workers with their instances",
-        response: replies(workerListSchema),
-      },
-    },
-    async (request) => {
-      const { store } = await callers.of(request);
-      return workerList(await readClusterState(store), now());
-    },
-  );
+  route("GET", "/manage/workers", {
+    tags,
+    operationId: "listWorkers",
+    summary: "List workers with their instances",
+    response: replies(workerListSchema),
+    handle: async ({ store }) => workerList(await readClusterState(store), now()),
+  });
 
-  server.get(
-    "/manage/workers/:name",
-    {
-      schema: {
-        tags,
-        operationId: "getWorker",
-        summary: "Get a worker with its instances and problems",
-        params: namedParams,
-        response: replies(workerReplySchema),
-      },
-    },
-    async (request, reply) => show(await callers.of(request), request.params.name, reply),
-  );
+  route("GET", "/manage/workers/:name", {
+    tags,
+    operationId: "getWorker",
+    summary: "Get a worker with its instances and problems",
+    params: namedParams,
+    response: replies(workerViewSchema),
+    handle: async (caller, request, reply) => show(caller, request.params.name, reply),
+  });
 
-  server.put(
-    "/manage/workers/:name",
-    {
-      schema: {
-        tags,
-        operationId: "replaceWorker",
-        summary: "Replace a worker's specification",
-        description:
-          "Omitted fields get their defaults, except that an omitted `count` keeps the current one. Instances are replaced according to `update`. Changing only `count` replaces none.",
-        params: namedParams,
-        body: replaceRequestSchema,
-        response: replies(workerReplySchema),
-      },
-    },
-    async (request, reply) => {
-      const caller = await callers.of(request);
+  route("PUT", "/manage/workers/:name", {
+    tags,
+    operationId: "replaceWorker",
+    summary: "Replace a worker's specification",
+    description:
+      "Omitted fields get their defaults, except that an omitted `count` keeps the current one. Instances are replaced according to `update`. Changing only `count` replaces none.",
+    params: namedParams,
+    body: replaceRequestSchema,
+    response: replies(workerViewSchema),
+    handle: async (caller, request, reply) => {
       const { expectedRevision, ...body } = request.body;
       const spec = specOfRequest(body, request.params.name);
       await replaceWorker(caller, spec, { expectedRevision: expected(request, expectedRevision) });
       return show(caller, spec.name, reply);
     },
-  );
+  });
 
-  server.delete(
-    "/manage/workers/:name",
-    {
-      schema: {
-        tags,
-        operationId: "deleteWorker",
-        summary: "Delete a worker and stop its instances",
-        description: "Returns immediately. The instances remain listed until they have stopped.",
-        params: namedParams,
-        response: {
-          ...errorReplies,
-          204: { type: "null", description: "The worker was deleted." },
-        },
-      },
+  route("DELETE", "/manage/workers/:name", {
+    tags,
+    operationId: "deleteWorker",
+    summary: "Delete a worker and stop its instances",
+    description: "Returns immediately. The instances remain listed until they have stopped.",
+    params: namedParams,
+    response: {
+      ...errorReplies,
+      204: { type: "null", description: "The worker was deleted." },
     },
-    async (request, reply) => {
-      const caller = await callers.of(request);
+    handle: async (caller, request, reply) => {
       await deleteWorker(caller, request.params.name, expected(request));
       return reply.code(204).send();
     },
-  );
+  });
 
   const change = <Body>(
     verb: string,
@@ -155,26 +117,20 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
     body: Parameters<typeof replies>[0],
     act: (caller: Caller, name: string, body: Body, revision?: number) => Promise<Changed>,
   ) =>
-    server.post(
-      `/manage/workers/:name/${verb}`,
-      {
-        schema: {
-          tags,
-          operationId,
-          summary,
-          params: namedParams,
-          body,
-          response: replies(workerReplySchema),
-        },
-      },
-      async (request, reply) => {
-        const caller = await callers.of(request);
+    route("POST", `/manage/workers/:name/${verb}`, {
+      tags,
+      operationId,
+      summary,
+      params: namedParams,
+      body,
+      response: replies(workerViewSchema),
+      handle: async (caller, request, reply) => {
         const { name } = request.params;
         const input = request.body as Body & { readonly expectedRevision?: number };
         await act(caller, name, input, expected(request, input.expectedRevision));
         return show(caller, name, reply);
       },
-    );
+    });
 
   change<{ count: number }>(
     "scale",
@@ -212,42 +168,30 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
     (caller, name, { generation }, revision) => rollBackWorker(caller, name, generation, revision),
   );
 
-  server.get(
-    "/manage/workers/:name/history",
-    {
-      schema: {
-        tags,
-        operationId: "getHistory",
-        summary: "List a worker's generations, newest first",
-        params: namedParams,
-        response: replies(historyViewSchema),
-      },
-    },
-    async (request) => {
-      const { store } = await callers.of(request);
+  route("GET", "/manage/workers/:name/history", {
+    tags,
+    operationId: "getHistory",
+    summary: "List a worker's generations, newest first",
+    params: namedParams,
+    response: replies(historyViewSchema),
+    handle: async ({ store }, request) => {
       const history = await readHistory(store, request.params.name);
       if (!history) throw noSuchWorker(request.params.name);
       return history;
     },
-  );
+  });
 
-  server.get(
-    "/manage/workers/:name/why",
-    {
-      schema: {
-        tags,
-        operationId: "explainWorker",
-        summary: "Explain why a worker is not in its desired state",
-        params: namedParams,
-        response: replies(whyViewSchema),
-      },
-    },
-    async (request) => {
-      const { store } = await callers.of(request);
+  route("GET", "/manage/workers/:name/why", {
+    tags,
+    operationId: "explainWorker",
+    summary: "Explain why a worker is not in its desired state",
+    params: namedParams,
+    response: replies(whyViewSchema),
+    handle: async ({ store }, request) => {
       const why = await readWhy(store, request.params.name, now());
       return why ?? rejectMissing(store, request.params.name);
     },
-  );
+  });
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { keys, prefixes } from "../model/keys.ts";
 import { type EventRecord, eventRecordSchema, revisionRecordSchema } from "../model/records.ts";
-import { recordOf } from "../store/record.ts";
+import { recordOf, recordsUnder } from "../store/record.ts";
 import type { Entry, Store } from "../store/store.ts";
 import type { EventView, GenerationView, HistoryView } from "../transfer/api.ts";
 import { visibleChanges } from "./visible-changes.ts";
@@ -13,10 +13,7 @@ const maxChanges = 20;
 export async function readHistory(store: Store, name: string): Promise<HistoryView | undefined> {
   const { entries } = await store.read([keys.worker(name), `${prefixes.revisions}${name}/`]);
   if (!entries.some(({ key }) => key === keys.worker(name))) return undefined;
-  const revisions = entries
-    .filter(({ key }) => key.startsWith(prefixes.revisions))
-    .map((entry) => recordOf(revisionRecordSchema, entry))
-    .filter((record) => record !== undefined);
+  const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
   const last = revisions.at(-1)?.generation;
   const generations = revisions.map((revision, index): GenerationView => {
     const before = revisions[index - 1];

@@ -1,5 +1,6 @@
 // Builds the API views of the active and finished runs of a job or schedule.
 
+import { withoutNullish } from "../../base/options/option-rules.ts";
 import type { ResultRecord } from "../model/records.ts";
 import { isUnstarted } from "../planner/replica-set.ts";
 import type { InstanceView, RunView } from "../transfer/api.ts";
@@ -14,46 +15,25 @@ export function runViews(
 }
 
 function runOfInstance(instance: InstanceView): RunView {
-  const { slot, agent, generation, startedAt, exitCode, signal, progress, message } = instance;
   const isWaiting =
     ["waiting", "placed", "lost"].includes(instance.phase) ||
     instance.isBlocked ||
     isUnstarted(instance);
-  const state = instance.phase === "failed" ? "failed" : isWaiting ? "waiting" : "running";
-  return {
-    slot,
-    ...dueAt(slot),
-    state,
-    ...defined({
-      agent,
-      generation,
-      startedAt,
-      exitCode,
-      signal,
-      progress,
-      lastLines: instance.lastLines,
-    }),
-    message,
-  };
+  return runView(
+    instance,
+    instance.phase === "failed" ? "failed" : isWaiting ? "waiting" : "running",
+  );
 }
 
 function runOfResult(result: ResultRecord): RunView {
-  const { slot, agent, generation, startedAt, endedAt, exitCode, signal, message } = result;
-  return {
-    slot,
-    ...dueAt(slot),
-    state: result.succeeded ? "succeeded" : "failed",
-    ...defined({
-      agent,
-      generation,
-      startedAt,
-      endedAt,
-      exitCode,
-      signal,
-      lastLines: result.lastLines,
-    }),
-    message,
-  };
+  return runView(result, result.succeeded ? "succeeded" : "failed");
+}
+
+function runView(run: Omit<RunView, "state">, state: RunView["state"]): RunView {
+  const { slot, agent, generation, startedAt, endedAt, exitCode, signal, progress, lastLines } =
+    run;
+  const facts = { agent, generation, startedAt, endedAt, exitCode, signal, progress, lastLines };
+  return { slot, ...dueAt(slot), state, ...withoutNullish(facts), message: run.message };
 }
 
 function dueAt(slot: string): { readonly dueAt?: number } {
@@ -67,13 +47,4 @@ function dueAt(slot: string): { readonly dueAt?: number } {
  */
 function timeOf({ dueAt: due, startedAt, endedAt }: RunView): number {
   return endedAt ?? due ?? startedAt ?? Number.MAX_SAFE_INTEGER;
-}
-
-/** Removes the fields whose value is undefined. */
-function defined<Fields extends object>(
-  fields: Fields,
-): { [Name in keyof Fields]?: NonNullable<Fields[Name]> } {
-  return Object.fromEntries(
-    Object.entries(fields).filter(([, value]) => value !== undefined),
-  ) as never;
 }

@@ -1,12 +1,12 @@
 // The parts of a worker's view that only schedules have.
 
+import { Cron } from "croner";
 import type { WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { activeRuns, describeMisses, slotsOfRun } from "../planner/schedules.ts";
 import type { WorkerStatus, WorkerView } from "../transfer/api.ts";
-import { nextRunAt } from "./next-run.ts";
 
 /** A run that has not been decided for this long is overdue. It allows for clocks that differ. */
 const overdueMs = 60_000;
@@ -62,4 +62,16 @@ export function dueAt(
   } catch {
     return undefined;
   }
+}
+
+/**
+ * Returns the first due time after `now`, in milliseconds since the Unix epoch. Throws if the
+ * schedule is invalid.
+ */
+export function nextRunAt(
+  schedule: NonNullable<WorkerSpec["schedule"]>,
+  now: number,
+): number | undefined {
+  const cron = new Cron(schedule.cron, { timezone: schedule.timeZone, paused: true });
+  return cron.nextRun(new Date(now))?.getTime();
 }

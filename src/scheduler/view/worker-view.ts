@@ -18,6 +18,7 @@ import { parseRecord } from "../store/record.ts";
 import type {
   DeploymentView,
   InstanceView,
+  JobView,
   WorkerList,
   WorkerStatus,
   WorkerView,
@@ -327,4 +328,17 @@ function deletedView(
     instances: [...instances],
     problems: isUnreadable ? [ignoredWorker] : [],
   };
+}
+
+/** Builds the API views of jobs and scheduled workers, each with all its stored runs. */
+export function jobViews(cluster: ClusterState, now: number): JobView[] {
+  return workerViews(cluster, now)
+    .filter(({ spec }) => spec.kind === "job" || spec.schedule)
+    .map(({ name, status, spec, nextRunAt, instances }) => ({
+      name,
+      status,
+      ...(spec.schedule && { schedule: spec.schedule }),
+      ...(nextRunAt !== undefined && { nextRunAt }),
+      runs: runViews(instances, cluster.workers.get(name)?.results.values() ?? []),
+    }));
 }

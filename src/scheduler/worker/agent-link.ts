@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
 import { Backoff } from "../../base/async/backoff.ts";
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import type { Network } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
@@ -136,14 +137,11 @@ export class SocketLink implements AgentLink {
  * newer release.
  */
 function parseMessage(line: string): AgentMessage | ReloadRequest | undefined {
-  try {
-    const message: AgentMessage | ReloadRequest = JSON.parse(line);
-    if (message.type === "reload") return message;
-    if (message.type === "stopping") return Number.isFinite(message.graceMs) ? message : undefined;
-    return message.type === "configuration" && typeof message.values === "object"
-      ? message
-      : undefined;
-  } catch {
-    return undefined;
-  }
+  const message = parseJsonObject(line) as AgentMessage | ReloadRequest | undefined;
+  if (message === undefined) return undefined;
+  if (message.type === "reload") return message;
+  if (message.type === "stopping") return Number.isFinite(message.graceMs) ? message : undefined;
+  return message.type === "configuration" && typeof message.values === "object"
+    ? message
+    : undefined;
 }

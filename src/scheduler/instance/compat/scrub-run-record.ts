@@ -13,7 +13,7 @@ export async function scrubRunRecord(folder: string, disk: Disk): Promise<void> 
   const path = join(folder, runFileName);
   await disk.remove(`${path}.part`);
   const text = await readTextFile(disk, path);
-  const record = text === undefined ? undefined : parseRunRecord(text);
+  const record = parseRunRecord(text);
   if (record !== undefined && text !== formatRunRecord(record)) {
     await writeTextFile(disk, path, formatRunRecord(record));
   }

@@ -3,7 +3,6 @@
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Author } from "../../control/worker-changes.ts";
-import { agentFeatures } from "../../model/features.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import {
   type AgentRecord,
@@ -13,6 +12,7 @@ import {
   type WorkerRecord,
 } from "../../model/records.ts";
 import {
+  agentFeatures,
   type WorkerSpec,
   type WorkerSpecInput,
   workerSpecSchema,

@@ -1,0 +1,18 @@
+// Parses JSON from files, keys and peers, where a missing or malformed text is an expected case.
+
+/** Returns undefined if the text is missing or malformed. */
+export function tryParseJson(text: string | undefined): unknown {
+  try {
+    return text === undefined ? undefined : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Like `tryParseJson`, but also returns undefined for null and other primitive values. */
+export function parseJsonObject(text: string | undefined): Record<string, unknown> | undefined {
+  const value = tryParseJson(text);
+  return typeof value === "object" && value !== null
+    ? (value as Record<string, unknown>)
+    : undefined;
+}
