@@ -61,14 +61,13 @@ export class Loader {
    * `StatusError`.
    */
   async load(key: string): Promise<LoadedValue> {
-    const { load, timeoutMs } = this.#options;
+    const { load, groupName, timeoutMs } = this.#options;
     const abort = new AbortController();
     this.#running.add(abort);
     const timer = this.#clock.setTimer(timeoutMs, () => {
       const state = `load did not finish within ${timeoutMs} ms`;
-      abort.abort(
-        this.#error(Status.DEADLINE_EXCEEDED, key, `${state}; see the option loadTimeoutMs`),
-      );
+      const text = `Cannot load ${describeKey(groupName, key)}: ${state}; see the option loadTimeoutMs`;
+      abort.abort(new StatusError(Status.DEADLINE_EXCEEDED, text));
     });
     try {
       const { signal } = abort;
@@ -96,13 +95,6 @@ export class Loader {
       ? loadedRules.read(loaded)
       : { value: loaded, ttlMs: undefined };
     return { value: copyValue(value, errorPrefix), ttlMs: checkTtl(ttlMs, errorPrefix) };
-  }
-
-  #error(code: typeof Status.DEADLINE_EXCEEDED, key: string, why: string) {
-    return new StatusError(
-      code,
-      `Cannot load ${describeKey(this.#options.groupName, key)}: ${why}`,
-    );
   }
 }
 

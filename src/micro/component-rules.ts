@@ -1,6 +1,7 @@
 // Option validation for the toolkit's components. It is lenient: null counts as unset, and `log`
 // accepts any logger.
 
+import { typeName } from "../base/encoding/to-bytes.ts";
 import type { Logger } from "../base/log/logger.ts";
 import { asLogger } from "../base/log/text-log.ts";
 import {
@@ -11,7 +12,10 @@ import {
   OptionRules,
   withoutNullish,
 } from "../base/options/option-rules.ts";
+import { Status, StatusError } from "../base/status.ts";
+import type { KeyspaceClient } from "../client/keyspace-client.ts";
 import type { Clock } from "../io/time/clock.ts";
+import type { Registry } from "./registry/registry.ts";
 
 /** Options that every component accepts, even if it does not use them. */
 export interface CommonOptions {
@@ -20,6 +24,10 @@ export interface CommonOptions {
 }
 
 export const commonKinds = { clock: Kind.object, log: Kind.object };
+
+type RequiredArguments = { readonly client: KeyspaceClient; readonly registry: Registry };
+
+const methodOf = { client: "namespace", registry: "getService" } as const;
 
 /**
  * A positive limit. Other libraries use 0 or -1 for "no limit", but here those would allow nothing.
@@ -58,5 +66,26 @@ export class ComponentRules<Options extends object> extends OptionRules<Options>
     const read = withoutNullish(super.read(options));
     const { log } = read as CommonOptions;
     return !log || "named" in log ? read : { ...read, log: asLogger(log) };
+  }
+
+  /**
+   * Merges the arguments of either constructor form into one object. The current form is
+   * `new PortalRegistry(client, { prefix })`, and the deprecated form is
+   * `new PortalRegistry({ prefix }, { client })`. Throws INVALID_ARGUMENT if the required
+   * dependency is missing.
+   */
+  readArguments<Name extends keyof RequiredArguments>(
+    name: Name,
+    first: object,
+    second: object | undefined,
+  ): Options & Pick<RequiredArguments, Name> {
+    if (methodOf[name] in Object(first))
+      return { ...this.read(second ?? {}), [name]: first } as never;
+    if (name in Object(second)) {
+      const { [name]: required, ...options }: Record<string, unknown> = { ...first, ...second };
+      return { ...this.read(options), [name]: required } as never;
+    }
+    const text = `The first argument must be the ${name}, not ${typeName(first)}: pass (${name}, options)`;
+    throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
 }

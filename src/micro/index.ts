@@ -18,7 +18,7 @@ export type {
   Rule,
   Token,
 } from "./auth/auth.ts";
-export { authContract } from "./auth/auth-contract.ts";
+export { authContract } from "./auth/auth-schemas.ts";
 export { MemoryAuth } from "./auth/memory-auth.ts";
 export { PortalAuth, type PortalAuthOptions } from "./auth/portal-auth.ts";
 export { requireAccount } from "./auth/require-account.ts";
@@ -55,17 +55,21 @@ export {
   fromKeys,
   type KeySourceOptions,
 } from "./config/sources.ts";
-export { type Contract, defineService, type EndpointSpec } from "./contract/contract.ts";
-export { defineTopic, type Topic } from "./contract/topic.ts";
+export {
+  type Contract,
+  defineService,
+  defineTopic,
+  type EndpointSpec,
+  type Topic,
+} from "./contract/contract.ts";
 export { Debug, type DebugOptions } from "./debug/debug.ts";
 export { type DebugSpan, type DebugStats, debugContract } from "./debug/debug-contract.ts";
-export type { ConsumerOptions, Delivery } from "./events/consumer.ts";
+export type { ConsumerOptions, Delivery, EventsDependencies } from "./events/consumer.ts";
 export type {
   ConsumedEvent,
   ConsumeHandler,
   ConsumeOptions,
   EventStream,
-  EventsDependencies,
   RunOptions,
 } from "./events/event-stream.ts";
 export { Events } from "./events/events.ts";

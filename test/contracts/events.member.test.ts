@@ -6,7 +6,7 @@ import { z } from "zod";
 import { patience } from "../../src/base/testing/patience.ts";
 import { Client } from "../../src/client/index.ts";
 import { systemClock } from "../../src/io/time/clock.ts";
-import { defineTopic } from "../../src/micro/contract/topic.ts";
+import { defineTopic } from "../../src/micro/contract/contract.ts";
 import type {
   ConsumedEvent,
   ConsumeOptions,

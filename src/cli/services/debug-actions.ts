@@ -11,7 +11,7 @@ import { NetworkClient } from "../../micro/client/network-client.ts";
 import { type DebugSpan, debugContract } from "../../micro/debug/debug-contract.ts";
 import { serviceNotFound } from "../../micro/registry/not-found.ts";
 import type { ServiceNode } from "../../micro/registry/registry.ts";
-import { standardTransports } from "../../micro/transport/standard-transports.ts";
+import { standardTransports } from "../../micro/transport/transport-rules.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";

@@ -66,7 +66,16 @@ export function discover(client: KeyspaceClient, rawOptions: DiscoverOptions): P
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   return {
-    register: (address, events) => Registration.open(client, options, address, events),
+    async register(address, events) {
+      const registration = new Registration(client, options, address, events);
+      try {
+        await registration.join(client, address);
+        return registration;
+      } catch (error) {
+        await registration.leave();
+        throw error;
+      }
+    },
   };
 }
 
@@ -80,23 +89,7 @@ class Registration implements PeerMembership {
   #createRevision = 0;
   #isReady = false;
 
-  static async open(
-    client: KeyspaceClient,
-    options: DiscoverOptions,
-    address: string,
-    events: PeerDirectoryEvents,
-  ): Promise<Registration> {
-    const registration = new Registration(client, options, address, events);
-    try {
-      await registration.#join(client, address);
-      return registration;
-    } catch (error) {
-      await registration.leave();
-      throw error;
-    }
-  }
-
-  private constructor(
+  constructor(
     client: KeyspaceClient,
     options: DiscoverOptions,
     address: string,
@@ -120,7 +113,7 @@ class Registration implements PeerMembership {
    * Writes this process's key before reading the list. If two peers join at the same time, at least
    * one of them is then certain to see the other.
    */
-  async #join(client: KeyspaceClient, address: string): Promise<void> {
+  async join(client: KeyspaceClient, address: string): Promise<void> {
     await this.#keys.put(this.#ownKey, JSON.stringify({ address }));
     this.#view = new LiveView(
       { prefixes: [this.#prefix], onChange: (changes) => this.#onChange(changes) },

@@ -5,15 +5,16 @@
 // receives changes, because it may have just joined or may have a different list.
 
 import { repeat } from "../../base/async/repeat.ts";
+import { HashRing } from "../../base/collections/hash-ring.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { hashText } from "../../base/text/hash-text.ts";
 import type { Network } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import type { Change, ExchangeRequest } from "../../wire/generated/groupcache.ts";
 import type { GroupPeers } from "../local-group.ts";
 import { PeerLink } from "./peer-link.ts";
-import { PeerRing } from "./peer-ring.ts";
 
 export interface PeersOptions {
   /** This process's advertised address. */
@@ -277,4 +278,26 @@ export class Peers implements GroupPeers {
 
 function ringKey(groupName: string, key: string): string {
   return `${groupName}/${key}`;
+}
+
+/**
+ * Assigns keys to peers by consistent hashing. When a peer joins or leaves, only the keys adjacent
+ * to its points on the ring move. Peers with the same list compute the same owners.
+ */
+export class PeerRing {
+  /** The peers' addresses, sorted and without duplicates. */
+  readonly addresses: readonly string[];
+  readonly #ring: HashRing;
+
+  constructor(addresses: Iterable<string>) {
+    // Sorting makes every peer break hash ties in the same way.
+    this.addresses = [...new Set(addresses)].sort();
+    this.#ring = new HashRing(this.addresses.map((name) => ({ name, weight: 1 })));
+  }
+
+  /** Returns the address of the key's owner, or undefined if there are no peers. */
+  ownerOf(key: string): string | undefined {
+    if (this.addresses.length === 0) return undefined;
+    return this.addresses[this.#ring.ownerAt(this.#ring.find(hashText(key)))];
+  }
 }

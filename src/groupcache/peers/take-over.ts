@@ -3,6 +3,7 @@
 // could arrive after the change.
 
 import type { Entry } from "../../wire/generated/groupcache.ts";
+import type { ByteCache } from "../cache/byte-cache.ts";
 import type { CacheEntry } from "../cache/eviction-policy.ts";
 
 /** Maximum number of changed keys to track. The transfer stops if there are more. */
@@ -32,13 +33,6 @@ export class TakeOver {
   }
 }
 
-/** The cache from which the sender reads its entries. */
-export interface TransferSource {
-  /** Returns the keys, starting with the most valuable. */
-  keys(): Iterable<string>;
-  peek(key: string): CacheEntry | undefined;
-}
-
 /**
  * Limits on the keys that one transfer examines in total, and between two yields to the event loop.
  */
@@ -51,7 +45,7 @@ const batchBytes = 64 * 1024;
  * asks the caller to yield to the event loop.
  */
 export function* offerEntries(
-  source: TransferSource,
+  source: ByteCache,
   isWanted: (key: string) => boolean,
   toEntry: (key: string, entry: CacheEntry) => Entry | undefined,
   maxBytes: number,

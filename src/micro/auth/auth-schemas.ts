@@ -4,6 +4,7 @@
 import { z } from "zod";
 import { Status } from "../../base/status.ts";
 import { checkMessage } from "../contract/check-message.ts";
+import { defineService } from "../contract/contract.ts";
 
 /**
  * Maximum size of an account's scopes and metadata as JSON. The whole token has to fit in a header.
@@ -71,3 +72,20 @@ export async function parseOrThrow<Schema extends z.ZodType>(
   const text = `${what} is not valid`;
   return (await checkMessage(schema, value, Status.INVALID_ARGUMENT, text)) as z.output<Schema>;
 }
+
+/**
+ * The contract of a service that issues tokens, for programs that have neither the signing key nor
+ * access to the accounts. An `Auth` can serve as its handlers, and `asAccount` accepts a client of
+ * it.
+ *
+ * ```ts
+ * const service = new Service(authContract, auth, {
+ *   registry,
+ *   middleware: [rateLimit({ perSecond: 20 })],
+ * });
+ * const tokens = createClient(authContract, { registry });
+ * ```
+ */
+export const authContract = defineService("auth", {
+  token: { request: credentialsSchema, response: tokenSchema, idempotent: true },
+});

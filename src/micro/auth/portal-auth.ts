@@ -14,7 +14,6 @@ import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import {
   AccountAuth,
   type AccountRecord,
@@ -60,12 +59,7 @@ export class PortalAuth extends AccountAuth {
   /** @deprecated Use `new PortalAuth(client, options)`. */
   constructor(options: PortalAuthOptions, dependencies: PortalAuthDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<PortalAuthOptions & PortalAuthDependencies>(
-      "client",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("client", first, second);
     const { prefix = "/micro/auth/" } = options;
     super("portal", options, new PortalRecords(prefix, options), options.clock);
   }

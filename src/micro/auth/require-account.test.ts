@@ -8,7 +8,7 @@ import { defineService } from "../contract/contract.ts";
 import { MemoryRegistry } from "../registry/memory-registry.ts";
 import { Service } from "../service/service.ts";
 import { asAccount } from "./as-account.ts";
-import { authContract } from "./auth-contract.ts";
+import { authContract } from "./auth-schemas.ts";
 import { MemoryAuth } from "./memory-auth.ts";
 import { requireAccount } from "./require-account.ts";
 

@@ -7,16 +7,16 @@
 // group, or retried locally if there is none.
 
 import type { Logger } from "../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { MemoryTopics } from "../events/memory-topics.ts";
-import { decodeMessage } from "../events/message-bytes.ts";
+import { decodeMessage } from "../events/topics.ts";
 import type { CallHandler, CallHead, Reply } from "../transport/transport.ts";
 import type { BrokerEvent, SubscribeOptions } from "./broker.ts";
 import { type DirectMessage, type DirectSender, directService } from "./direct-sender.ts";
 import { reportHandlerError } from "./handler-errors.ts";
-import { LossReporter } from "./loss-reporter.ts";
 import { type EventHandler, TopicBroker } from "./topic-broker.ts";
 
 export interface DirectInboxDependencies {
@@ -49,7 +49,7 @@ export class DirectInbox implements CallHandler {
   readonly #sender: DirectSender;
   readonly #maxAttempts: number;
   readonly #log: Logger | undefined;
-  readonly #lost: LossReporter;
+  readonly #lossReports: RateLimitedLogger;
   readonly #subscribers = new Map<string, Subscriber>();
   /** Holds one local topic per subscription, named after the subscription's id. */
   readonly #topics = new MemoryTopics({ messagesMax: maxWaiting });
@@ -59,7 +59,7 @@ export class DirectInbox implements CallHandler {
     this.#sender = sender;
     this.#maxAttempts = options.attemptsMax ?? 10;
     this.#log = log;
-    this.#lost = new LossReporter(clock, log);
+    this.#lossReports = new RateLimitedLogger({ periodMs: 1_000 }, clock);
     this.#local = new TopicBroker(options, {
       topics: this.#topics,
       clock,
@@ -100,7 +100,7 @@ export class DirectInbox implements CallHandler {
           queue === undefined
             ? "the subscription was closed before they were handled"
             : `no other subscriber of queue ${queue} accepted the buffered messages`;
-        if (lost > 0) this.#lost.report(target.topic, reason, lost);
+        if (lost > 0) this.#reportLoss(target.topic, reason, lost);
       },
     };
   }
@@ -123,12 +123,21 @@ export class DirectInbox implements CallHandler {
     const refusal = await subscriber.receive({ ...message, id, attempt });
     if (refusal === undefined) return emptyReply;
     // With a queue group nothing is lost: another member takes the message, or the publish fails.
-    if (subscriber.queue === undefined) this.#lost.report(subscriber.target.topic, refusal);
+    if (subscriber.queue === undefined) this.#reportLoss(subscriber.target.topic, refusal);
     throw new StatusError(Status.RESOURCE_EXHAUSTED, refusal);
   }
 
   async open(): Promise<void> {
     throw new StatusError(Status.UNIMPLEMENTED, "The broker does not support streaming calls");
+  }
+
+  /** Thousands of messages may be lost, so each report has the count since the previous one. */
+  #reportLoss(topic: string, reason: string, messages = 1): void {
+    this.#lossReports.log((suppressed) => {
+      const count = suppressed + messages;
+      if (this.#log) this.#log.warn("messages were lost", { topic, count, reason });
+      else process.emitWarning(`Lost ${count} message(s) of topic ${topic}: ${reason}`);
+    }, messages);
   }
 
   async #handle(

@@ -4,8 +4,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Connections } from "../client/connections.ts";
-import { encodeMessage } from "../events/message-bytes.ts";
-import type { TopicMessage } from "../events/topics.ts";
+import { encodeMessage, type TopicMessage } from "../events/topics.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
 import type { Transport, TransportTls } from "../transport/transport.ts";
 

@@ -11,7 +11,6 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { hint, Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import { type ConsumerOptions, consumerKinds } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";
 import type { Registry } from "../registry/registry.ts";
@@ -22,9 +21,7 @@ import type { Broker, BrokerMessage, SubscribeOptions, Subscription } from "./br
 import { DirectInbox, type DirectSubscription } from "./direct-inbox.ts";
 import { DirectSender, serviceOf } from "./direct-sender.ts";
 import { checkHandler } from "./handler-errors.ts";
-import { rejectClosed } from "./reject-closed.ts";
-import { subscribeRules } from "./subscribe-rules.ts";
-import type { EventHandler } from "./topic-broker.ts";
+import { type EventHandler, rejectClosed, subscribeRules } from "./topic-broker.ts";
 
 export interface HttpBrokerOptions extends ConsumerOptions {
   /**
@@ -89,12 +86,7 @@ export class HttpBroker implements Broker {
   /** @deprecated Use `new HttpBroker(registry, options)`. */
   constructor(options: HttpBrokerOptions, dependencies: HttpBrokerDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<HttpBrokerOptions & HttpBrokerDependencies>(
-      "registry",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("registry", first, second);
     const { registry, clock = systemClock } = options;
     this.#options = options;
     this.#registry = registry;

@@ -2,7 +2,6 @@
 
 import type { KeyspaceClient } from "../../client/index.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import {
@@ -32,12 +31,7 @@ export class PortalBroker extends TopicBroker {
   /** @deprecated Use `new PortalBroker(client, options)`. */
   constructor(options: PortalBrokerOptions, dependencies: PortalTopicsDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<PortalBrokerOptions & PortalTopicsDependencies>(
-      "client",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("client", first, second);
     const ofTopics = Object.entries(options).filter(
       ([name]) => name in topicsKinds || name in commonKinds,
     );

@@ -4,10 +4,17 @@
 
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
-import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { Consumer, type ConsumerOptions, type Delivery } from "../events/consumer.ts";
+import { hint, Kind } from "../../base/options/option-rules.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { ComponentRules } from "../component-rules.ts";
+import {
+  Consumer,
+  type ConsumerOptions,
+  type Delivery,
+  type EventsDependencies,
+} from "../events/consumer.ts";
 import { DeliveryLoop, handling } from "../events/delivery-loop.ts";
-import type { Topics } from "../events/topics.ts";
 import type {
   Broker,
   BrokerEvent,
@@ -16,32 +23,21 @@ import type {
   Subscription,
 } from "./broker.ts";
 import { checkHandler, reportHandlerError } from "./handler-errors.ts";
-import { rejectClosed } from "./reject-closed.ts";
-import { subscribeRules } from "./subscribe-rules.ts";
-
-export interface TopicBrokerDependencies {
-  readonly topics: Topics;
-  readonly clock?: Clock;
-  readonly log?: Logger;
-}
 
 export type EventHandler = (event: BrokerEvent) => void | Promise<void>;
 
 export class TopicBroker implements Broker {
   readonly name: string;
-  readonly #topics: Topics;
   readonly #options: ConsumerOptions;
-  readonly #clock: Clock;
-  readonly #log: Logger | undefined;
+  readonly #dependencies: EventsDependencies;
   readonly #subscriptions = new Set<TopicSubscription>();
   #isClosed = false;
 
   /** @internal */
-  constructor(options: ConsumerOptions, dependencies: TopicBrokerDependencies) {
+  constructor(options: ConsumerOptions, dependencies: EventsDependencies) {
     this.#options = options;
-    this.#topics = dependencies.topics;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#log = dependencies.log?.named("broker");
+    const { topics, clock = systemClock, log } = dependencies;
+    this.#dependencies = { topics, clock, ...(log && { log: log.named("broker") }) };
     this.name = dependencies.topics.name;
   }
 
@@ -50,7 +46,7 @@ export class TopicBroker implements Broker {
   }
 
   async #publish(topic: string, message: BrokerMessage): Promise<void> {
-    await this.#topics.publish(topic, message);
+    await this.#dependencies.topics.publish(topic, message);
   }
 
   subscribe(
@@ -70,18 +66,17 @@ export class TopicBroker implements Broker {
     checkHandler(topic, handler);
     const options = subscribeRules.read(rawOptions);
     const group = options.queue === undefined ? {} : { group: options.queue };
-    const reader = await this.#topics.open(topic, { ...group, from: "new" });
-    const environment = { clock: this.#clock, ...(this.#log && { log: this.#log }) };
+    const reader = await this.#dependencies.topics.open(topic, { ...group, from: "new" });
     // With automatic acknowledgement, a message is not redelivered while its handler is still
     // running.
     const ackWaitMs = options.manualAck ? this.#options.ackWaitMs : Number.POSITIVE_INFINITY;
     const consumer = new Consumer(
       { topic, ...group, reader },
       { ...this.#options, ...(ackWaitMs !== undefined && { ackWaitMs }) },
-      { topics: this.#topics, ...environment },
+      this.#dependencies,
     );
     const subscription = new TopicSubscription(consumer, handler, options, {
-      ...environment,
+      ...this.#dependencies,
       onClosed: () => this.#subscriptions.delete(subscription),
     });
     this.#subscriptions.add(subscription);
@@ -112,7 +107,7 @@ class TopicSubscription implements Subscription {
     consumer: Consumer,
     handler: EventHandler,
     options: SubscribeOptions,
-    dependencies: { readonly clock: Clock; readonly log?: Logger; readonly onClosed: () => void },
+    dependencies: EventsDependencies & { readonly onClosed: () => void },
   ) {
     this.topic = consumer.topic;
     this.#consumer = consumer;
@@ -151,3 +146,22 @@ class TopicSubscription implements Subscription {
 function eventOf({ topic, id, attempt, headers, body, ack }: Delivery): BrokerEvent {
   return { topic, id, attempt, headers, body, ack: async () => void (await ack()) };
 }
+
+/**
+ * Rejects with CANCELLED. The promise is marked as handled, so a late publish that is not awaited
+ * does not crash the process.
+ */
+export function rejectClosed(action: string): Promise<never> {
+  const error = new StatusError(Status.CANCELLED, `Cannot ${action}: the broker is closed`);
+  return markHandled(Promise.reject(error));
+}
+
+/**
+ * Validates subscription options. Ignoring a misnamed `queue` option would deliver every message to
+ * every subscriber.
+ */
+export const subscribeRules = new ComponentRules<SubscribeOptions>(
+  "subscribe",
+  { queue: Kind.any, manualAck: Kind.any, handlersMax: Kind.number, onError: Kind.function },
+  { group: hint("use queue, or each subscriber gets every message") },
+);

@@ -3,14 +3,13 @@
 
 import { isBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { bytesCodec } from "../codec/bytes-codec.ts";
-import type { Codec } from "../codec/codec.ts";
+import { bytesCodec, type Codec, textCodec } from "../codec/codec.ts";
 import { standardCodecs } from "../codec/codecs.ts";
 import { jsonCodec } from "../codec/json-codec.ts";
-import { textCodec } from "../codec/text-codec.ts";
 import { checkReceived } from "../contract/check-received.ts";
-import type { Topic } from "../contract/topic.ts";
+import type { Topic } from "../contract/contract.ts";
 import type { Headers } from "../transport/transport.ts";
+import { usageError } from "../usage-error.ts";
 import type { Broker, BrokerMessage } from "./broker.ts";
 
 const defaultType = "application/json";
@@ -19,7 +18,7 @@ export function topicOf<Value>(topic: string | Topic<Value>): Topic<Value> {
   if (typeof topic === "string") return { name: topic };
   if (typeof topic?.name === "string") return topic;
   const text = `Cannot use ${typeName(topic)} as a topic: pass its name or the result of defineTopic`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  throw usageError(text);
 }
 
 /** Encodes and publishes `value`. Rejects with FAILED_PRECONDITION if there is no broker. */

@@ -6,7 +6,7 @@
 
 import { errorText } from "../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
-import { type Clock, systemClock } from "../../io/time/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import type { Call } from "../call/call.ts";
 import type { CallDeadline } from "../call/call-deadline.ts";
@@ -18,14 +18,6 @@ import type { CircuitBreakers } from "./circuit-breakers.ts";
 import type { StreamOptions } from "./client.ts";
 import type { Connections, Route } from "./connections.ts";
 import type { DirectNodes } from "./direct-nodes.ts";
-
-export interface AttemptsOptions {
-  /**
-   * Maximum number of retries after the first attempt. A refused connection does not count. Default
-   * 5.
-   */
-  readonly retries?: number;
-}
 
 export interface AttemptsDependencies {
   /** If undefined, every call must specify an address. */
@@ -39,7 +31,7 @@ export interface AttemptsDependencies {
   readonly connections: Connections;
   /** Undefined if circuit breakers are disabled. */
   readonly breakers: CircuitBreakers | undefined;
-  readonly clock?: Clock;
+  readonly clock: Clock;
 }
 
 /** The status codes on which an idempotent call is retried. */
@@ -63,21 +55,12 @@ export type Attempt<Result> = (
 
 export class Attempts {
   readonly #rule: RetryRule;
-  readonly #direct: DirectNodes;
-  readonly #selector: Selector | undefined;
-  readonly #registryName: string;
-  readonly #connections: Connections;
-  readonly #breakers: CircuitBreakers | undefined;
-  readonly #clock: Clock;
+  readonly #dependencies: AttemptsDependencies;
 
-  constructor(options: AttemptsOptions, dependencies: AttemptsDependencies) {
-    this.#rule = { maxAttempts: 1 + (options.retries ?? 5), codes: retryableCodes, backoff };
-    this.#direct = dependencies.direct;
-    this.#selector = dependencies.selector;
-    this.#registryName = dependencies.registryName;
-    this.#connections = dependencies.connections;
-    this.#breakers = dependencies.breakers;
-    this.#clock = dependencies.clock ?? systemClock;
+  /** `retries` limits the attempts after the first. A refused connection does not count. */
+  constructor(retries: number, dependencies: AttemptsDependencies) {
+    this.#rule = { maxAttempts: 1 + retries, codes: retryableCodes, backoff };
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -91,6 +74,7 @@ export class Attempts {
     attempt: Attempt<Result>,
     canRepeat: () => boolean = () => true,
   ): Promise<Result> {
+    const { registryName, direct, clock } = this.#dependencies;
     let retries: Retries | undefined;
     const pause = async (failure: StatusError) => {
       time.waitingFor = `another attempt after this failure: ${failure.message}`;
@@ -99,7 +83,7 @@ export class Attempts {
       if (!shouldRetry) throw failure;
     };
     const findNodes = () => {
-      time.waitingFor = this.#registryName;
+      time.waitingFor = registryName;
       return this.#nodesFor(call, options);
     };
     let nodes = await findNodes();
@@ -127,8 +111,8 @@ export class Attempts {
       failure = mayHaveExecuted ? asPossiblyExecuted(error) : error;
       mayHaveExecuted ||= !notExecuted;
       const isServiceAbsent = notExecuted || error.code === Status.UNIMPLEMENTED;
-      if (isServiceAbsent) this.#direct.markStale(node.address);
-      retries ??= new Retries(this.#rule, { clock: this.#clock });
+      if (isServiceAbsent) direct.markStale(node.address);
+      retries ??= new Retries(this.#rule, { clock });
       // A custom transport may use any code for a call that it could not start.
       const code = notExecuted ? Status.UNAVAILABLE : error.code;
       if (!retries.allows({ code, notExecuted }, options.isIdempotent) || !canRepeat())
@@ -150,22 +134,23 @@ export class Attempts {
         const node = next();
         if (tried.has(node.id)) return undefined;
         tried.add(node.id);
-        if (this.#breakers?.allows(circuitOf(call, node)) ?? true) return node;
+        if (this.#dependencies.breakers?.allows(circuitOf(call, node)) ?? true) return node;
       }
     };
   }
 
   async #select(call: Call, options: StreamOptions): Promise<() => ServiceNode> {
+    const { direct, selector } = this.#dependencies;
     const { address, filters, key } = options;
     if (address !== undefined) {
-      const node = await this.#direct.at(address, call.service, call.timeLeftMs());
+      const node = await direct.at(address, call.service, call.timeLeftMs());
       return () => node;
     }
-    if (this.#selector === undefined) {
+    if (selector === undefined) {
       const text = `Cannot find ${call.service}: the client has neither a registry nor an address`;
       throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });
     }
-    return this.#selector.select(call.service, {
+    return selector.select(call.service, {
       ...(filters && { filters }),
       ...(key !== undefined && { key: String(key) }),
     });
@@ -178,10 +163,11 @@ export class Attempts {
   ): Promise<
     { readonly result: Result } | { readonly error: StatusError; readonly notExecuted: boolean }
   > {
-    const route = this.#connections.to(node);
-    const startedMs = this.#clock.now();
+    const { connections, clock, selector, breakers } = this.#dependencies;
+    const route = connections.to(node);
+    const startedMs = clock.now();
     call.peer = node.address;
-    this.#selector?.mark(call.service, node, { type: "started" });
+    selector?.mark(call.service, node, { type: "started" });
     let hasEnded = false;
     const ended = (error?: unknown) => {
       if (hasEnded) return;
@@ -189,10 +175,10 @@ export class Attempts {
       route[Symbol.dispose]();
       const cause = error !== undefined && call.signal.aborted ? call.signal.reason : error;
       const status = cause === undefined ? undefined : toStatusError(cause);
-      const latencyMs = this.#clock.now() - startedMs;
+      const latencyMs = clock.now() - startedMs;
       const mark = { type: "ended", latencyMs, ...(status && { error: status }) } as const;
-      this.#selector?.mark(call.service, node, mark);
-      this.#breakers?.ended(circuitOf(call, node), status);
+      selector?.mark(call.service, node, mark);
+      breakers?.ended(circuitOf(call, node), status);
     };
     try {
       return await attempt(route, ended);

@@ -3,8 +3,13 @@
 
 import type { StatusError } from "../../base/status.ts";
 import { repliesAreStreamed } from "../call/call.ts";
-import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
-import type { Topic } from "../contract/topic.ts";
+import type {
+  Contract,
+  Endpoint,
+  EndpointTypes,
+  Topic,
+  TypesByEndpoint,
+} from "../contract/contract.ts";
 import type { SelectOptions } from "../selector/selector.ts";
 import type { Headers } from "../transport/transport.ts";
 

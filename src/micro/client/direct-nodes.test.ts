@@ -7,8 +7,8 @@ import { Debug } from "../debug/debug.ts";
 import { debugContract } from "../debug/debug-contract.ts";
 import { MemoryRegistry } from "../registry/memory-registry.ts";
 import { Service, type ServiceOptions } from "../service/service.ts";
-import { standardTransports } from "../transport/standard-transports.ts";
 import { TcpTransport } from "../transport/tcp-transport.ts";
+import { standardTransports } from "../transport/transport-rules.ts";
 import { createClient } from "./create-client.ts";
 
 ignoreStalls();

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
 import type { Call } from "../call/call.ts";
 import { defineService } from "../contract/contract.ts";
 import { MemoryRegistry } from "../registry/memory-registry.ts";
@@ -10,7 +11,7 @@ import { byLabel } from "../selector/filters.ts";
 import { NetworkServer } from "../server/network-server.ts";
 import { MemoryTransport } from "../transport/memory-transport.ts";
 import { createClient } from "./create-client.ts";
-import type { NetworkClientOptions } from "./network-client.ts";
+import { createReplyCache, type NetworkClientOptions } from "./network-client.ts";
 
 ignoreStalls();
 
@@ -246,4 +247,29 @@ test("rejects calls when the client is closed or has no registry", async () => {
   const lost = createClient(contract);
   await expect(lost.who()).rejects.toMatchObject({ code: Status.FAILED_PRECONDITION });
   await lost.close();
+});
+
+const replyOf = (bytes: number) => ({ headers: {}, body: new Uint8Array(bytes) });
+
+test("the reply cache returns a reply until its TTL expires", () => {
+  const clock = new ManualClock();
+  const cache = createReplyCache(clock);
+  const reply = replyOf(1);
+  cache.set("a", reply, { ttl: 1_000 });
+  clock.advance(999);
+  expect(cache.get("a")).toBe(reply);
+  clock.advance(2);
+  expect(cache.get("a")).toBeUndefined();
+});
+
+test("the reply cache evicts the least recently used replies", () => {
+  const cache = createReplyCache(new ManualClock());
+  const forMs = 3_600_000;
+  const part = 10 << 20;
+  for (const key of ["a", "b", "c"]) cache.set(key, replyOf(part), { ttl: forMs });
+  cache.get("a");
+  cache.set("d", replyOf(part), { ttl: forMs });
+  cache.set("too large", replyOf(4 * part), { ttl: forMs });
+  const kept = ["a", "b", "c", "d", "too large"].filter((key) => cache.get(key) !== undefined);
+  expect(kept).toEqual(["a", "c", "d"]);
 });

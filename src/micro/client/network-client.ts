@@ -1,5 +1,6 @@
 // The Client that discovers instances in a registry and calls them over a transport.
 
+import { LRUCache } from "lru-cache";
 import { hint, insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -10,16 +11,14 @@ import { CallDeadline } from "../call/call-deadline.ts";
 import { mapEach } from "../call/message-streams.ts";
 import { type Codecs, standardCodecs } from "../codec/codecs.ts";
 import { ComponentRules, registryKind } from "../component-rules.ts";
-import type { Endpoint } from "../contract/contract.ts";
-import type { Topic } from "../contract/topic.ts";
+import type { Endpoint, Topic } from "../contract/contract.ts";
 import { describeRegistry } from "../registry/not-found.ts";
 import type { Registry } from "../registry/registry.ts";
 import { NodeSelector } from "../selector/node-selector.ts";
 import type { Selector } from "../selector/selector.ts";
 import { type StrategyName, strategies } from "../selector/strategies.ts";
-import { standardTransports } from "../transport/standard-transports.ts";
 import type { CallHead, DialOptions, Reply, Transport } from "../transport/transport.ts";
-import { readDial } from "../transport/transport-rules.ts";
+import { readDial, standardTransports } from "../transport/transport-rules.ts";
 import { type Attempt, Attempts } from "./attempts.ts";
 import { callRules, publishRules } from "./call-rules.ts";
 import { type BreakerOptions, CircuitBreakers } from "./circuit-breakers.ts";
@@ -27,8 +26,8 @@ import type { CallOptions, Client, PublishOptions, StreamOptions } from "./clien
 import { Connections } from "./connections.ts";
 import { DirectNodes } from "./direct-nodes.ts";
 import { OutgoingCalls, type OutgoingOptions } from "./outgoing-calls.ts";
-import { ReplyCache } from "./reply-cache.ts";
-import { StreamAttempt } from "./stream-attempt.ts";
+import { ReplayBuffer } from "./replay-buffer.ts";
+import { attemptStream } from "./stream-attempt.ts";
 
 export interface NetworkClientOptions extends OutgoingOptions {
   /**
@@ -94,7 +93,7 @@ export class NetworkClient implements Client {
   readonly #selector: Selector | undefined;
   readonly #codecs: Pick<Codecs, "of">;
   readonly #broker: Broker | undefined;
-  readonly #cache: ReplyCache;
+  readonly #cache: LRUCache<string, Reply>;
   readonly #clock: Clock;
   #isClosed = false;
 
@@ -105,7 +104,7 @@ export class NetworkClient implements Client {
     this.#calls = new OutgoingCalls(options, clock);
     this.#connections = new Connections(transports, readDial(options.dial), clock);
     this.#selector = selectorOf(options, clock);
-    this.#attempts = new Attempts(options, {
+    this.#attempts = new Attempts(options.retries ?? 5, {
       selector: this.#selector,
       registryName:
         options.registry === undefined ? "the selector" : describeRegistry(options.registry),
@@ -120,7 +119,7 @@ export class NetworkClient implements Client {
     });
     this.#codecs = options.codecs ?? standardCodecs;
     this.#broker = options.broker;
-    this.#cache = new ReplyCache(clock);
+    this.#cache = createReplyCache(clock);
   }
 
   async call(endpoint: Endpoint, request: unknown, rawOptions: CallOptions = {}): Promise<unknown> {
@@ -195,7 +194,7 @@ export class NetworkClient implements Client {
     };
     const reply =
       cached ?? (await this.#attempts.run(call, time, withIdempotence(endpoint, options), attempt));
-    if (cached === undefined && cacheMs > 0) this.#cache.set(key, reply, cacheMs);
+    if (cached === undefined && cacheMs > 0) this.#cache.set(key, reply, { ttl: cacheMs });
     Object.assign(call.replyHeaders, reply.headers);
     // Decode a copy, because the decoded message may share memory with the cached body.
     return codec.decode(cacheMs > 0 ? Buffer.from(reply.body) : reply.body, endpoint.responseType);
@@ -234,19 +233,19 @@ export class NetworkClient implements Client {
       ? (call.request as AsyncIterable<unknown>)
       : justOne(call.request);
     const bodies = mapEach(requests, (request) => codec.encode(request, endpoint.requestType));
-    const attempt = new StreamAttempt(bodies);
+    const buffer = new ReplayBuffer(bodies);
     try {
       const replies = await this.#attempts.run(
         call,
         time,
         withIdempotence(endpoint, options),
         (route, ended) =>
-          attempt.open(route.connection, headOf(endpoint, call, time), time.signal, ended),
-        () => attempt.canRepeat,
+          attemptStream(buffer, route.connection, headOf(endpoint, call, time), time.signal, ended),
+        () => buffer.canRepeat,
       );
       for await (const body of replies) yield codec.decode(body, endpoint.responseType);
     } finally {
-      attempt.close();
+      buffer.close();
     }
   }
 
@@ -287,4 +286,18 @@ function keyOf(call: Call, body: Uint8Array, address = ""): string {
   const headers = Object.entries(call.headers).filter(([name]) => !perCallHeaders.has(name));
   const head = JSON.stringify([call.service, call.endpoint, address, headers.sort()]);
   return `${head}${Buffer.from(body.buffer, body.byteOffset, body.length).toString("latin1")}`;
+}
+
+const maxCacheBytes = 32 << 20;
+/** Estimated overhead of an entry, excluding its key and body. */
+const cacheEntryBytes = 256;
+
+/** An LRU cache of replies, bounded in bytes, with a TTL for each entry. */
+export function createReplyCache(clock: Clock): LRUCache<string, Reply> {
+  return new LRUCache({
+    maxSize: maxCacheBytes,
+    sizeCalculation: ({ body }, key) => cacheEntryBytes + key.length + body.length,
+    perf: clock,
+    ttlResolution: 0,
+  });
 }

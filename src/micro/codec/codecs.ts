@@ -1,11 +1,9 @@
 // An immutable table of codecs by content type.
 
 import { Status, StatusError } from "../../base/status.ts";
-import { bytesCodec } from "./bytes-codec.ts";
-import type { Codec } from "./codec.ts";
+import { bytesCodec, type Codec, textCodec } from "./codec.ts";
 import { jsonCodec } from "./json-codec.ts";
 import { createProtoCodec } from "./proto-codec.ts";
-import { textCodec } from "./text-codec.ts";
 
 /** An immutable table of codecs by content type. */
 export class Codecs {

@@ -2,11 +2,11 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { readMessage, writeMessage } from "../broker/typed-messages.ts";
-import { defineTopic } from "../contract/topic.ts";
-import { decodeMessage, encodeMessage } from "../events/message-bytes.ts";
+import { defineTopic } from "../contract/contract.ts";
+import { decodeMessage, encodeMessage } from "../events/topics.ts";
 import { decodeRecord, encodeRecord } from "../registry/record-json.ts";
 import { MemoryStore } from "../store/memory-store.ts";
-import { textCodec } from "./text-codec.ts";
+import { textCodec } from "./codec.ts";
 
 const text = fc
   .tuple(fc.constantFrom("", "\uFEFF", "\n", '"'), fc.string({ unit: "binary" }))

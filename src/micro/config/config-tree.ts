@@ -3,6 +3,7 @@
 // the lower layers.
 
 import { isThenable } from "../../base/encoding/strict-json.ts";
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 
 export interface ConfigTree {
   readonly [name: string]: unknown;
@@ -133,25 +134,13 @@ function read(text: string, known: unknown): unknown {
   if (typeof known === "number")
     return text.trim() === "" || Number.isNaN(Number(text)) ? text : Number(text);
   if (typeof known === "boolean") {
-    const booleans = new Map([
-      ["true", true],
-      ["1", true],
-      ["yes", true],
-      ["on", true],
-      ["false", false],
-      ["0", false],
-      ["no", false],
-      ["off", false],
-    ]);
-    return booleans.get(text.trim().toLowerCase()) ?? text;
+    const word = text.trim().toLowerCase();
+    if (["true", "1", "yes", "on"].includes(word)) return true;
+    return ["false", "0", "no", "off"].includes(word) ? false : text;
   }
   // A string such as a password may happen to look like an array or an object.
   if ((typeof known === "string" ? /^\s*"/ : /^\s*[[{"]/).test(text)) {
-    try {
-      return JSON.parse(text);
-    } catch {
-      return text;
-    }
+    return tryParseJson(text) ?? text;
   }
   if (!Array.isArray(known)) return text;
   const items = text.trim() === "" ? [] : text.split(",").map((item) => item.trim());

@@ -19,7 +19,6 @@ import { readEnvironment } from "../../io/runtime/environment.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import { usageError } from "../usage-error.ts";
 import {
   type ConfigLayer,
@@ -184,12 +183,7 @@ export function fromKeys(
   dependencies: { readonly client: KeyspaceClient; readonly clock?: Clock },
 ): ConfigSource;
 export function fromKeys(first: object, second: object): ConfigSource {
-  const options = readConstructorArguments<KeySourceOptions & { readonly client: KeyspaceClient }>(
-    "client",
-    first,
-    second,
-    rules,
-  );
+  const options = rules.readArguments("client", first, second);
   const { client, prefix, timeoutMs = 10_000, clock = systemClock } = options;
   if (prefix === undefined) {
     const text =

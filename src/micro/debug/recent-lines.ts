@@ -1,6 +1,7 @@
 // Keeps the most recent log lines and lets readers follow new ones. A reader that falls behind gets
 // a line with the number of lines it skipped.
 
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { LogRequest } from "./debug-contract.ts";
@@ -18,7 +19,8 @@ export class RecentLines {
   readonly #lines: RingBuffer<Line>;
   readonly #clock: Clock;
   /** Callbacks that wake the readers waiting for a new line. */
-  readonly #waiting = new Set<() => void>();
+  readonly #pushed = new Wakeup();
+  #followers = 0;
 
   constructor(maxLines: number, clock: Clock) {
     this.#lines = new RingBuffer(maxLines);
@@ -29,7 +31,7 @@ export class RecentLines {
     const isLong = text.length > maxLineCharacters;
     const shown = isLong ? `${text.slice(0, maxLineCharacters)}...` : text;
     this.#lines.push({ atMs: this.#clock.now(), text: shown });
-    for (const wake of [...this.#waiting]) wake();
+    this.#pushed.wake();
   }
 
   /** Yields the requested lines. With `follow`, it continues until `signal` aborts. */
@@ -54,19 +56,13 @@ export class RecentLines {
     }
   }
 
-  #next(signal: AbortSignal): Promise<void> {
-    if (this.#waiting.size >= maxReaders) {
+  async #next(signal: AbortSignal): Promise<void> {
+    if (this.#followers >= maxReaders) {
       const text = `This log already has ${maxReaders} followers: try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
-    return new Promise((resolve) => {
-      const wake = () => {
-        this.#waiting.delete(wake);
-        signal.removeEventListener("abort", wake);
-        resolve();
-      };
-      this.#waiting.add(wake);
-      signal.addEventListener("abort", wake, { once: true });
-    });
+    this.#followers++;
+    await this.#pushed.waitAtMost(this.#clock, undefined, { signal });
+    this.#followers--;
   }
 }

@@ -33,7 +33,7 @@ export interface ConsumerOptions {
   readonly pendingMax?: number;
 }
 
-export interface ConsumerDependencies {
+export interface EventsDependencies {
   readonly topics: Topics;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -90,7 +90,7 @@ export class Consumer implements AsyncDisposable {
   constructor(
     source: { readonly topic: string; readonly group?: string; readonly reader: TopicReader },
     options: ConsumerOptions,
-    dependencies: ConsumerDependencies,
+    dependencies: EventsDependencies,
   ) {
     this.topic = source.topic;
     this.#group = source.group;

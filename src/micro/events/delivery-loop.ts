@@ -11,6 +11,7 @@ import { hasReason } from "../../client/index.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { detached } from "../call/call.ts";
+import type { CommonOptions } from "../component-rules.ts";
 import type { Consumer, Delivery } from "./consumer.ts";
 
 export interface DeliveryLoopOptions {
@@ -47,10 +48,7 @@ export class DeliveryLoop {
   constructor(
     consumer: Consumer,
     options: DeliveryLoopOptions,
-    {
-      clock = systemClock,
-      log = warningLog(clock, "warn"),
-    }: { readonly clock?: Clock; readonly log?: Logger },
+    { clock = systemClock, log = warningLog(clock, "warn") }: CommonOptions,
   ) {
     this.#consumer = consumer;
     this.#options = options;

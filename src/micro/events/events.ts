@@ -6,14 +6,14 @@ import { isBytes } from "../../base/encoding/to-bytes.ts";
 import { insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { topicOf, writeMessage } from "../broker/typed-messages.ts";
-import { bytesCodec } from "../codec/bytes-codec.ts";
+import { bytesCodec } from "../codec/codec.ts";
 import { ComponentRules, commonKinds } from "../component-rules.ts";
-import type { Topic } from "../contract/topic.ts";
+import type { Topic } from "../contract/contract.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
-import { consumerKinds } from "./consumer.ts";
+import { consumerKinds, type EventsDependencies } from "./consumer.ts";
 import { replayDeadLetters } from "./dead-letters.ts";
-import { type ConsumeOptions, EventStream, type EventsDependencies } from "./event-stream.ts";
+import { type ConsumeOptions, EventStream } from "./event-stream.ts";
 import { checkName, deadLetterTopic, type StartAt, type StoredMessage } from "./topics.ts";
 
 const consumeRules = new ComponentRules<ConsumeOptions>(

@@ -2,6 +2,7 @@
 // slow reader misses the oldest ones. Consumer groups keep their position for as long as the topic
 // exists.
 
+import { Wakeup } from "../../base/async/wakeup.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -134,7 +135,8 @@ class MemoryTopic {
   /** The messages by sequence number, oldest first. */
   readonly #messages = new Map<number, RetainedMessage>();
   readonly #groups = new Map<string, MemoryGroup>();
-  readonly #waiting = new Set<() => void>();
+  /** Woken when a message is published or given back. */
+  readonly #changed = new Wakeup();
   #bytes = 0;
   #last = 0;
   /** The sequence number of the last message dropped by a retention limit. */
@@ -148,7 +150,7 @@ class MemoryTopic {
 
   get isIdle(): boolean {
     this.#trim();
-    return this.#messages.size === 0 && this.#groups.size === 0 && this.#waiting.size === 0;
+    return this.#messages.size === 0 && this.#groups.size === 0 && !this.#changed.isAwaited;
   }
 
   publish({ headers, body }: TopicMessage, group: string | undefined): string {
@@ -221,22 +223,13 @@ class MemoryTopic {
   }
 
   /** Resolves at the next change. Rejects when `signal` aborts. */
-  changed(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const done = () => {
-        signal.removeEventListener("abort", done);
-        this.#waiting.delete(done);
-        if (signal.aborted) reject(signal.reason);
-        else resolve();
-      };
-      if (signal.aborted) return done();
-      this.#waiting.add(done);
-      signal.addEventListener("abort", done, { once: true });
-    });
+  async changed(signal: AbortSignal): Promise<void> {
+    await this.#changed.waitAtMost(this.#clock, undefined, { signal });
+    signal.throwIfAborted();
   }
 
   wake(): void {
-    for (const done of [...this.#waiting]) done();
+    this.#changed.wake();
   }
 
   /** Returns the sequence number just before the start position. */

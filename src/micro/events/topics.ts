@@ -4,6 +4,7 @@
 
 import { inspect } from "node:util";
 import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
@@ -152,4 +153,23 @@ export function deadLetterTopic(topic: string, group: string): string {
 
 export function isDeadLetterTopic(topic: string): boolean {
   return topic.includes(deadInfix);
+}
+
+/**
+ * Encodes a message as one value: the headers as a line of JSON, followed by the raw body. This
+ * keeps stored messages human-readable.
+ */
+export function encodeMessage({ headers, body }: TopicMessage): Uint8Array {
+  return Buffer.concat([Buffer.from(`${JSON.stringify(headers)}\n`), body]);
+}
+
+/** Decodes a message. Returns undefined if the value is malformed. */
+export function decodeMessage(value: Uint8Array): TopicMessage | undefined {
+  const end = value.indexOf(10);
+  if (end === -1) return undefined;
+  const headers = parseJsonObject(Buffer.from(value.subarray(0, end)).toString());
+  if (headers === undefined) return undefined;
+  if (Object.values(headers).some((text) => typeof text !== "string")) return undefined;
+  // Copy the body, because `value` is a view that would keep a larger buffer alive.
+  return { headers: headers as Headers, body: Uint8Array.from(value.subarray(end + 1)) };
 }

@@ -1,8 +1,8 @@
 // A local copy of all registered endpoints, kept current by a watch, so that the gateway can look
 // them up synchronously.
 
-import { type Logger, silentLogger } from "../../base/log/logger.ts";
-import { type Clock, systemClock } from "../../io/time/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { endpointIn } from "../client/find-endpoint.ts";
 import type { Endpoint } from "../contract/contract.ts";
@@ -12,23 +12,15 @@ import type { Registry, ServiceRecord } from "../registry/registry.ts";
 const maxServices = 10_000;
 const retryMs = 1_000;
 
-export interface EndpointCatalogDependencies {
-  readonly registry: Registry;
-  readonly clock?: Clock;
-  readonly log?: Logger;
-}
-
 export class EndpointCatalog {
   readonly #registry: Registry;
-  readonly #clock: Clock;
   readonly #log: Logger;
   readonly #services = new Map<string, readonly ServiceRecord[]>();
   readonly #stopping = new AbortController();
   #following: Promise<void> = Promise.resolve();
 
-  constructor({ registry, clock = systemClock, log = silentLogger }: EndpointCatalogDependencies) {
+  constructor(registry: Registry, log: Logger) {
     this.#registry = registry;
-    this.#clock = clock;
     this.#log = log;
   }
 
@@ -66,7 +58,7 @@ export class EndpointCatalog {
         return;
       } catch (error) {
         this.#log.warn("cannot read a service, trying again", { service: name, error });
-        await delay(this.#clock, retryMs, signal);
+        await delay(systemClock, retryMs, signal);
       }
     }
   }

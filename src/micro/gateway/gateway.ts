@@ -12,7 +12,7 @@ import { systemClock } from "../../io/time/clock.ts";
 import { requestsAreStreamed } from "../call/call.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";
-import { bytesCodec } from "../codec/bytes-codec.ts";
+import { bytesCodec } from "../codec/codec.ts";
 import { ComponentRules } from "../component-rules.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Registry } from "../registry/registry.ts";
@@ -106,7 +106,7 @@ export class Gateway implements CallHandler {
     const { registry, middleware = [], client, log = warningLog(systemClock) } = options;
     this.#options = options;
     this.#log = log.named("gateway");
-    this.#catalog = new EndpointCatalog({ registry, log: this.#log });
+    this.#catalog = new EndpointCatalog(registry, this.#log);
     this.#client = new NetworkClient({
       ...client,
       registry,

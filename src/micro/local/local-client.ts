@@ -17,8 +17,7 @@ import { methodsOf } from "../client/client.ts";
 import { OutgoingCalls, type OutgoingOptions } from "../client/outgoing-calls.ts";
 import type { ProtoType } from "../codec/codec.ts";
 import { standardCodecs } from "../codec/codecs.ts";
-import type { Contract, Endpoint, TypesByEndpoint } from "../contract/contract.ts";
-import type { Topic } from "../contract/topic.ts";
+import type { Contract, Endpoint, Topic, TypesByEndpoint } from "../contract/contract.ts";
 import { type Handlers, HandlerTable, type ServerOptions } from "../server/handler-table.ts";
 import { LocalServices } from "./local-services.ts";
 

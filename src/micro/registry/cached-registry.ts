@@ -9,7 +9,6 @@ import { StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import { CachedService } from "./cached-service.ts";
 import type { WatchOptions } from "./event-hub.ts";
 import { describeRegistry } from "./not-found.ts";
@@ -77,12 +76,7 @@ export class CachedRegistry implements Registry {
   /** @deprecated Use `new CachedRegistry(registry, options)`. */
   constructor(options: CachedRegistryOptions, dependencies: CachedRegistryDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<CachedRegistryOptions & CachedRegistryDependencies>(
-      "registry",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("registry", first, second);
     const { registry } = options;
     this.name = registry.name;
     if (registry.address !== undefined) this.address = registry.address;

@@ -29,10 +29,7 @@ const confirmMs = 1_000;
 export class CachedService {
   readonly name: string;
   usedAtMs = 0;
-  readonly #registry: Registry;
-  readonly #clock: Clock;
-  readonly #log: Logger;
-  readonly #onAnswer: () => void;
+  readonly #dependencies: CachedServiceDependencies;
   readonly #abort = new AbortController();
   readonly #table = new ServiceTable();
   /**
@@ -48,10 +45,7 @@ export class CachedService {
 
   constructor(name: string, dependencies: CachedServiceDependencies) {
     this.name = name;
-    this.#registry = dependencies.registry;
-    this.#clock = dependencies.clock;
-    this.#log = dependencies.log;
-    this.#onAnswer = dependencies.onAnswer;
+    this.#dependencies = dependencies;
     void inRootContext(() => this.#follow());
   }
 
@@ -88,7 +82,7 @@ export class CachedService {
    * started.
    */
   async confirmAbsence(): Promise<void> {
-    const nowMs = this.#clock.now();
+    const nowMs = this.#dependencies.clock.now();
     if (nowMs - this.#confirmedAtMs < confirmMs) return this.#reading;
     this.#confirmedAtMs = nowMs;
     return this.read();
@@ -114,9 +108,10 @@ export class CachedService {
   }
 
   async #readOnce(): Promise<void> {
+    const { clock, registry, onAnswer } = this.#dependencies;
     this.#changes = [];
-    this.#readStartedAtMs = this.#clock.now();
-    const services = await this.#registry.getService(this.name);
+    this.#readStartedAtMs = clock.now();
+    const services = await registry.getService(this.name);
     const nodes = services.flatMap((service): NodeRecord[] =>
       service.nodes.map((node) => ({ ...service, nodes: [node] })),
     );
@@ -126,8 +121,8 @@ export class CachedService {
     }
     for (const record of nodes) this.#table.put(record);
     for (const event of this.#changes) this.#change(event);
-    this.#readAtMs = this.#clock.now();
-    this.#onAnswer();
+    this.#readAtMs = clock.now();
+    onAnswer();
   }
 
   #change({ type, service }: RegistryEvent): void {
@@ -139,11 +134,12 @@ export class CachedService {
   }
 
   async #follow(): Promise<void> {
+    const { registry, onAnswer, log, clock } = this.#dependencies;
     const { signal } = this.#abort;
     const backoff = new Backoff({ initialMs: 100, maxMs: 30_000, jitter: "half" });
     while (!signal.aborted) {
       try {
-        const events = this.#registry.watch({ service: this.name, signal });
+        const events = registry.watch({ service: this.name, signal });
         this.#isWatched = true;
         // Catch up on changes missed since the last watch ended. If this read fails, a later lookup
         // retries it.
@@ -151,16 +147,16 @@ export class CachedService {
         for await (const event of events) {
           backoff.reset();
           this.apply(event);
-          this.#onAnswer();
+          onAnswer();
         }
         this.#isWatched = false;
         return; // The watch ends normally only when it or the registry is closed.
       } catch (error) {
         this.#isWatched = false;
         if (error instanceof ClosedError || isUnimplemented(error)) return;
-        this.#log.warn("cannot watch a service, trying again", { service: this.name, error });
+        log.warn("cannot watch a service, trying again", { service: this.name, error });
       }
-      await delay(this.#clock, backoff.nextDelayMs(), signal);
+      await delay(clock, backoff.nextDelayMs(), signal);
     }
   }
 }

@@ -14,7 +14,6 @@ import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";
 import { describeRegistry } from "./not-found.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";
@@ -80,12 +79,7 @@ export class PortalRegistry implements Registry {
   /** @deprecated Use `new PortalRegistry(client, options)`. */
   constructor(options: PortalRegistryOptions, dependencies: PortalRegistryDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<PortalRegistryOptions & PortalRegistryDependencies>(
-      "client",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("client", first, second);
     const { client } = options;
     if (client instanceof Client) this.address = client.endpoints.join(", ");
     this.#prefix = options.prefix ?? "/micro/registry/";

@@ -1,6 +1,7 @@
 // Encodes and decodes go-micro's JSON format, which has one record per node. Records from other
 // programs may be incomplete or malformed. Those without a usable name, id and address are ignored.
 
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import type { EndpointRecord } from "./registry.ts";
 import type { NodeRecord } from "./service-record.ts";
 
@@ -10,12 +11,7 @@ export function encodeRecord({ name, version, metadata, endpoints, nodes }: Node
 
 /** Decodes a node's record. Returns undefined if `json` is not one. */
 export function decodeRecord(json: Uint8Array | string): NodeRecord | undefined {
-  let value: unknown;
-  try {
-    value = JSON.parse(typeof json === "string" ? json : Buffer.from(json).toString());
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(typeof json === "string" ? json : Buffer.from(json).toString());
   const { name, version, metadata, endpoints, nodes } = fieldsOf(value);
   const node = fieldsOf(Array.isArray(nodes) ? nodes[0] : undefined);
   if (!isName(name) || !isName(node.id) || !isName(node.address)) return undefined;

@@ -57,10 +57,8 @@ export class ServiceTable {
     return service.versions;
   }
 
-  /** Returns the nodes of service `name`, or of all services. */
-  nodes(name?: string): readonly NodeRecord[] {
-    if (name !== undefined) return [...(this.#services.get(name)?.nodes.values() ?? [])];
-    return [...this.#services.values()].flatMap(({ nodes }) => [...nodes.values()]);
+  nodes(name: string): readonly NodeRecord[] {
+    return [...(this.#services.get(name)?.nodes.values() ?? [])];
   }
 
   /** Returns the sorted service names. */

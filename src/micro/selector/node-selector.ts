@@ -5,7 +5,6 @@
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import { CachedRegistry } from "../registry/cached-registry.ts";
 import { nodeNotFound, serviceNotFound } from "../registry/not-found.ts";
 import type { Registry, ServiceNode, ServiceRecord } from "../registry/registry.ts";
@@ -78,12 +77,7 @@ export class NodeSelector implements Selector {
   /** @deprecated Use `new NodeSelector(registry, options)`. */
   constructor(options: NodeSelectorOptions, dependencies: NodeSelectorDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<NodeSelectorOptions & NodeSelectorDependencies>(
-      "registry",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("registry", first, second);
     const { strategy = "random" } = options;
     this.#strategy = typeof strategy === "function" ? strategy : strategies[strategy];
     this.#clock = options.clock ?? systemClock;

@@ -13,15 +13,18 @@ import type { Broker } from "../broker/broker.ts";
 import { topicOf } from "../broker/typed-messages.ts";
 import type { Call } from "../call/call.ts";
 import { type Codecs, standardCodecs } from "../codec/codecs.ts";
-import { type Contract, defineService, type TypesByEndpoint } from "../contract/contract.ts";
-import type { Topic } from "../contract/topic.ts";
+import {
+  type Contract,
+  defineService,
+  type Topic,
+  type TypesByEndpoint,
+} from "../contract/contract.ts";
 import type { Debug } from "../debug/debug.ts";
 import { debugContract } from "../debug/debug-contract.ts";
 import type { Registry, ServiceRecord } from "../registry/registry.ts";
 import { advertised } from "../transport/calls/address.ts";
-import { standardTransports } from "../transport/standard-transports.ts";
 import type { ListenOptions, Transport, TransportListener } from "../transport/transport.ts";
-import { readListen } from "../transport/transport-rules.ts";
+import { readListen, standardTransports } from "../transport/transport-rules.ts";
 import { CallReceiver } from "./call-receiver.ts";
 import { describeEndpoints } from "./describe-contract.ts";
 import { type Handlers, HandlerTable, type ServerOptions } from "./handler-table.ts";

@@ -1,8 +1,8 @@
 // Keeps a server's services registered while it is healthy. A failed health check deregisters them,
 // and a passing one registers them again. The registry itself keeps the registrations alive.
 
-import { type Logger, silentLogger } from "../../base/log/logger.ts";
-import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { RegisterOptions, Registry, ServiceRecord } from "../registry/registry.ts";
 
 export interface RegistrationOptions extends RegisterOptions {
@@ -21,17 +21,14 @@ export interface RegistrationOptions extends RegisterOptions {
 
 export interface RegistrationDependencies {
   readonly registry: Registry | undefined;
-  readonly clock?: Clock;
-  readonly log?: Logger;
+  readonly clock: Clock;
+  readonly log: Logger;
   readonly onHealth: (isHealthy: boolean) => void;
 }
 
 export class Registration {
   readonly #options: RegistrationOptions;
-  readonly #registry: Registry | undefined;
-  readonly #clock: Clock;
-  readonly #log: Logger;
-  readonly #onHealth: (isHealthy: boolean) => void;
+  readonly #dependencies: RegistrationDependencies;
   #records: readonly ServiceRecord[] = [];
   #isHealthy = false;
   #isStopped = true;
@@ -42,10 +39,7 @@ export class Registration {
 
   constructor(options: RegistrationOptions, dependencies: RegistrationDependencies) {
     this.#options = options;
-    this.#registry = dependencies.registry;
-    this.#clock = dependencies.clock ?? systemClock;
-    this.#log = dependencies.log ?? silentLogger;
-    this.#onHealth = dependencies.onHealth;
+    this.#dependencies = dependencies;
   }
 
   /** Runs the first health check, and registers the services if it passes. */
@@ -54,9 +48,9 @@ export class Registration {
     this.#isStopped = false;
     this.#isHealthy = await this.#check();
     if (this.#isStopped) return;
-    this.#onHealth(this.#isHealthy);
+    this.#dependencies.onHealth(this.#isHealthy);
     if (this.#isHealthy) await this.#register();
-    else this.#log.warn("not registered yet because the health check failed");
+    else this.#dependencies.log.warn("not registered yet because the health check failed");
     this.#schedule();
     if (this.#options.id !== undefined)
       for (const record of records) void this.#reregisterOnDelete(record);
@@ -77,14 +71,13 @@ export class Registration {
    * entry, so a later instance that leaves removes it for both.
    */
   async #reregisterOnDelete({ name: service }: ServiceRecord): Promise<void> {
-    const warn = (error: unknown) =>
-      this.#log.warn("cannot maintain the registry entry", { error });
+    const { log, registry } = this.#dependencies;
+    const warn = (error: unknown) => log.warn("cannot maintain the registry entry", { error });
     const registerAgain = async () => {
       if (this.#isHealthy && !this.#isStopped) await this.#register().catch(warn);
     };
     try {
-      for await (const event of this.#registry?.watch({ service, signal: this.#stopping.signal }) ??
-        []) {
+      for await (const event of registry?.watch({ service, signal: this.#stopping.signal }) ?? []) {
         const isOurs = event.service.nodes.some(({ id }) => id === this.#options.id);
         if (isOurs && event.type === "delete")
           this.#pendingUpdates = this.#pendingUpdates.then(registerAgain);
@@ -97,7 +90,7 @@ export class Registration {
   #schedule(): void {
     if (this.#options.check === undefined || this.#isStopped) return;
     const { checkMs = 5_000 } = this.#options;
-    this.#timer = this.#clock.setTimer(
+    this.#timer = this.#dependencies.clock.setTimer(
       checkMs,
       () => void this.#runCheck().finally(() => this.#schedule()),
       { unref: true },
@@ -107,12 +100,13 @@ export class Registration {
   async #runCheck(): Promise<void> {
     const isHealthy = await this.#check();
     if (isHealthy === this.#isHealthy || this.#isStopped) return;
-    this.#onHealth(isHealthy);
+    this.#dependencies.onHealth(isHealthy);
     this.#pendingUpdates = this.#pendingUpdates.then(() => this.#updateRegistry(isHealthy));
     await this.#pendingUpdates;
   }
 
   async #updateRegistry(isHealthy: boolean): Promise<void> {
+    const { log } = this.#dependencies;
     try {
       if (isHealthy) await this.#register();
       else await this.#deregister();
@@ -120,10 +114,10 @@ export class Registration {
       const what = isHealthy
         ? "the health check passed: registered again"
         : "the health check failed: deregistered";
-      this.#log.warn(what);
+      log.warn(what);
     } catch (error) {
       // The next check tries again.
-      this.#log.warn("cannot update the registry after a health check", { error, isHealthy });
+      log.warn("cannot update the registry after a health check", { error, isHealthy });
     }
   }
 
@@ -133,12 +127,12 @@ export class Registration {
     let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
       const fail = () => reject(new Error(`no answer within ${checkTimeoutMs} ms`));
-      timer = this.#clock.setTimer(checkTimeoutMs, fail, { unref: true });
+      timer = this.#dependencies.clock.setTimer(checkTimeoutMs, fail, { unref: true });
     });
     try {
       return (await Promise.race([check.call(this.#options), late])) ?? true;
     } catch (error) {
-      this.#log.warn("the health check failed", { error });
+      this.#dependencies.log.warn("the health check failed", { error });
       return false;
     } finally {
       timer?.cancel();
@@ -146,12 +140,14 @@ export class Registration {
   }
 
   async #register(): Promise<void> {
+    const { registry } = this.#dependencies;
     const { ttlMs } = this.#options;
     const options = ttlMs === undefined ? {} : { ttlMs };
-    await Promise.all(this.#records.map((record) => this.#registry?.register(record, options)));
+    await Promise.all(this.#records.map((record) => registry?.register(record, options)));
   }
 
   async #deregister(): Promise<void> {
-    await Promise.all(this.#records.map((record) => this.#registry?.deregister(record)));
+    const { registry } = this.#dependencies;
+    await Promise.all(this.#records.map((record) => registry?.deregister(record)));
   }
 }

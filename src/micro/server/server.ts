@@ -2,8 +2,7 @@
 // it.
 
 import type { Call } from "../call/call.ts";
-import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
-import type { Topic } from "../contract/topic.ts";
+import type { Contract, Topic, TypesByEndpoint } from "../contract/contract.ts";
 import type { Handlers } from "./handler-table.ts";
 
 export interface SubscriberOptions {

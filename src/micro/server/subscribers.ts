@@ -8,7 +8,7 @@ import { readMessage, requireBroker } from "../broker/typed-messages.ts";
 import { type Call, runWithin } from "../call/call.ts";
 import { type Middleware, runMiddleware } from "../call/middleware.ts";
 import { ComponentRules } from "../component-rules.ts";
-import type { Topic } from "../contract/topic.ts";
+import type { Topic } from "../contract/contract.ts";
 import type { SubscriberOptions } from "./server.ts";
 
 interface Subscriber {

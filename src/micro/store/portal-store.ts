@@ -9,7 +9,6 @@ import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/kv/key-range.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import { SharedLeases } from "./shared-leases.ts";
 import {
   checkKey,
@@ -57,12 +56,7 @@ export class PortalStore implements Store {
   /** @deprecated Use `new PortalStore(client, options)`. */
   constructor(options: PortalStoreOptions, dependencies: PortalStoreDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<PortalStoreOptions & PortalStoreDependencies>(
-      "client",
-      withNullNames(first),
-      withNullNames(second),
-      rules,
-    );
+    const options = rules.readArguments("client", withNullNames(first), withNullNames(second));
     const { prefix = "/micro/store/", service = "default", table = "default" } = options;
     this.#options = options;
 

@@ -5,7 +5,6 @@ import { hint, Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import { readConstructorArguments } from "../constructor-arguments.ts";
 import {
   keyOf,
   type Sync,
@@ -36,9 +35,7 @@ export class PortalSync implements Sync {
   /** @deprecated Use `new PortalSync(client, options)`. */
   constructor(options: PortalSyncOptions, dependencies: { readonly client: KeyspaceClient });
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<
-      PortalSyncOptions & { readonly client: KeyspaceClient }
-    >("client", first, second, rules);
+    const options = rules.readArguments("client", first, second);
     this.#client = options.client.namespace(options.prefix ?? "/micro/sync/");
   }
 

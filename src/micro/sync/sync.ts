@@ -3,8 +3,8 @@
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { hint, Kind } from "../../base/options/option-rules.ts";
-import { Status, StatusError } from "../../base/status.ts";
 import { ComponentRules } from "../component-rules.ts";
+import { usageError } from "../usage-error.ts";
 
 export interface SyncOptions {
   /** Cancels the wait. */
@@ -74,5 +74,5 @@ export function keyOf(kind: "lock" | "leader", name: string): string {
   if (name !== undefined && name !== null && !/^\[object \w+\]$/.test(name))
     return `${kind}/${name}`;
   const text = `Cannot use ${typeName(name)} as the name of a ${kind}: pass a string`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  throw usageError(text);
 }

@@ -1,9 +1,12 @@
-// Validates the `listen` and `dial` options. Ignoring certificates placed next to `tls` instead of
-// inside it would leave calls unencrypted.
+// The default transports, and the rules for the `listen` and `dial` options. Ignoring certificates
+// placed next to `tls` instead of inside it would leave calls unencrypted.
 
 import { hint, Kind } from "../../base/options/option-rules.ts";
 import { ComponentRules } from "../component-rules.ts";
-import type { DialOptions, ListenOptions } from "./transport.ts";
+import { GrpcTransport } from "./grpc-transport.ts";
+import { HttpTransport } from "./http-transport.ts";
+import { TcpTransport } from "./tcp-transport.ts";
+import type { DialOptions, ListenOptions, Transport } from "./transport.ts";
 
 const kinds = { tls: Kind.any, messageBytesMax: Kind.number };
 const inTls = hint("use tls: { ca, cert, key }");
@@ -32,4 +35,9 @@ export function readListen(options: ListenOptions = {}): ListenOptions {
 /** Validates dial options, and keeps unknown ones like `readListen`. */
 export function readDial(options: DialOptions = {}): DialOptions {
   return { ...options, ...dialRules.read(options) };
+}
+
+/** Returns new instances of the default transports. Servers listen on the first one. */
+export function standardTransports(): readonly [Transport, ...Transport[]] {
+  return [new HttpTransport(), new GrpcTransport(), new TcpTransport()];
 }

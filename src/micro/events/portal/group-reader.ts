@@ -23,16 +23,13 @@ import { waitAtMost } from "../../../io/time/delay.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { type Claim, GroupClaims } from "./group-claims.ts";
 import { type Candidate, decodeClaimState, GroupState } from "./group-state.ts";
-import { messageOf } from "./log-reader.ts";
+import { type LogDependencies, messageOf } from "./log-reader.ts";
 import { ignoreClosed, isPermanent } from "./store-errors.ts";
 import { type GroupKeys, revisionText, type TopicKeys } from "./topic-keys.ts";
 
-export interface GroupDependencies {
-  readonly client: KeyspaceClient;
+export interface GroupDependencies extends LogDependencies {
   /** Keeps the member keys alive on a lease. */
   readonly kept: KeptKeys;
-  readonly clock: Clock;
-  readonly log?: Logger;
 }
 
 /** How often an idle reader checks whether its client has been closed. */

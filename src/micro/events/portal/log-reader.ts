@@ -8,8 +8,12 @@ import { isCompacted, RolledBackError } from "../../../client/index.ts";
 import { PageSize } from "../../../client/kv/page-size.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { decodeMessage } from "../message-bytes.ts";
-import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
+import {
+  decodeMessage,
+  type StoredMessage,
+  type TakenMessage,
+  type TopicReader,
+} from "../topics.ts";
 import { isPermanent } from "./store-errors.ts";
 import { isFor, type TopicKeys, timeOf } from "./topic-keys.ts";
 

@@ -16,13 +16,12 @@ import {
   ComponentRules,
   commonKinds,
 } from "../../component-rules.ts";
-import { readConstructorArguments } from "../../constructor-arguments.ts";
-import { encodeMessage } from "../message-bytes.ts";
 import {
   checkMessage,
   checkName,
   checkStart,
   checkTopic,
+  encodeMessage,
   type PublishOptions,
   type ReaderOptions,
   type ReadPageOptions,
@@ -88,12 +87,7 @@ export class PortalTopics implements Topics {
   /** @deprecated Use `new PortalTopics(client, options)`. */
   constructor(options: PortalTopicsOptions, dependencies: PortalTopicsDependencies);
   constructor(first: object, second?: object) {
-    const options = readConstructorArguments<PortalTopicsOptions & PortalTopicsDependencies>(
-      "client",
-      first,
-      second,
-      rules,
-    );
+    const options = rules.readArguments("client", first, second);
     const { clock = systemClock, log = warningLog(clock) } = options;
     const client = options.client.namespace(options.prefix ?? "/micro/topics/");
     this.#dependencies = { client, clock, log };

@@ -13,18 +13,13 @@ import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { SharedLeases } from "../../store/shared-leases.ts";
-import { countUnread } from "./count-unread.ts";
-import { TopicKeys } from "./topic-keys.ts";
+import { decodeClaimState } from "./group-state.ts";
+import type { LogDependencies } from "./log-reader.ts";
+import { isFor, TopicKeys } from "./topic-keys.ts";
 
 export interface RetentionOptions {
   readonly messagesMax: number;
   readonly ageMsMax: number;
-}
-
-export interface RetentionDependencies {
-  readonly client: KeyspaceClient;
-  readonly clock: Clock;
-  readonly log?: Logger;
 }
 
 interface TopicState {
@@ -52,7 +47,7 @@ export class Retention {
   readonly #published = new Map<string, TopicState>();
   #timer: Timer | undefined;
 
-  constructor(options: RetentionOptions, dependencies: RetentionDependencies) {
+  constructor(options: RetentionOptions, dependencies: LogDependencies) {
     this.#options = options;
     this.#client = dependencies.client;
     this.#clock = dependencies.clock;
@@ -177,5 +172,41 @@ export class Retention {
         return;
       }
     }
+  }
+}
+
+/**
+ * Determines which consumer groups lose messages when a topic is trimmed. Counts, for each group,
+ * how many of `messages` it has not settled. Groups with none are omitted.
+ */
+async function countUnread(
+  client: KeyspaceClient,
+  keys: TopicKeys,
+  messages: readonly KeyValue[],
+): Promise<Map<string, number>> {
+  const { kvs } = await client.getAll({ prefix: keys.groups });
+  const known = new Map(kvs.map(({ keyText, text }) => [keyText, text]));
+  const counts = new Map<string, number>();
+  for (const [key, at] of known) {
+    const [name = "", last] = key.slice(keys.groups.length).split("/");
+    const group = last === "at" ? decodeGroup(name) : undefined;
+    if (group === undefined) continue;
+    const own = keys.group(group);
+    const { length } = messages.filter(({ keyText, createRevision }) => {
+      if (createRevision <= Number(at) || !isFor(keyText, group)) return false;
+      const state = known.get(own.claimOn(createRevision));
+      return state === undefined || !decodeClaimState(state, 0)?.isDone;
+    });
+    if (length > 0) counts.set(group, length);
+  }
+  return counts;
+}
+
+/** Returns undefined for a key segment that another program wrote. */
+function decodeGroup(segment: string): string | undefined {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return undefined;
   }
 }

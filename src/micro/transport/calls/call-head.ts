@@ -2,7 +2,8 @@
 // so that programs are portable between transports.
 
 import { typeName } from "../../../base/encoding/to-bytes.ts";
-import { Status, StatusError } from "../../../base/status.ts";
+import type { StatusError } from "../../../base/status.ts";
+import { usageError } from "../../usage-error.ts";
 import type { CallHead, Headers } from "../transport.ts";
 
 export const defaultConnectTimeoutMs = 5_000;
@@ -66,16 +67,12 @@ export function checkHeaders(headers: Headers): void {
   }
   if (bytes <= maxHeadersBytes) return;
   const text = `Cannot send ${bytes} bytes of headers: at most ${maxHeadersBytes} are allowed`;
-  throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+  throw usageError(text);
 }
 
 function invalid(what: string, value: unknown, allowed: string): StatusError {
   const shown = String(value).slice(0, 100);
-  return new StatusError(
-    Status.INVALID_ARGUMENT,
-    `Cannot use ${JSON.stringify(shown)} as ${what}: use only ${allowed}`,
-    { notExecuted: true },
-  );
+  return usageError(`Cannot use ${JSON.stringify(shown)} as ${what}: use only ${allowed}`);
 }
 
 /**
@@ -87,7 +84,7 @@ export function headerEntries(headers: Headers): Iterable<[string, string]> {
   if (!headers) return [];
   if (typeof headers !== "object" || headers instanceof Promise) {
     const text = `Cannot use ${typeName(headers)} as headers: pass an object with string values`;
-    throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
+    throw usageError(text);
   }
   if (!(Symbol.iterator in headers)) return Object.entries(headers);
   return headers as unknown as Iterable<[string, string]>;

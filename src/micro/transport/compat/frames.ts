@@ -3,6 +3,7 @@
 // byte and the call id in the other three.
 
 import { asBuffer, readUint32, writeUint32 } from "../../../base/bytes.ts";
+import { tryParseJson } from "../../../base/encoding/try-parse-json.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { CallHead, Headers } from "../transport.ts";
 
@@ -88,7 +89,7 @@ export class HeadReader {
 }
 
 function parseHead(text: string): Omit<CallHead, "timeoutMs"> {
-  const parts = parseJson(text);
+  const parts = tryParseJson(text);
   if (!Array.isArray(parts) || parts.length !== 4) throw malformed("the head of a call");
   const [service, endpoint, contentType, headers] = parts as unknown[];
   const isText = [service, endpoint, contentType].every((part) => typeof part === "string");
@@ -111,7 +112,7 @@ export function encodeReplyHead(headers: Headers): Buffer {
 export function decodeReply(payload: Buffer): { readonly headers: Headers; readonly body: Buffer } {
   const end = payload.length < 4 ? payload.length + 1 : 4 + readUint32(payload, 0);
   if (end > payload.length) throw malformed("the head of a reply");
-  const headers = end === 4 ? {} : parseJson(payload.latin1Slice(4, end));
+  const headers = end === 4 ? {} : tryParseJson(payload.latin1Slice(4, end));
   if (!isHeaders(headers)) throw malformed("the head of a reply");
   return { headers, body: payload.subarray(end) };
 }
@@ -125,14 +126,6 @@ export function decodeFailure(payload: Buffer): StatusError {
   const isKnown = code > Status.OK && code <= Status.UNAUTHENTICATED;
   const message = asBuffer(payload.subarray(1)).toString();
   return new StatusError(isKnown ? (code as StatusCode) : Status.UNKNOWN, message);
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 function isHeaders(value: unknown): value is Headers {

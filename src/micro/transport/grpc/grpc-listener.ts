@@ -2,7 +2,7 @@
 // one is registered with the gRPC server on its first call.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import { type Clock, systemClock } from "../../../io/time/clock.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import type { Metadata } from "../../../rpc/grpc/metadata.ts";
 import { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type {
@@ -32,20 +32,17 @@ import { defaultContentType, headersOf, metadataOf } from "./grpc-headers.ts";
 export class GrpcListener implements TransportListener {
   address = "";
   readonly #handler: CallHandler;
-  readonly #clock: Clock;
   readonly #server: GrpcServer;
   readonly #running: RunningCalls;
   readonly #registered = new Set<string>();
   #listener: Listener | undefined;
 
-  constructor(handler: CallHandler, options: ListenOptions, clock: Clock = systemClock) {
+  constructor(handler: CallHandler, options: ListenOptions) {
     this.#handler = handler;
-    this.#clock = clock;
-    this.#running = new RunningCalls(clock);
-    this.#server = new GrpcServer(
-      { maxReceiveMessageBytes: options.messageBytesMax ?? defaultMaxMessageBytes },
-      { clock },
-    );
+    this.#running = new RunningCalls(systemClock);
+    this.#server = new GrpcServer({
+      maxReceiveMessageBytes: options.messageBytesMax ?? defaultMaxMessageBytes,
+    });
   }
 
   async open(address: string, options: ListenOptions): Promise<void> {
@@ -163,7 +160,7 @@ export class GrpcListener implements TransportListener {
 
   #headOf(call: ServerCall): CallHead {
     const { headers, contentType } = headersOf(call.metadata as Metadata);
-    const timeoutMs = Math.max(0, call.deadlineMs - this.#clock.now());
+    const timeoutMs = Math.max(0, call.deadlineMs - systemClock.now());
     const { service, name } = call.method;
     return { service, endpoint: name, contentType, headers, timeoutMs };
   }

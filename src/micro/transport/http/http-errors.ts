@@ -1,6 +1,7 @@
 // Maps failures to an HTTP status and a body such as `{"code": "not_found", "message": ...}`. The
 // code names are those of the Connect protocol, so Connect clients understand them.
 
+import { tryParseJson } from "../../../base/encoding/try-parse-json.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import { codeOfHttpStatus } from "../../../rpc/grpc/status-text.ts";
 import type { CallFailure } from "../transport.ts";
@@ -56,7 +57,7 @@ export function errorOfJson(value: unknown): StatusError | undefined {
  * service.
  */
 export function errorOfReply(httpStatus: number, body: Buffer): StatusError {
-  const known = errorOfJson(parseJson(body));
+  const known = errorOfJson(tryParseJson(body.toString()));
   if (known !== undefined) return known;
   if (httpStatus === 413) {
     return new StatusError(
@@ -66,12 +67,4 @@ export function errorOfReply(httpStatus: number, body: Buffer): StatusError {
   }
   const text = `the server answered with HTTP status ${httpStatus}`;
   return new StatusError(codeOfHttpStatus(httpStatus), text);
-}
-
-export function parseJson(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString());
-  } catch {
-    return undefined;
-  }
 }

@@ -1,13 +1,14 @@
 // The message framing of an HTTP/2 stream, on either side. Each message is prefixed with a flag and
 // its length. The server's last message carries the call's status.
 
+import { parseJsonObject } from "../../../base/encoding/try-parse-json.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageReader, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
 import { defaultHttp2Options } from "../../../rpc/http2/options.ts";
 import type { Http2Stream } from "../../../rpc/http2/types.ts";
 import type { StreamCarrier, StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFailure } from "../transport.ts";
-import { errorOfJson, failureJson, parseJson } from "./http-errors.ts";
+import { errorOfJson, failureJson } from "./http-errors.ts";
 import type { MessageLimits } from "./http-limits.ts";
 
 const endFlag = 2;
@@ -126,7 +127,7 @@ export class HttpMessages implements StreamCarrier {
       const text = "received a compressed message, but compression was not negotiated";
       this.#events.onFailure(new StatusError(Status.UNIMPLEMENTED, text));
     } else if (reader.flag === endFlag) {
-      const end = parseJson(body) as { readonly error?: unknown } | undefined;
+      const end = parseJsonObject(body.toString());
       this.#events.onEnd(errorOfJson(end?.error));
     } else this.#socket.onMessage(body);
   }

@@ -1,6 +1,6 @@
 import { assert as check, property, string, uniqueArray } from "fast-check";
 import { describe, expect, it } from "vitest";
-import { PeerRing } from "./peer-ring.ts";
+import { PeerRing } from "./peers.ts";
 
 const keys = Array.from({ length: 20_000 }, (_, i) => `users/${i}`);
 const addresses = (count: number) => Array.from({ length: count }, (_, i) => `10.0.0.${i}:7800`);
