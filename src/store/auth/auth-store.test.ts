@@ -357,3 +357,38 @@ test("a role with many users is deleted in steps and disappears for all users at
   expect(Array.from(deleteRole(store, { role: "many" }), holders)).toEqual([200, 200, 200]);
   expect(holders()).toBe(0);
 });
+
+test("a deleted role stays deleted after a restart, and a new role of its name has no users", async () => {
+  fixture.addUser("ada", "r");
+  runSteps(deleteRole(store, { role: "r" }));
+  expect(store.role("r")).toBeUndefined();
+  const again = await fixture.reopen();
+  expect([again.roles(), again.user("ada")?.roles]).toEqual([[], []]);
+});
+
+test("adopting a database drops the roles and cached permissions that it lacks", async () => {
+  const other = new Fixture();
+  other.addUser("ada");
+  other.enable();
+  await other.reopen();
+  fixture.addUser("ada", "r");
+  fixture.grant("r", READWRITE, "k");
+  fixture.enable();
+  const ada = fixture.as("ada");
+  expect(store.checkPut(ada, bytes("k"))).toBeUndefined();
+  store.adopt(other.backend);
+  expect(store.checkPut(ada, bytes("k"))).toBe(EtcdErrors.permissionDenied);
+  expect(store.role("r")).toBeUndefined();
+});
+
+test("a permission is changed or revoked only through its own key and range end", () => {
+  fixture.addUser("ada", "r");
+  fixture.grant("r", READ, "b");
+  fixture.grant("r", WRITE, "a");
+  fixture.enable();
+  const put = (key: string) => store.checkPut(fixture.as("ada"), bytes(key));
+  expect([put("a"), put("b")]).toEqual([undefined, EtcdErrors.permissionDenied]);
+  revokePermission(store, { role: "r", key: bytes("a"), rangeEnd: none });
+  expect(put("a")).toBe(EtcdErrors.permissionDenied);
+  expect(store.checkRangeText(fixture.as("ada"), "b")).toBeUndefined();
+});

@@ -67,3 +67,23 @@ test("limits a flood of forged tokens from one sender without affecting others",
   await kind.whenDecided(good, { sender: "10.0.0.2" });
   expect(kind.find(good)).toBeDefined();
 });
+
+test("checks the signature of a token that is looked up without having been held", async () => {
+  const { auth, kind } = world();
+  const token = await kind.issue("alice");
+  expect(
+    kind.find(token.replace(/[^.]*$/, Buffer.alloc(64).toString("base64url"))),
+  ).toBeUndefined();
+  expect(kind.find("a.b.c")).toBeUndefined();
+  expect(kind.find(token)?.use(auth)?.user).toBe("alice");
+});
+
+test.each([
+  ["verified", true, 10_000],
+  ["refused", false, 256],
+])("remembers a limited number of %s tokens", async (_, isSigned, limit) => {
+  const stub = { read: () => ({ user: "alice", revision: 1 }), isSigned: async () => isSigned };
+  const kind = new JwtTokenProvider({ ...world(), signer: stub as unknown as JwtSigner });
+  for (let i = 0; i <= limit; i++) await kind.whenDecided(String(i), requester);
+  expect([kind.isUndecided("0"), kind.isUndecided("1")]).toEqual([true, false]);
+});

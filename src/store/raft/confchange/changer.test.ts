@@ -136,3 +136,15 @@ describe("a decoded configuration change", () => {
     expect(applyChange(config, decoded)).toMatchObject({ config: { learners: [9n] } });
   });
 });
+
+it.each<[string, Partial<ConfState>]>([
+  ["2 is in LearnersNext, but not Voters[1]", { learnersNext: [2n] }],
+  ["2 is in Learners and Voters[1]", { learners: [2n], votersOutgoing: [2n] }],
+  ["1 is in Learners and Voters[0]", { learners: [1n] }],
+  ["AutoLeave must be false when not joint", { autoLeave: true }],
+])("refuses to change an invalid configuration: %s", (refused, fields) => {
+  const invalid = { ...emptyConfState, voters: [1n], ...fields };
+  expect(simpleChange(invalid, [])).toEqual({ refused });
+  expect(enterJoint(invalid, false, [])).toEqual({ refused });
+  expect(leaveJoint(invalid)).toEqual({ refused });
+});
