@@ -1,8 +1,9 @@
 // Converts any error into an HTTP status and a JSON body with a code, a message and a hint.
 
 import type { FastifyError } from "fastify";
+import { Status } from "../../base/status.ts";
+import { PortalError } from "../../client/index.ts";
 import { ControlError, type ControlErrorCode } from "../control/control-error.ts";
-import { explainStoreError } from "../control/explain-error.ts";
 import type { ErrorReply } from "./api.ts";
 
 const statuses: Readonly<Record<ControlErrorCode, number>> = {
@@ -62,4 +63,41 @@ function describeBadRequest(code: string, message: string): ErrorReply {
     default:
       return { code: "invalid", message };
   }
+}
+
+/** Converts a PortalError into a ControlError. Returns any other error unchanged. */
+function explainStoreError(error: unknown): unknown {
+  if (!(error instanceof PortalError)) return error;
+  const [code, hint] = meaning(error);
+  return new ControlError(code, error.message, { hint });
+}
+
+function meaning({ code, reason }: PortalError): [ControlErrorCode, string] {
+  switch (reason) {
+    case "userEmpty":
+    case "invalidAuthToken":
+      return [
+        "unauthenticated",
+        "sign in, or send an Authorization header with a Bearer token or Basic credentials",
+      ];
+    case "authFailed":
+      return ["unauthenticated", "check the name and the password"];
+    case "permissionDenied":
+      return [
+        "forbidden",
+        'the user needs a role that may read and write the keys that begin with "scheduler"',
+      ];
+    case "noSpace":
+      return [
+        "unavailable",
+        "the store is full: compact and defragment it, raise its quota, or free up disk space",
+      ];
+    default:
+      break;
+  }
+  if (code === Status.UNAUTHENTICATED) return ["unauthenticated", "sign in again"];
+  if (code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED) {
+    return ["unavailable", "try again, or check the store with `portal cluster health`"];
+  }
+  return ["internal", "check the store with `portal cluster health`"];
 }

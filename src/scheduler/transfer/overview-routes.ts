@@ -1,7 +1,9 @@
-// The routes under /manage/jobs, /manage/agents and /manage/events.
+// The routes under /manage/jobs, /manage/agents and /manage/events, and the CPU and memory history
+// of workers and agents.
 
 import { ControlError } from "../control/control-error.ts";
 import { drainAgent, endDrain } from "../control/drain-agent.ts";
+import { readAgentUsage, readWorkerUsage } from "../control/read-usage.ts";
 import { waitForGoal } from "../control/wait-for-goal.ts";
 import { prefixes } from "../model/keys.ts";
 import { readClusterState } from "../planner/cluster-state.ts";
@@ -18,6 +20,8 @@ import {
   eventListSchema,
   eventsQuerySchema,
   jobListSchema,
+  usageQuerySchema,
+  usageViewSchema,
 } from "./api.ts";
 import { drainRequestSchema } from "./operations-api.ts";
 import { namedParams, type RouteContext, replies } from "./route-context.ts";
@@ -101,4 +105,28 @@ async function showAgent(store: Store, name: string): Promise<AgentView> {
   throw new ControlError("not-found", `There is no agent "${name}"`, {
     hint: "GET /manage/agents lists all agents.",
   });
+}
+
+const usageKinds = [
+  {
+    tag: "workers",
+    operationId: "getWorkerUsage",
+    whose: "all instances of a worker",
+    read: readWorkerUsage,
+  },
+  { tag: "agents", operationId: "getAgentUsage", whose: "a machine", read: readAgentUsage },
+];
+
+export function usageRoutes({ route, now }: RouteContext): void {
+  for (const { tag, operationId, whose, read } of usageKinds) {
+    route("GET", `/manage/${tag}/:name/usage`, {
+      tags: [tag],
+      operationId,
+      summary: `Get the CPU and memory usage of ${whose} for the last hour or day`,
+      params: namedParams,
+      querystring: usageQuerySchema,
+      response: replies(usageViewSchema),
+      handle: ({ store }, { params, query }) => read(store, params.name, query.span, now()),
+    });
+  }
 }
