@@ -3,7 +3,7 @@
 
 import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";
-import { Logo } from "./components/logo.tsx";
+import { Logo } from "./components/icon.tsx";
 import { FailureNotice } from "./components/notice.tsx";
 import { RequestFailure, request, session } from "./lib/request.ts";
 import { userKey } from "./lib/use-permissions.ts";

@@ -4,26 +4,19 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { AccessView } from "../../admin-api.ts";
-import { Empty } from "../components/empty.tsx";
+import { SearchField } from "../components/controls.tsx";
+import type { DialogEvents } from "../components/dialog.tsx";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
+import { Empty, FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
-import { SearchField } from "../components/search-field.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
-import { useDebounced } from "../lib/use-debounced.ts";
+import { useDebounced } from "../lib/timer-hooks.ts";
 import { useResource } from "../lib/use-resource.ts";
 
-/** Opens a dialog. The dialog calls `onChanged` after a change and `onClose` when it is done. */
 export type OpenDialog = (render: (events: DialogEvents) => ComponentChildren) => void;
-
-export interface DialogEvents {
-  readonly onChanged: () => void;
-  readonly onClose: () => void;
-}
 
 interface AccessPageProps<View> {
   readonly noun: "user" | "role";

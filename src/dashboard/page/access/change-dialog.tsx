@@ -4,12 +4,10 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { AccessChange, AccessPreview } from "../../admin-api.ts";
-import { FormDialog } from "../components/form-dialog.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
-import { Sentence } from "../components/sentence.tsx";
+import { type DialogEvents, FormDialog } from "../components/dialog.tsx";
+import { FailureNotice, Notice, Sentence } from "../components/notice.tsx";
 import { RequestFailure, request } from "../lib/request.ts";
 import { showToast } from "../lib/toasts.ts";
-import type { DialogEvents } from "./access-page.tsx";
 
 interface ChangeDialogProps extends DialogEvents {
   readonly title: string;

@@ -2,9 +2,9 @@
 
 import { useState } from "preact/hooks";
 import type { KeyScope, PermissionType } from "../../admin-api.ts";
-import { Choice } from "../components/choice.tsx";
+import { Choice } from "../components/controls.tsx";
+import type { DialogEvents } from "../components/dialog.tsx";
 import { visibleText } from "../lib/visible-text.ts";
-import type { DialogEvents } from "./access-page.tsx";
 import { ChangeDialog } from "./change-dialog.tsx";
 import { permissionLabels, Scope } from "./permission-text.tsx";
 

@@ -1,10 +1,10 @@
 // The dialogs that create, change and delete a user.
 
 import { useState } from "preact/hooks";
-import { Checkbox } from "../components/checkbox.tsx";
+import { Checkbox } from "../components/controls.tsx";
+import type { DialogEvents } from "../components/dialog.tsx";
 import { RequestFailure } from "../lib/request.ts";
 import { visibleText } from "../lib/visible-text.ts";
-import type { DialogEvents } from "./access-page.tsx";
 import { ChangeDialog } from "./change-dialog.tsx";
 
 interface UserProps extends DialogEvents {

@@ -2,11 +2,11 @@
 
 import { useState } from "preact/hooks";
 import type { AgentView } from "../../../scheduler/transfer/api.ts";
-import { Empty } from "../components/empty.tsx";
+import { SearchField } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
 import { Meter } from "../components/meter.tsx";
+import { Empty } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
-import { SearchField } from "../components/search-field.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { useScheduler } from "../scheduler/live-scheduler.ts";

@@ -2,8 +2,7 @@
 
 import type { ClusterView } from "../../api.ts";
 import { Header } from "../components/header.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
+import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { type Incremental, useResource } from "../lib/use-resource.ts";

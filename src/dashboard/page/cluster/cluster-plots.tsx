@@ -3,7 +3,7 @@
 
 import { useMemo, useState } from "preact/hooks";
 import type { ClusterHistoryView, ClusterTick, MemberSample, MemberView } from "../../api.ts";
-import { Choice } from "../components/choice.tsx";
+import { Choice } from "../components/controls.tsx";
 import { Plot, type PlotLine } from "../components/plot.tsx";
 import {
   formatByteRate,

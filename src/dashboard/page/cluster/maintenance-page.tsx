@@ -3,15 +3,14 @@
 import { useState } from "preact/hooks";
 import type { DisarmRequest } from "../../admin-api.ts";
 import type { ClusterView } from "../../api.ts";
-import { FormDialog } from "../components/form-dialog.tsx";
+import { FormDialog } from "../components/dialog.tsx";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
+import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
+import { startDownload } from "../lib/download.ts";
 import { formatBytes, formatCount } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
-import { startDownload } from "../lib/start-download.ts";
 import { attempt, showToast } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";

@@ -1,7 +1,15 @@
-// A modal dialog. The browser traps the focus inside it, and Escape or a click outside closes it.
+// Modal dialogs. The browser traps the focus inside one, and Escape or a click outside closes it.
 
 import type { ComponentChildren } from "preact";
-import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { RequestFailure } from "../lib/request.ts";
+import { FailureNotice } from "./notice.tsx";
+
+/** A dialog or form calls `onChanged` after a change and `onClose` when it is done. */
+export interface DialogEvents {
+  readonly onChanged: () => void;
+  readonly onClose: () => void;
+}
 
 interface DialogProps {
   readonly title: string;
@@ -38,5 +46,101 @@ export function Dialog({ title, isWide = false, onClose, children }: DialogProps
         {children}
       </div>
     </dialog>
+  );
+}
+
+/** The button that dismisses a dialog or form, followed by the buttons in `children`. */
+export function DialogButtons(props: {
+  readonly closeLabel?: string;
+  readonly onClose: () => void;
+  readonly children?: ComponentChildren;
+}) {
+  return (
+    <div class="dialog-buttons">
+      <button type="button" onClick={props.onClose}>
+        {props.closeLabel ?? "Cancel"}
+      </button>
+      {props.children}
+    </div>
+  );
+}
+
+interface ConfirmProps extends Omit<DialogProps, "isWide"> {
+  /** The label of the confirm button, such as "Delete 12 keys". */
+  readonly action: string;
+  /** Performs the action. The dialog closes when the promise resolves. */
+  readonly onConfirm: () => Promise<unknown>;
+}
+
+/** The confirmation dialog for a destructive action. */
+export function Confirm({ title, action, children, onConfirm, onClose }: ConfirmProps) {
+  const [isBusy, setBusy] = useState(false);
+  const confirm = async (event: Event) => {
+    event.preventDefault();
+    setBusy(true);
+    await onConfirm();
+    onClose();
+  };
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form onSubmit={confirm}>
+        <div class="dialog-text">{children}</div>
+        <DialogButtons onClose={onClose}>
+          <button type="submit" class="danger" disabled={isBusy}>
+            {action}
+          </button>
+        </DialogButtons>
+      </form>
+    </Dialog>
+  );
+}
+
+interface FormDialogProps extends Omit<DialogProps, "isWide"> {
+  /** The label of the submit button. */
+  readonly action: string;
+  readonly isDestructive?: boolean | undefined;
+  readonly isDisabled?: boolean;
+  /**
+   * Performs the action, or rejects with a RequestFailure. `field` returns the value of the named
+   * input, or "" if there is none.
+   */
+  readonly onSubmit: (field: (name: string) => string) => Promise<void>;
+}
+
+/** A dialog with a form. If the action fails, the dialog stays open and shows the error. */
+export function FormDialog(props: FormDialogProps) {
+  const { title, action, isDestructive, isDisabled, children, onSubmit, onClose } = props;
+  const [failure, setFailure] = useState<RequestFailure>();
+  const [isBusy, setBusy] = useState(false);
+  const submit = async (event: SubmitEvent) => {
+    event.preventDefault();
+    const form = new FormData(event.currentTarget as HTMLFormElement);
+    setBusy(true);
+    try {
+      await onSubmit((name) => String(form.get(name) ?? ""));
+      onClose();
+    } catch (error) {
+      if (!(error instanceof RequestFailure)) throw error;
+      setFailure(error);
+    } finally {
+      setBusy(false);
+    }
+  };
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <form onSubmit={submit}>
+        <FailureNotice failure={failure} />
+        {children}
+        <DialogButtons onClose={onClose}>
+          <button
+            type="submit"
+            class={isDestructive ? "danger" : "primary"}
+            disabled={isBusy || isDisabled}
+          >
+            {action}
+          </button>
+        </DialogButtons>
+      </form>
+    </Dialog>
   );
 }

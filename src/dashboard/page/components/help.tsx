@@ -2,7 +2,7 @@
 
 import { isHelpOpen, type Shortcut } from "../lib/shortcuts.ts";
 import { useStore } from "../lib/store.ts";
-import { Dialog } from "./dialog.tsx";
+import { Dialog, DialogButtons } from "./dialog.tsx";
 
 const generalShortcuts: readonly Shortcut[] = [
   { keys: "/", text: "Search this page" },
@@ -23,11 +23,7 @@ export function Help({ pages }: { readonly pages: readonly Shortcut[] }) {
         <ShortcutList shortcuts={generalShortcuts} />
         <ShortcutList shortcuts={pages} />
       </div>
-      <div class="dialog-buttons">
-        <button type="button" onClick={() => isHelpOpen.set(false)}>
-          Close
-        </button>
-      </div>
+      <DialogButtons closeLabel="Close" onClose={() => isHelpOpen.set(false)} />
     </Dialog>
   );
 }

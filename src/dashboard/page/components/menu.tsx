@@ -11,8 +11,7 @@ import { switchTheme, theme } from "../lib/theme.ts";
 import { attempt } from "../lib/toasts.ts";
 import { userKey } from "../lib/use-permissions.ts";
 import type { PageLink } from "../page-links.ts";
-import { Icon } from "./icon.tsx";
-import { Logo } from "./logo.tsx";
+import { Icon, Logo } from "./icon.tsx";
 
 interface MenuProps {
   readonly places: readonly PageLink[];

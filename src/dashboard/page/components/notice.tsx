@@ -1,8 +1,8 @@
-// Banners for errors, warnings and information.
+// Status messages: banners, the loading indicator and empty states.
 
 import type { ComponentChildren } from "preact";
 import type { RequestFailure } from "../lib/request.ts";
-import { Sentence } from "./sentence.tsx";
+import { Command } from "./command.tsx";
 
 interface NoticeProps {
   readonly tone?: "bad" | "warn" | "info";
@@ -38,5 +38,42 @@ export function FailureNotice(props: {
       )}
       {isStale && <span> The data shown may be out of date.</span>}
     </Notice>
+  );
+}
+
+/** A loading indicator. It appears only after a delay, so fast loads do not flicker. */
+export function Loading({ text = "Loading" }: { readonly text?: string }) {
+  return (
+    <p class="loading" role="status">
+      {text} …
+    </p>
+  );
+}
+
+interface EmptyProps {
+  readonly title: string;
+  readonly children?: ComponentChildren;
+  readonly command?: string;
+}
+
+/** An empty state, which explains what would appear here and how to create it. */
+export function Empty({ title, children, command }: EmptyProps) {
+  return (
+    <div class="empty">
+      <h2>{title}</h2>
+      {children && <p>{children}</p>}
+      {command && <Command text={command} />}
+    </div>
+  );
+}
+
+/** Renders a message from the server, formatting text between backticks as code. */
+export function Sentence({ text }: { readonly text: string }) {
+  return (
+    <>
+      {text
+        .split(/`([^`]+)`/)
+        .map((part, index) => (index % 2 ? <code key={part}>{part}</code> : part))}
+    </>
   );
 }

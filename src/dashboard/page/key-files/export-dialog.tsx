@@ -2,12 +2,11 @@
 
 import { maxFileKeys } from "../../../operations/key-files/key-file.ts";
 import type { ExportPreview } from "../../admin-api.ts";
-import { FormDialog } from "../components/form-dialog.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
+import { FormDialog } from "../components/dialog.tsx";
+import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
+import { startDownload } from "../lib/download.ts";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
-import { startDownload } from "../lib/start-download.ts";
 import { useResource } from "../lib/use-resource.ts";
 
 export function ExportDialog(props: { readonly prefix: string; readonly onClose: () => void }) {

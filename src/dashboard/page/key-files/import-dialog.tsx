@@ -8,7 +8,7 @@ import {
   type ImportPlan,
   type ImportResult,
 } from "../../../operations/key-files/key-import.ts";
-import { Dialog } from "../components/dialog.tsx";
+import { Dialog, DialogButtons, type DialogEvents } from "../components/dialog.tsx";
 import { Meter } from "../components/meter.tsx";
 import { FailureNotice, Notice } from "../components/notice.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
@@ -17,11 +17,6 @@ import { showToast } from "../lib/toasts.ts";
 import { httpTarget } from "./http-target.ts";
 import { ImportOptions, ImportPreview } from "./import-preview.tsx";
 import { type ImportChoices, useImportPlan } from "./use-import-plan.ts";
-
-interface ImportDialogProps {
-  readonly onChanged: () => void;
-  readonly onClose: () => void;
-}
 
 const maxListedConflicts = 100;
 const defaultChoices: ImportChoices = {
@@ -32,7 +27,7 @@ const defaultChoices: ImportChoices = {
   showsSecrets: false,
 };
 
-export function ImportDialog({ onChanged, onClose }: ImportDialogProps) {
+export function ImportDialog({ onChanged, onClose }: DialogEvents) {
   const [source, setSource] = useState<File>();
   const [choices, setChoices] = useState(defaultChoices);
   const [confirmed, setConfirmed] = useState<ImportPlan>();
@@ -85,10 +80,7 @@ export function ImportDialog({ onChanged, onClose }: ImportDialogProps) {
         <Meter isProgress share={progress ?? 0} text={file ? "Comparing" : "Reading"} />
       )}
       {preview && <ImportPreview preview={preview} />}
-      <div class="dialog-buttons">
-        <button type="button" onClick={onClose}>
-          Cancel
-        </button>
+      <DialogButtons onClose={onClose}>
         <button
           type="button"
           class="primary"
@@ -97,13 +89,13 @@ export function ImportDialog({ onChanged, onClose }: ImportDialogProps) {
         >
           {count === 0 ? "Import" : `Import ${formatNumberOf(count, "key")}`}
         </button>
-      </div>
+      </DialogButtons>
     </Dialog>
   );
 }
 
 function ImportRun(
-  props: ImportDialogProps & { readonly plan: ImportPlan; readonly onRetry: () => void },
+  props: DialogEvents & { readonly plan: ImportPlan; readonly onRetry: () => void },
 ) {
   const { plan, onChanged, onClose, onRetry } = props;
   const [done, setDone] = useState(0);
@@ -137,11 +129,7 @@ function ImportRun(
           share={done / total}
           text={`${formatCount(done)} of ${formatCount(total)}`}
         />
-        <div class="dialog-buttons">
-          <button type="button" onClick={() => controller.abort()}>
-            Stop
-          </button>
-        </div>
+        <DialogButtons closeLabel="Stop" onClose={() => controller.abort()} />
       </Dialog>
     );
   }
@@ -171,14 +159,11 @@ function IncompleteImport(props: {
           </ul>
         )}
       </div>
-      <div class="dialog-buttons">
-        <button type="button" onClick={onClose}>
-          Close
-        </button>
+      <DialogButtons closeLabel="Close" onClose={onClose}>
         <button type="button" class="primary" onClick={onRetry}>
           Preview the rest
         </button>
-      </div>
+      </DialogButtons>
     </Dialog>
   );
 }

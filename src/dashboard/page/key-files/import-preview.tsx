@@ -3,7 +3,7 @@
 import { displayText, excerpt } from "../../../operations/key-files/byte-string.ts";
 import { describePlan } from "../../../operations/key-files/import-report.ts";
 import type { KeyFile } from "../../../operations/key-files/key-file.ts";
-import { Checkbox } from "../components/checkbox.tsx";
+import { Checkbox } from "../components/controls.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatCount } from "../lib/format.ts";
 import type { ImportChoices, Preview, PreviewRow } from "./use-import-plan.ts";

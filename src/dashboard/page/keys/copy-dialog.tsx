@@ -3,8 +3,8 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { CopyPreview, CopyReply, CopyRequest } from "../../api.ts";
-import { Checkbox } from "../components/checkbox.tsx";
-import { Dialog } from "../components/dialog.tsx";
+import { Checkbox } from "../components/controls.tsx";
+import { Dialog, DialogButtons, type DialogEvents } from "../components/dialog.tsx";
 import { FailureNotice, Notice } from "../components/notice.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { RequestFailure, request, withQuery } from "../lib/request.ts";
@@ -18,12 +18,10 @@ const words = {
   rename: { verb: "Rename", busy: "Renaming …", done: "Renamed" },
 } as const;
 
-interface CopyDialogProps {
+interface CopyDialogProps extends DialogEvents {
   readonly action: "copy" | "rename";
   readonly from: string;
   readonly isPrefix: boolean;
-  readonly onChanged: () => void;
-  readonly onClose: () => void;
 }
 
 export function CopyDialog(props: CopyDialogProps) {
@@ -63,15 +61,12 @@ export function CopyDialog(props: CopyDialogProps) {
             Overwrite {formatNumberOf(preview.existing, "existing key")}
           </Checkbox>
         )}
-        <div class="dialog-buttons">
-          <button type="button" onClick={onClose}>
-            {isBusy ? "Close" : "Cancel"}
-          </button>
+        <DialogButtons closeLabel={isBusy ? "Close" : "Cancel"} onClose={onClose}>
           <button type="submit" class="primary" disabled={!isReady || isBusy}>
             {isBusy ? busy : verb}
             {!isBusy && isPrefix && preview && ` ${formatNumberOf(preview.count, "key")}`}
           </button>
-        </div>
+        </DialogButtons>
       </form>
     </Dialog>
   );

@@ -2,13 +2,12 @@
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { HistoryEntry, HistoryView, KeyView } from "../../api.ts";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice } from "../components/notice.tsx";
+import { FailureNotice, Loading } from "../components/notice.tsx";
 import { formatBytes, formatCount } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { attempt, showToast } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { contentOf, putKey } from "./put-key.ts";
+import { contentOf, putKey } from "./undoable-changes.ts";
 import { valuePreview } from "./value-text.ts";
 import { MaskedNotice, ValueViewer } from "./value-viewer.tsx";
 import { type ListedVersion, VersionComparison, type VersionPair } from "./version-comparison.tsx";

@@ -5,7 +5,7 @@
 import { useRef, useState } from "preact/hooks";
 import type { ChangeReply, KeyVersion, KeyView } from "../../api.ts";
 import { maxShownValueBytes } from "../../limits.ts";
-import { Confirm } from "../components/confirm.tsx";
+import { Confirm } from "../components/dialog.tsx";
 import { Icon } from "../components/icon.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { formatBytes, formatCount, formatDuration } from "../lib/format.ts";
@@ -17,7 +17,7 @@ import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { CopyDialog } from "./copy-dialog.tsx";
 import { KeyHistory } from "./key-history.tsx";
-import { offerRestore } from "./restore.ts";
+import { offerRestore } from "./undoable-changes.ts";
 import { UploadDialog } from "./upload-dialog.tsx";
 import { ValueEditor } from "./value-editor.tsx";
 import { MaskedNotice, ValueViewer } from "./value-viewer.tsx";

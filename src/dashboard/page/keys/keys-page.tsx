@@ -5,7 +5,8 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";
-import { ImportExport } from "../key-files/import-export.tsx";
+import { ExportDialog } from "../key-files/export-dialog.tsx";
+import { ImportDialog } from "../key-files/import-dialog.tsx";
 import { goTo, type Route } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
@@ -74,6 +75,27 @@ export function KeysPage({ query }: { readonly query: Route["query"] }) {
       {dialog === "upload" && (
         <UploadDialog target={{ prefix }} onClose={close} onChanged={changed} />
       )}
+    </>
+  );
+}
+
+/** The Export and Import buttons of the key browser. */
+function ImportExport(props: { readonly prefix: string; readonly onChanged: () => void }) {
+  const [open, setOpen] = useState<"export" | "import">();
+  const { mayWriteSome } = usePermissions();
+  const close = () => setOpen(undefined);
+  return (
+    <>
+      <button type="button" onClick={() => setOpen("export")}>
+        <Icon name="download" /> Export
+      </button>
+      {mayWriteSome && (
+        <button type="button" onClick={() => setOpen("import")}>
+          <Icon name="upload" /> Import
+        </button>
+      )}
+      {open === "export" && <ExportDialog prefix={props.prefix} onClose={close} />}
+      {open === "import" && <ImportDialog onChanged={props.onChanged} onClose={close} />}
     </>
   );
 }

@@ -2,11 +2,9 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ChangeReply, LevelEntry, LevelView } from "../../api.ts";
-import { Confirm } from "../components/confirm.tsx";
-import { Empty } from "../components/empty.tsx";
+import { Confirm } from "../components/dialog.tsx";
 import { Icon } from "../components/icon.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice } from "../components/notice.tsx";
+import { Empty, FailureNotice, Loading } from "../components/notice.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
@@ -15,7 +13,7 @@ import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { CopyDialog } from "./copy-dialog.tsx";
 import { OwnPrefixes } from "./own-prefixes.tsx";
-import { offerRestore } from "./restore.ts";
+import { offerRestore } from "./undoable-changes.ts";
 
 interface LevelListProps {
   readonly prefix: string;

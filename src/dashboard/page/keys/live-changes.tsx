@@ -4,7 +4,7 @@
 import { useRef, useState } from "preact/hooks";
 import type { ChangesEvent, ErrorReply, WatchedChange } from "../../api.ts";
 import { includesSchedulerKeys, isSchedulerKey } from "../../scheduler-keys.ts";
-import { Checkbox } from "../components/checkbox.tsx";
+import { Checkbox } from "../components/controls.tsx";
 import { Notice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatClock, formatNumberOf } from "../lib/format.ts";

@@ -2,17 +2,15 @@
 // that is broken JSON or YAML.
 
 import { useState } from "preact/hooks";
-import { FormDialog } from "../components/form-dialog.tsx";
+import { type DialogEvents, FormDialog } from "../components/dialog.tsx";
 import { RequestFailure } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { canonicalKey } from "./key-listing.ts";
-import { putKey } from "./put-key.ts";
 import { detectSyntax, syntaxWarning } from "./syntax.ts";
+import { putKey } from "./undoable-changes.ts";
 
-interface NewKeyProps {
+interface NewKeyProps extends DialogEvents {
   readonly prefix: string;
-  readonly onClose: () => void;
-  readonly onChanged: () => void;
 }
 
 export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {

@@ -1,7 +1,7 @@
 // Lists the readable prefixes when the user cannot read the requested one.
 
-import { Empty } from "../components/empty.tsx";
 import { Icon } from "../components/icon.tsx";
+import { Empty } from "../components/notice.tsx";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { type KeyListing, linkToKeys, listingOf } from "./key-listing.ts";
 

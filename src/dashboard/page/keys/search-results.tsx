@@ -2,10 +2,9 @@
 // every key has been searched.
 
 import type { Excerpt, SearchMatch } from "../../api.ts";
-import { Choice } from "../components/choice.tsx";
-import { Empty } from "../components/empty.tsx";
+import { Choice } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
-import { FailureNotice } from "../components/notice.tsx";
+import { Empty, FailureNotice } from "../components/notice.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { goTo } from "../lib/route.ts";
 import { visibleText } from "../lib/visible-text.ts";

@@ -6,27 +6,25 @@ import { keyText } from "../../../operations/key-files/key-text.ts";
 import type { KeyVersion } from "../../api.ts";
 import { maxUploadBytes } from "../../limits.ts";
 import { viewOfValue } from "../../value-view.ts";
-import { Dialog } from "../components/dialog.tsx";
+import { Dialog, DialogButtons, type DialogEvents } from "../components/dialog.tsx";
 import { FailureNotice, Notice } from "../components/notice.tsx";
 import { formatBytes } from "../lib/format.ts";
 import { RequestFailure } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { canonicalKey } from "./key-listing.ts";
-import { putKey } from "./put-key.ts";
 import { uploadWarning } from "./syntax.ts";
+import { putKey } from "./undoable-changes.ts";
 import { ValueDiff } from "./value-diff.tsx";
 import { toBase64 } from "./value-text.ts";
 
 /** A larger file is not checked for syntax errors, because that would block the page for too long. */
 const maxCheckedBytes = 2 * 1024 * 1024;
 
-interface UploadDialogProps {
+interface UploadDialogProps extends DialogEvents {
   /** The prefix for a new key, or the key whose value is replaced. */
   readonly target:
     | { readonly prefix: string }
     | { readonly key: string; readonly current: KeyVersion };
-  readonly onChanged: () => void;
-  readonly onClose: () => void;
 }
 
 export function UploadDialog(props: UploadDialogProps) {
@@ -65,15 +63,12 @@ export function UploadDialog(props: UploadDialogProps) {
         )}
         <FailureNotice failure={failure} />
         {warning && <Notice tone="warn">{warning}</Notice>}
-        <div class="dialog-buttons">
-          <button type="button" onClick={props.onClose}>
-            Cancel
-          </button>
+        <DialogButtons onClose={props.onClose}>
           <button type="submit" class="primary" disabled={!bytes || isBusy}>
             {warning ? "Upload anyway" : "Upload"}
             {bytes && !warning && ` ${formatBytes(bytes.length)}`}
           </button>
-        </div>
+        </DialogButtons>
       </form>
     </Dialog>
   );

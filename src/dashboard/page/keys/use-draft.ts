@@ -2,7 +2,7 @@
 
 import { useMemo, useRef, useState } from "preact/hooks";
 import type { ValueView } from "../../api.ts";
-import { useDebounced } from "../lib/use-debounced.ts";
+import { useDebounced } from "../lib/timer-hooks.ts";
 import { fromEditedText, fromHex, type TextEdit, toEditableText } from "./edited-text.ts";
 import { toBase64 } from "./value-text.ts";
 

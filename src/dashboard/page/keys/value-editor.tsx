@@ -1,24 +1,24 @@
 // The editor for a key's value. It shows what saving would change, and asks before it saves broken
 // JSON or YAML. Saving fails if another client has changed the key since editing began.
 
-import { useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { KeyVersion, ValueView } from "../../api.ts";
-import { Choice } from "../components/choice.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
+import { Choice } from "../components/controls.tsx";
+import { DialogButtons, type DialogEvents } from "../components/dialog.tsx";
+import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { RequestFailure } from "../lib/request.ts";
-import { CodeEditor } from "./code-editor.tsx";
-import { contentOf, putKey } from "./put-key.ts";
+import { useModule } from "../lib/use-module.ts";
+import type { Editor, EditorOptions } from "./code-mirror.ts";
 import { detectSyntax, type Syntax, syntaxLabels, syntaxWarning } from "./syntax.ts";
+import { contentOf, putKey } from "./undoable-changes.ts";
 import { useDraft, valueOfDraft } from "./use-draft.ts";
 import { ValueDiff } from "./value-diff.tsx";
 
 type VisibleVersion = KeyVersion & { readonly value: ValueView };
 
-interface ValueEditorProps {
+interface ValueEditorProps extends DialogEvents {
   readonly name: string;
   readonly current: VisibleVersion;
-  readonly onChanged: () => void;
-  readonly onClose: () => void;
 }
 
 interface EditorFormProps extends ValueEditorProps {
@@ -82,14 +82,11 @@ function EditorForm(props: EditorFormProps) {
       />
       <FailureNotice failure={saving.failure} />
       {saving.warning && <Notice tone="warn">{saving.warning}</Notice>}
-      <div class="dialog-buttons">
-        <button type="button" onClick={onClose}>
-          Cancel
-        </button>
+      <DialogButtons onClose={onClose}>
         <button type="submit" class="primary" disabled={saving.isBusy}>
           {saving.warning ? "Save anyway" : "Save"} {!saving.warning && <kbd>Ctrl Enter</kbd>}
         </button>
-      </div>
+      </DialogButtons>
       {/* The comparison is with the current value, because that is what saving replaces. */}
       {draft.preview && (
         <ValueDiff title="Unsaved changes" before={current.value} after={draft.preview} />
@@ -166,4 +163,27 @@ function ConflictNotice(props: { readonly onKeep: () => void; readonly onReload:
       </button>
     </Notice>
   );
+}
+
+/** A CodeMirror editor as a component. It keeps its own text, so remount it to load another one. */
+function CodeEditor(props: EditorOptions & { readonly syntax: Syntax }) {
+  const { module, failure } = useModule(() => import("./code-mirror.ts"));
+  const host = useRef<HTMLDivElement>(null);
+  const editor = useRef<Editor | undefined>(undefined);
+  const latest = useRef(props);
+  latest.current = props;
+  useLayoutEffect(() => {
+    if (!module || !host.current) return;
+    editor.current = module.createEditor(host.current, {
+      text: props.text,
+      label: props.label,
+      onChange: (text, edits) => latest.current.onChange(text, edits),
+      onSave: () => latest.current.onSave(),
+      onCancel: () => latest.current.onCancel(),
+    });
+    return () => editor.current?.destroy();
+  }, [module]);
+  useLayoutEffect(() => editor.current?.setSyntax(props.syntax), [module, props.syntax]);
+  if (failure) return <FailureNotice failure={failure} />;
+  return module ? <div ref={host} class="code-editor" /> : <Loading text="Loading the editor" />;
 }

@@ -3,8 +3,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { KeyVersion, KeyView, ShownValue } from "../../api.ts";
 import { Icon } from "../components/icon.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice } from "../components/notice.tsx";
+import { FailureNotice, Loading } from "../components/notice.tsx";
 import { formatCount } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { useResource } from "../lib/use-resource.ts";

@@ -2,18 +2,16 @@
 
 import { useState } from "preact/hooks";
 import type { ChangeReply, LeasesView, LeaseView } from "../../api.ts";
-import { Confirm } from "../components/confirm.tsx";
-import { Empty } from "../components/empty.tsx";
+import { SearchField } from "../components/controls.tsx";
+import { Confirm } from "../components/dialog.tsx";
 import { Header } from "../components/header.tsx";
-import { Loading } from "../components/loading.tsx";
-import { SearchField } from "../components/search-field.tsx";
+import { Empty, FailureNotice, Loading } from "../components/notice.tsx";
 import { formatCount, formatDuration, formatNumberOf } from "../lib/format.ts";
-import { request } from "../lib/request.ts";
+import { type RequestFailure, request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt, showToast } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { LeasesNotice } from "./leases-notice.tsx";
 
 const intervalMs = 3_000;
 const maxKeysShown = 3;
@@ -159,4 +157,20 @@ function RevokeDialog(props: {
 
 function levelOf(key: string): string {
   return key.slice(0, key.lastIndexOf("/") + 1);
+}
+
+/**
+ * Explains why leases cannot be shown or may be stale. The locks page uses it too, because locks
+ * are found through leases.
+ */
+export function LeasesNotice(props: {
+  readonly failure: RequestFailure | undefined;
+  readonly isStale: boolean;
+}) {
+  if (props.failure?.code !== "forbidden" || props.isStale) return <FailureNotice {...props} />;
+  return (
+    <Empty title="You do not have permission to view leases and locks">
+      Listing leases requires read access to every key that is attached to one.
+    </Empty>
+  );
 }

@@ -2,16 +2,14 @@
 
 import { useState } from "preact/hooks";
 import type { Contender, LocksView, LockView } from "../../api.ts";
-import { Empty } from "../components/empty.tsx";
+import { SearchField } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
-import { Loading } from "../components/loading.tsx";
-import { Notice } from "../components/notice.tsx";
-import { SearchField } from "../components/search-field.tsx";
+import { Empty, Loading, Notice } from "../components/notice.tsx";
 import { formatDuration, formatNumberOf } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { visibleText } from "../lib/visible-text.ts";
-import { LeasesNotice } from "./leases-notice.tsx";
+import { LeasesNotice } from "./leases-page.tsx";
 
 const intervalMs = 2_000;
 

@@ -1,13 +1,13 @@
 // The latest deployment of each worker, with rollouts in progress listed first.
 
 import type { DeploymentView, WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Empty } from "../components/empty.tsx";
 import { Header } from "../components/header.tsx";
 import { Meter } from "../components/meter.tsx";
+import { Empty } from "../components/notice.tsx";
 import { Pill, type Tone } from "../components/pill.tsx";
 import { formatAgo, formatDuration, formatRelease } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
-import { useNow } from "../lib/use-now.ts";
+import { useNow } from "../lib/timer-hooks.ts";
 import { useScheduler } from "./live-scheduler.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { SchedulerNotice } from "./scheduler-notice.tsx";

@@ -1,7 +1,7 @@
 // A list of scheduler events, newest first.
 
 import type { EventView } from "../../../scheduler/transfer/api.ts";
-import { Sentence } from "../components/sentence.tsx";
+import { Sentence } from "../components/notice.tsx";
 import { formatClock, formatDate } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { withoutName } from "./slot-names.ts";

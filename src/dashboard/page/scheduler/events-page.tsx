@@ -1,9 +1,9 @@
 // The page that lists recent events of all workers and agents.
 
 import { useState } from "preact/hooks";
-import { Empty } from "../components/empty.tsx";
+import { SearchField } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
-import { SearchField } from "../components/search-field.tsx";
+import { Empty } from "../components/notice.tsx";
 import { EventList } from "./event-list.tsx";
 import { useScheduler } from "./live-scheduler.ts";
 import { SchedulerNotice } from "./scheduler-notice.tsx";

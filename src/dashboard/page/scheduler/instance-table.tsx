@@ -2,11 +2,14 @@
 
 import { useState } from "preact/hooks";
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
+import { Confirm } from "../components/dialog.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
+import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
+import { attempt, showToast } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
-import { ConfirmRestart, isRestartable } from "./confirm-restart.tsx";
+import { workerUrl } from "../workers/change-worker.ts";
 import { phaseLabel, phaseTone } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";
@@ -154,4 +157,28 @@ export function AgentCell({ agent }: { readonly agent: string | undefined }) {
       {agent ? <a href={linkTo(["agents", agent])}>{agent}</a> : "–"}
     </td>
   );
+}
+
+interface ConfirmRestartProps {
+  readonly instance: InstanceView;
+  readonly onClose: () => void;
+}
+
+/** The dialog that confirms and requests the restart of one instance. */
+function ConfirmRestart({ instance: { id, worker, slot }, onClose }: ConfirmRestartProps) {
+  const restart = () =>
+    attempt(async () => {
+      await request("POST", `${workerUrl(worker)}/instances/${slot}/restart`, {});
+      showToast(`Restarting ${id}`);
+    });
+  return (
+    <Confirm title={`Restart ${id}?`} action="Restart" onConfirm={restart} onClose={onClose}>
+      <p>This instance is unavailable while it restarts. Other instances are not affected.</p>
+    </Confirm>
+  );
+}
+
+/** Whether the instance has a process to restart, or has ended and can be started again. */
+function isRestartable({ phase, isDone }: InstanceView): boolean {
+  return isDone === true || ["starting", "running", "backoff", "failed"].includes(phase);
 }

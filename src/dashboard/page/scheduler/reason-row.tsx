@@ -1,7 +1,7 @@
 // A full-width table row that explains the state of the row above it. It shows the first reason and
 // expands to show the rest.
 
-import { Sentence } from "../components/sentence.tsx";
+import { Sentence } from "../components/notice.tsx";
 import { terminalText } from "../lib/terminal-text.ts";
 
 interface ReasonRowProps {

@@ -1,8 +1,6 @@
 // Explains why the scheduler's state is unavailable or may be stale.
 
-import { Empty } from "../components/empty.tsx";
-import { Loading } from "../components/loading.tsx";
-import { Notice } from "../components/notice.tsx";
+import { Empty, Loading, Notice } from "../components/notice.tsx";
 import type { ConnectionState } from "../lib/use-events.ts";
 import type { SchedulerState } from "./live-scheduler.ts";
 

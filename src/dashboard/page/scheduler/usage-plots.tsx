@@ -2,9 +2,8 @@
 
 import { useMemo, useState } from "preact/hooks";
 import type { UsageView } from "../../../scheduler/transfer/api.ts";
-import { Choice } from "../components/choice.tsx";
-import { Loading } from "../components/loading.tsx";
-import { FailureNotice, Notice } from "../components/notice.tsx";
+import { Choice } from "../components/controls.tsx";
+import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { Plot } from "../components/plot.tsx";
 import { formatBytes, formatPercent } from "../lib/format.ts";
 import { usePermissions } from "../lib/use-permissions.ts";

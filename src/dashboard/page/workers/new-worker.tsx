@@ -3,7 +3,7 @@
 
 import { useState } from "preact/hooks";
 import type { CreateRequest, WorkerView } from "../../../scheduler/transfer/api.ts";
-import { FormDialog } from "../components/form-dialog.tsx";
+import { FormDialog } from "../components/dialog.tsx";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { showUndoToast } from "../lib/toasts.ts";

@@ -3,7 +3,7 @@
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Confirm } from "../components/confirm.tsx";
+import { Confirm } from "../components/dialog.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { attempt, showToast, showUndoToast } from "../lib/toasts.ts";

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { GenerationView, HistoryView, WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Confirm } from "../components/confirm.tsx";
+import { Confirm } from "../components/dialog.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { formatAgo, formatDate, formatRelease } from "../lib/format.ts";
 import { attempt } from "../lib/toasts.ts";

@@ -3,12 +3,10 @@
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { LogSourceList, WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Checkbox } from "../components/checkbox.tsx";
-import { Choice } from "../components/choice.tsx";
+import { Checkbox, Choice, SearchField } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Notice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
-import { SearchField } from "../components/search-field.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { goTo, linkTo, type Route } from "../lib/route.ts";

@@ -2,20 +2,22 @@
 // and specification.
 
 import { useEffect, useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Empty } from "../components/empty.tsx";
+import type { EventList as Events, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { Header } from "../components/header.tsx";
+import { Empty, FailureNotice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatDuration } from "../lib/format.ts";
+import { withQuery } from "../lib/request.ts";
 import { linkTo, type Route } from "../lib/route.ts";
-import { useNow } from "../lib/use-now.ts";
+import { useNow } from "../lib/timer-hooks.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
+import { useResource } from "../lib/use-resource.ts";
+import { EventList } from "../scheduler/event-list.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { statusTone } from "../scheduler/phases.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 import { UsagePlots } from "../scheduler/usage-plots.tsx";
 import { WorkerActions } from "./worker-actions.tsx";
-import { WorkerEvents } from "./worker-events.tsx";
 import { WorkerHistory } from "./worker-history.tsx";
 import { WorkerLogs } from "./worker-logs.tsx";
 import { WorkerOverview } from "./worker-overview.tsx";
@@ -128,4 +130,13 @@ function useHasExisted(worker: WorkerView | undefined): boolean {
     if (worker) setHasExisted(true);
   }, [worker]);
   return hasExisted;
+}
+
+/** The events of one worker from the last day. */
+function WorkerEvents({ name }: { readonly name: string }) {
+  const url = withQuery("/manage/events", { worker: name, limit: 200 });
+  const { value, failure } = useResource<Events>(url, 3_000);
+  if (!value) return <FailureNotice failure={failure} />;
+  if (value.events.length === 0) return <Empty title="No events in the last day" />;
+  return <EventList events={value.events} />;
 }

@@ -2,7 +2,7 @@
 // or else the planner's explanation.
 
 import type { WhyView, WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Sentence } from "../components/sentence.tsx";
+import { Sentence } from "../components/notice.tsx";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { LastLines } from "../scheduler/reason-row.tsx";

@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { DialogButtons } from "../components/dialog.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { JsonText } from "../keys/json-text.tsx";
 import { RequestFailure } from "../lib/request.ts";
@@ -64,14 +65,11 @@ function SpecEditor(props: {
           if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void save(event);
         }}
       />
-      <div class="dialog-buttons">
-        <button type="button" onClick={onClose}>
-          Cancel
-        </button>
+      <DialogButtons onClose={onClose}>
         <button type="submit" class="primary">
           Save <kbd>Ctrl Enter</kbd>
         </button>
-      </div>
+      </DialogButtons>
     </form>
   );
 }

@@ -2,14 +2,14 @@
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { Empty } from "../components/empty.tsx";
+import { SearchField } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";
+import { Empty } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";
-import { SearchField } from "../components/search-field.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
-import { useNow } from "../lib/use-now.ts";
+import { useNow } from "../lib/timer-hooks.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";

@@ -1,9 +1,16 @@
-// Writes a key with compare-and-swap and shows a toast with an Undo button. The undo is also a
-// compare-and-swap.
+// Changes to keys that show a toast with an Undo button. A write and its undo use compare-and-swap.
 
-import type { ChangeReply, KeyVersion, PutContent, ShownValue } from "../../api.ts";
+import type {
+  ChangeReply,
+  KeyVersion,
+  PutContent,
+  RestoreReply,
+  RestoreRequest,
+  ShownValue,
+} from "../../api.ts";
+import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
-import { showUndoToast } from "../lib/toasts.ts";
+import { attempt, showToast, showUndoToast } from "../lib/toasts.ts";
 
 interface Put {
   readonly key: string;
@@ -35,4 +42,19 @@ export async function putKey({ key, value, seen, onChanged }: Put, done: string)
 export function contentOf(value: ShownValue, revision: number): PutContent {
   if ("masked" in value || value.truncated) return { revision };
   return "text" in value ? { text: value.text } : { base64: value.base64 };
+}
+
+/**
+ * Shows a toast after a deletion, with an Undo button that restores the keys from the store's
+ * history.
+ */
+export function offerRestore(what: RestoreRequest, text: string, onChanged: () => void): void {
+  const run = () =>
+    attempt(async () => {
+      const { count, skipped } = await request<RestoreReply>("POST", "/api/restore", what);
+      onChanged();
+      const rest = skipped > 0 ? `; skipped ${skipped} that had a lease or had been recreated` : "";
+      showToast(`Restored ${formatNumberOf(count, "key")}${rest}`);
+    });
+  showToast(text, { action: { label: "Undo", run } });
 }
