@@ -1,9 +1,16 @@
 // Builds the command tree of `portal`. Each command's module is loaded on demand.
 
 import { Command } from "commander";
+import { UsageError } from "../base/operation-error.ts";
 import type { Cli } from "./commands/command-run.ts";
 import { addGlobalFlags, commandNameOf } from "./commands/global-options.ts";
-import { addServingCommands } from "./serving-commands.ts";
+
+const servingSummaries = {
+  server: "Run a cluster member",
+  statefulset: "Run a member as a pod of a Kubernetes StatefulSet",
+  "grpc-proxy": "Run a gRPC proxy that coalesces watches and caches reads",
+  gateway: "Run a TCP proxy that forwards connections to cluster members",
+};
 
 type AddCommand = (cli: Cli, program: Command) => Command;
 
@@ -113,4 +120,28 @@ function examples(bold: (text: string) => string, dim: (text: string) => string)
     ),
     dim("`portal <command> --help` shows a command's own options and examples."),
   ].join("\n");
+}
+
+/**
+ * Adds placeholders that make the server commands appear in help and completion. src/main.ts starts
+ * those commands directly, based on the first argument, without loading the client command tree.
+ */
+function addServingCommands(program: Command): void {
+  for (const [name, summary] of Object.entries(servingSummaries)) {
+    program
+      .command(name)
+      .summary(summary)
+      .description(`\`portal ${name} --help\` lists its flags.`)
+      .usage(name === "server" ? "[flags]" : "start [flags]")
+      .helpOption(false)
+      .allowUnknownOption()
+      .allowExcessArguments()
+      .argument("[flags...]")
+      .action(() => {
+        throw new UsageError(
+          `\`${name}\` must be the first argument, before any option`,
+          `portal ${name} --help`,
+        );
+      });
+  }
 }

@@ -26,8 +26,7 @@ import {
 import { localStorage } from "../../operations/backup/storage.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { IncrementBase } from "../../operations/backup/take-increment.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { singleArgument } from "../commands/command-run.ts";
+import { type CommandRun, singleArgument } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { withProgress } from "../progress-bar.ts";
 import { parseDurationMs } from "../text/parse-number.ts";

@@ -123,6 +123,15 @@ export class CommandRun {
     return this.cli.print(this.#printer(view));
   }
 
+  printJson(value: unknown): Promise<void> {
+    return this.cli.print(`${JSON.stringify(value)}\n`);
+  }
+
+  /** Prints a line, unless the output is JSON. */
+  async printText(line: string): Promise<void> {
+    if (!this.isJson) await this.cli.print(`${line}\n`);
+  }
+
   /**
    * Creates a client for `endpoints`, calls `use` and closes the client. A failed call is rethrown
    * as an OperationError with a hint.

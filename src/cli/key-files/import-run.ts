@@ -27,8 +27,7 @@ import {
 } from "../../operations/key-files/key-import.ts";
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
-import type { Cli, CommandRun } from "../commands/command-run.ts";
-import { confirm, singleArgument } from "../commands/command-run.ts";
+import { type Cli, type CommandRun, confirm, singleArgument } from "../commands/command-run.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { withProgress } from "../progress-bar.ts";

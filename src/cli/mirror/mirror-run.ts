@@ -5,8 +5,7 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { mirror } from "../../operations/mirror/mirror.ts";
 import { SideError } from "../../operations/mirror/retry-transient.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { singleArgument } from "../commands/command-run.ts";
+import { type CommandRun, singleArgument } from "../commands/command-run.ts";
 import { secondClusterRun } from "../commands/migration/second-cluster.ts";
 import { onInterrupt } from "../interrupt.ts";
 

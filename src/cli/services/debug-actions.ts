@@ -47,7 +47,7 @@ export async function stats(run: CommandRun, args: string[], flags: DebugFlags):
   );
   if (run.isJson) {
     const instances = found.map(({ id, answer }) => ({ id, ...answer }));
-    return run.cli.print(`${JSON.stringify({ instances })}\n`);
+    return run.printJson({ instances });
   }
   const columns = "INSTANCE UP MEMORY HEAP CPU GC THREADS REQUESTS ERRORS RUNNING".split(" ");
   const rows = found.map(({ id, answer }) => [
@@ -73,9 +73,7 @@ export async function trace(run: CommandRun, args: string[], flags: TraceFlags):
   const spans = found
     .flatMap(({ id, answer }) => answer.map((span) => ({ instance: id, ...span })))
     .sort((a, b) => a.startedAt.localeCompare(b.startedAt));
-  if (run.isJson) {
-    return run.cli.print(`${JSON.stringify({ calls: spans })}\n`);
-  }
+  if (run.isJson) return run.printJson({ calls: spans });
   const columns = ["STARTED", "INSTANCE", "CALL", "TOOK", "CODE", "CALLER", "TRACE"];
   const row = (span: DebugSpan & { readonly instance: string }) => [
     span.startedAt,

@@ -24,9 +24,7 @@ export async function list(run: CommandRun, args: string[]): Promise<void> {
     const names = service === undefined ? await registry.listServices() : [service];
     const found = await Promise.all(names.map((name) => registry.getService(name)));
     const records = found.flat();
-    if (run.isJson) {
-      return run.cli.print(`${JSON.stringify({ services: records })}\n`);
-    }
+    if (run.isJson) return run.printJson({ services: records });
     if (records.length > 0) return run.cli.print(tableOf(run, records, service !== undefined));
     const what =
       service === undefined
@@ -112,8 +110,7 @@ async function callOnce(
   const headers = parseHeaders(flags.header);
   const { address } = flags;
   const options = { headers, ...(address !== undefined && { address }) };
-  const print = (reply: unknown) =>
-    reply === undefined ? undefined : run.cli.print(`${JSON.stringify(reply)}\n`);
+  const print = (reply: unknown) => (reply === undefined ? undefined : run.printJson(reply));
   try {
     if (repliesAreStreamed(endpoint.kind)) {
       for await (const reply of client.stream(endpoint, request, options)) await print(reply);

@@ -12,8 +12,8 @@ import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { agentView, agentViewOrLost, agentViews } from "../../scheduler/view/agent-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
-import { awaitGoal, printText } from "./operation-actions.ts";
-import { printJson, type WaitFlags } from "./report-changes.ts";
+import { awaitGoal } from "./operation-actions.ts";
+import type { WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { screenOf } from "./worker-actions.ts";
 
@@ -30,7 +30,7 @@ export async function list(run: CommandRun): Promise<void> {
   const agents = await withAuthor(run, async ({ store }) =>
     agentViews(await readClusterState(store)),
   );
-  if (run.isJson) return printJson(run, { agents });
+  if (run.isJson) return run.printJson({ agents });
   if (agents.length > 0) return run.cli.print(agentTable(agents, screenOf(run)));
   run.cli.note(
     run.cli.spell("No agents are registered. Run `portal agent` to start one on this machine."),
@@ -44,7 +44,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
     if (view) return view;
     throw noSuchAgent(name);
   });
-  if (run.isJson) return printJson(run, agent);
+  if (run.isJson) return run.printJson(agent);
   const screen = screenOf(run);
   const reason = agent.drain?.reason ? ` (${agent.drain.reason})` : "";
   const drain = agent.drain ? `drained by ${agent.drain.by}${reason}\n` : "";
@@ -68,14 +68,14 @@ export async function drain(run: CommandRun, words: string[], flags: DrainFlags)
       const wasDrained = await endDrain(author, name);
       const isOnline = (await readClusterState(store)).agents.has(name);
       const accepts = `accepts instances again${isOnline ? "" : " once it is online"}`;
-      await printText(run, `${name}: ${wasDrained ? accepts : "unchanged; it was not drained"}`);
+      await run.printText(`${name}: ${wasDrained ? accepts : "unchanged; it was not drained"}`);
     } else {
       const started = await drainAgent(author, name, reason);
-      await printText(run, `${name}: accepts no new instances; ${drainText(started)}`);
+      await run.printText(`${name}: accepts no new instances; ${drainText(started)}`);
       const hasWaited = await awaitGoal(run, store, started.goal, { ...flags, wait });
-      if (hasWaited) await printText(run, `${name} is drained`);
+      if (hasWaited) await run.printText(`${name} is drained`);
     }
-    if (run.isJson) await printJson(run, agentViewOrLost(await readClusterState(store), name));
+    if (run.isJson) await run.printJson(agentViewOrLost(await readClusterState(store), name));
   });
 }
 
@@ -101,19 +101,18 @@ export async function rebalanceAgents(
     const { view, goal } = await rebalance(author, { worker, dryRun: flags.dryRun });
     const { moves, skipped } = view;
     for (const { instance, from } of moves) {
-      await printText(
-        run,
+      await run.printText(
         `${instance}: ${flags.dryRun ? "would move" : "moving"} away from ${from}`,
       );
     }
     for (const name of skipped) {
-      await printText(run, `${name}: skipped, because it is changing or has an unready instance`);
+      await run.printText(`${name}: skipped, because it is changing or has an unready instance`);
     }
-    if (moves.length === 0) await printText(run, "No instance is moved.");
+    if (moves.length === 0) await run.printText("No instance is moved.");
     else if (!flags.dryRun && (await awaitGoal(run, author.store, goal, flags))) {
-      await printText(run, `Moved ${instancesText(moves.length)}.`);
+      await run.printText(`Moved ${instancesText(moves.length)}.`);
     }
-    if (run.isJson) await printJson(run, view);
+    if (run.isJson) await run.printJson(view);
   });
 }
 

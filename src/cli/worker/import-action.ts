@@ -16,7 +16,7 @@ import { withCount } from "../../scheduler/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { commandOf } from "./describe.ts";
-import { appliedText, printJson, type WaitFlags, waitIfRequested } from "./report-changes.ts";
+import { appliedText, type WaitFlags, waitIfRequested } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { type ForeignFile, readForeignFile } from "./spec-file.ts";
 
@@ -121,7 +121,7 @@ function report(
     notes: own,
     outcome: applied?.[at] && describe(applied[at]),
   }));
-  if (run.isJson) return printJson(run, { workers: views, refused, notes });
+  if (run.isJson) return run.printJson({ workers: views, refused, notes });
   if (!applied) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));
   const lines = views.flatMap(({ spec, notes: own, outcome }) => [
     `${spec.name}: ${outcome}`,

@@ -2,20 +2,25 @@
 // `portal agents usage`.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { humanBytes } from "../../base/text/human-bytes.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { rangeOf } from "../../scheduler/control/log-range.ts";
 import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";
 import { maxLines } from "../../scheduler/control/read-log.ts";
 import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-usage.ts";
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
-import { logsQuerySchema } from "../../scheduler/transfer/api.ts";
+import type { UsageSpan } from "../../scheduler/model/records.ts";
+import { logsQuerySchema, type UsageView } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
-import { printJson } from "./report-changes.ts";
+import type { Screen } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { usageText } from "./usage-text.ts";
 import { screenOf } from "./worker-actions.ts";
+
+const barCharacters = "▁▂▃▄▅▆▇█";
+/** Width of a sparkline, chosen so that the whole row fits in 80 columns. */
+const sparklineWidth = 40;
 
 export interface LogFlags {
   readonly follow?: boolean;
@@ -70,7 +75,7 @@ async function listLogs(run: CommandRun, name: string): Promise<void> {
   const { sources } = logSourceList(
     await withAuthor(run, ({ store }) => readLogSources(store, name)),
   );
-  if (run.isJson) return printJson(run, { sources });
+  if (run.isJson) return run.printJson({ sources });
   const rows = sources.map(({ slot, agent, isGone, isTailOnly }) => [
     `${name}/${slot}`,
     agent,
@@ -88,10 +93,43 @@ function usageOf(what: string, example: string, read: typeof readWorkerUsage) {
     const span = flags.day ? "day" : "hour";
     const usage = await withAuthor(run, ({ store }) => read(store, name, span, Date.now()));
     await (run.isJson
-      ? printJson(run, usage)
+      ? run.printJson(usage)
       : run.cli.print(usageText(usage, span, screenOf(run))));
     if (usage.missing.length > 0 && usage.cpuUsed.every((value) => value === null)) {
       throw new OperationError(`cannot read the usage of ${name}`);
     }
   };
+}
+
+/** Formats CPU and memory usage as sparklines. Periods without measurements are blank. */
+function usageText(usage: UsageView, span: UsageSpan, screen: Screen): string {
+  const missing = usage.missing
+    .map((agent) => `Agent "${agent}" did not respond, so its usage is not included.\n`)
+    .join("");
+  if (usage.cpuUsed.every((value) => value === null)) {
+    return (
+      missing || `Nothing was measured during the last ${span}; agents measure every 10 seconds.\n`
+    );
+  }
+  const rows = [
+    ["cores", ...cellsOf(usage.cpuUsed, (cores) => cores.toFixed(2))],
+    ["memory", ...cellsOf(usage.memoryBytes, (bytes) => humanBytes(Math.round(bytes)))],
+  ];
+  return (
+    plainTable(["", `LAST ${span.toUpperCase()}`, "LAST", "MEAN", "MAX"], rows, screen) + missing
+  );
+}
+
+function cellsOf(values: readonly (number | null)[], format: (value: number) => string): string[] {
+  const known = values.filter((value) => value !== null);
+  const max = Math.max(...known);
+  const mean = known.reduce((sum, value) => sum + value, 0) / known.length;
+  const edge = (column: number) => Math.round((column * values.length) / sparklineWidth);
+  const bars = Array.from({ length: sparklineWidth }, (_, column) => {
+    const part = values.slice(edge(column), edge(column + 1)).filter((value) => value !== null);
+    return part.length === 0
+      ? " "
+      : barCharacters[Math.round((Math.max(...part) / (max || 1)) * (barCharacters.length - 1))];
+  });
+  return [bars.join(""), ...[known.at(-1) ?? 0, mean, max].map(format)];
 }

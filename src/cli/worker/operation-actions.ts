@@ -1,8 +1,9 @@
 // Implements the commands that act on instances and leave a worker's specification unchanged.
 
-import { InterruptedError } from "../../base/operation-error.ts";
+import { InterruptedError, OperationError, UsageError } from "../../base/operation-error.ts";
 import { restartInstance } from "../../scheduler/control/restart-instance.ts";
 import { runSchedule } from "../../scheduler/control/run-schedule.ts";
+import { signalWorker } from "../../scheduler/control/signal-worker.ts";
 import { type Goal, waitForGoal } from "../../scheduler/control/wait-for-goal.ts";
 import { instanceId } from "../../scheduler/model/names.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
@@ -10,7 +11,7 @@ import type { Store } from "../../scheduler/store/store.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { printJson, shouldWait, type WaitFlags } from "./report-changes.ts";
+import { shouldWait, type WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 
 /** `id` is an instance, such as "demo/0". */
@@ -18,11 +19,10 @@ export async function restartOne(run: CommandRun, id: string, flags: WaitFlags):
   const [name = "", slot = ""] = id.split(/\/(.*)/s);
   await withAuthor(run, async (author) => {
     const goal = await restartInstance(author, name, slot);
-    await printText(run, `${id}: restarting`);
-    if (await awaitGoal(run, author.store, goal, flags))
-      await printText(run, `${id} was restarted`);
+    await run.printText(`${id}: restarting`);
+    if (await awaitGoal(run, author.store, goal, flags)) await run.printText(`${id} was restarted`);
     if (!run.isJson) return;
-    await printJson(run, workerView(await readClusterState(author.store), name, Date.now()));
+    await run.printJson(workerView(await readClusterState(author.store), name, Date.now()));
   });
 }
 
@@ -31,12 +31,12 @@ export async function runNow(run: CommandRun, words: string[], flags: WaitFlags)
   await withAuthor(run, async (author) => {
     const { view, goal } = await runSchedule(author, name);
     const id = instanceId(name, view.slot);
-    await printText(run, `${id}: requested`);
+    await run.printText(`${id}: requested`);
     const hasWaited = await awaitGoal(run, author.store, goal, flags);
-    if (hasWaited) await printText(run, `${id} has succeeded`);
+    if (hasWaited) await run.printText(`${id} has succeeded`);
     if (!run.isJson) return;
     const worker = workerView(await readClusterState(author.store), name, Date.now());
-    await printJson(run, worker?.runs?.find(({ slot }) => slot === view.slot) ?? view);
+    await run.printJson(worker?.runs?.find(({ slot }) => slot === view.slot) ?? view);
   });
 }
 
@@ -52,13 +52,27 @@ export async function awaitGoal(
   const isReached = await waitForGoal(store, goal, {
     timeoutMs: flags.waitTimeout,
     signal: interruption.signal,
-    onProgress: (text) => void printText(run, `  ${text}`),
+    onProgress: (text) => void run.printText(`  ${text}`),
   });
   if (isReached) return true;
   throw new InterruptedError("stopped waiting; the operation continues");
 }
 
-/** Prints a line, unless the output is JSON. */
-export async function printText(run: CommandRun, line: string): Promise<void> {
-  if (!run.isJson) await run.cli.print(`${line}\n`);
+export async function signal(run: CommandRun, words: string[]): Promise<void> {
+  const [target, signal, ...others] = words;
+  if (target === undefined || signal === undefined || others.length > 0) {
+    throw new UsageError("signal needs a worker and a signal", "portal worker signal demo HUP");
+  }
+  const [name = "", slot] = target.split(/\/(.*)/s);
+  const result = await withAuthor(run, (author) => signalWorker(author, name, { slot, signal }));
+  const problems: string[] = [];
+  for (const { slot, pids, problem } of result.instances) {
+    const id = instanceId(name, slot);
+    if (problem !== undefined) problems.push(`${id}: ${problem}`);
+    if (pids.length === 0 || run.isJson) continue;
+    const processes = `${pids.length === 1 ? "process" : "processes"} ${pids.join(", ")}`;
+    await run.cli.print(`${id}: sent ${result.signal} to ${processes}\n`);
+  }
+  if (run.isJson) await run.printJson(result);
+  if (problems.length > 0) throw new OperationError(problems.join("\n  "));
 }

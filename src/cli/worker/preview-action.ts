@@ -6,7 +6,6 @@ import { appliedView, previewWorkers } from "../../scheduler/control/preview-wor
 import type { Author } from "../../scheduler/control/worker-changes.ts";
 import { validateDrafts } from "../../scheduler/import/validate-drafts.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { printJson } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import type { ForeignFile } from "./spec-file.ts";
 
@@ -17,7 +16,7 @@ export async function preview(
   uploads: readonly string[] = [],
 ): Promise<void> {
   const views = (await previewWorkers(author, workers, uploads)).map(appliedView);
-  if (run.isJson) return printJson(run, { workers: views });
+  if (run.isJson) return run.printJson({ workers: views });
   const lines = views.flatMap(({ name, outcome, restarts, changes }) => [
     outcome === "unchanged"
       ? `${name}: unchanged`

@@ -28,9 +28,7 @@ export async function reportChanges(
   changes: readonly (readonly [changed: Changed, done: string])[],
   flags: WaitFlags,
 ): Promise<void> {
-  if (!run.isJson) {
-    for (const [{ record }, done] of changes) await run.cli.print(`${record.spec.name}: ${done}\n`);
-  }
+  for (const [{ record }, done] of changes) await run.printText(`${record.spec.name}: ${done}`);
   await waitIfRequested(
     run,
     author,
@@ -40,7 +38,7 @@ export async function reportChanges(
   if (!run.isJson) return;
   const cluster = await readClusterState(author.store);
   for (const [{ record }] of changes) {
-    await printJson(run, workerView(cluster, record.spec.name, Date.now()));
+    await run.printJson(workerView(cluster, record.spec.name, Date.now()));
   }
 }
 
@@ -51,9 +49,7 @@ export async function waitIfRequested(
   flags: WaitFlags,
 ): Promise<void> {
   if (!shouldWait(run, flags)) return;
-  const print = (line: string) => {
-    if (!run.isJson) void run.cli.print(`${spellQuotedCommands(line, run.cli.name)}\n`);
-  };
+  const print = (line: string) => void run.printText(spellQuotedCommands(line, run.cli.name));
   await waitForChanges(store, changes, { print, timeoutMs: flags.waitTimeout });
 }
 
@@ -64,8 +60,4 @@ export function shouldWait(run: CommandRun, { wait }: WaitFlags): boolean {
 export function appliedText({ isNew, existed }: Applied): string {
   if (!isNew) return "unchanged";
   return existed ? "changed" : "created";
-}
-
-export function printJson(run: CommandRun, value: unknown): Promise<void> {
-  return run.cli.print(`${JSON.stringify(value)}\n`);
 }

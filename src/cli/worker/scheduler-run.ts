@@ -6,8 +6,7 @@ import { userInfo } from "node:os";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Author } from "../../scheduler/control/worker-changes.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { singleArgument } from "../commands/command-run.ts";
+import { type CommandRun, singleArgument } from "../commands/command-run.ts";
 
 /**
  * Calls `use` with the cluster's store and the name of the acting user. Converts a

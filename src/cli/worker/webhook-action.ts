@@ -11,8 +11,6 @@ import { check } from "../../scheduler/control/check.ts";
 import { webhookRequestSchema } from "../../scheduler/transfer/operations-api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { age } from "./describe.ts";
-import { printText } from "./operation-actions.ts";
-import { printJson } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 
 export interface WebhookFlags {
@@ -33,14 +31,14 @@ export async function webhook(
     if (flags.off) {
       await removeWebhook(author);
       return run.isJson
-        ? printJson(run, { removed: true })
-        : printText(run, "The webhook was removed.");
+        ? run.printJson({ removed: true })
+        : run.printText("The webhook was removed.");
     }
     if (url !== undefined)
       await setWebhook(author, check(webhookRequestSchema, { url }, "The webhook").url);
     if (flags.test) await testWebhook(author);
     const view = await readWebhook(author.store);
-    if (run.isJson) return printJson(run, view);
+    if (run.isJson) return run.printJson(view);
     const { origin, changedAt, changedBy, delivered, pending, dropped, lastError } = view;
     const lines = [
       `Alerts go to ${origin}, set ${age(changedAt, Date.now())} ago by ${changedBy}.`,
@@ -49,6 +47,6 @@ export async function webhook(
       flags.test &&
         run.cli.spell("A test alert was queued. `portal worker webhook` shows the result."),
     ];
-    await printText(run, lines.filter(Boolean).join("\n"));
+    await run.printText(lines.filter(Boolean).join("\n"));
   });
 }

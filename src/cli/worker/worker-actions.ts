@@ -39,13 +39,7 @@ import {
   workerText,
 } from "./describe.ts";
 import { restartOne } from "./operation-actions.ts";
-import {
-  appliedText,
-  printJson,
-  reportChanges,
-  type WaitFlags,
-  waitIfRequested,
-} from "./report-changes.ts";
+import { appliedText, reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
 
@@ -190,7 +184,7 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
       );
     }
     await waitIfRequested(run, author, changes, flags);
-    if (run.isJson) for (const name of names) await printJson(run, { name, deleted: true });
+    if (run.isJson) for (const name of names) await run.printJson({ name, deleted: true });
   });
 }
 
@@ -198,7 +192,7 @@ export async function list(run: CommandRun): Promise<void> {
   const found = await withAuthor(run, async ({ store }) =>
     workerList(await readClusterState(store), Date.now()),
   );
-  if (run.isJson) return printJson(run, found);
+  if (run.isJson) return run.printJson(found);
   const { workers, unreadable } = found;
   if (unreadable)
     run.cli.note(`The records of these workers cannot be read: ${unreadable.join(", ")}`);
@@ -215,7 +209,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
   await withAuthor(run, async ({ store }) => {
     const worker = workerView(await readClusterState(store), name, Date.now());
     if (!worker) return rejectMissing(store, name);
-    if (run.isJson) return printJson(run, worker);
+    if (run.isJson) return run.printJson(worker);
     const isSettled = ["running", "done", "scheduled", "stopped"].includes(worker.status);
     const why = isSettled ? undefined : await readWhy(store, name, Date.now());
     const reasons = (why?.reasons ?? []).map((reason) => spelled(run, reason));
@@ -229,7 +223,7 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
     run,
     async ({ store }) => (await readWhy(store, name, Date.now())) ?? rejectMissing(store, name),
   );
-  if (run.isJson) return printJson(run, view);
+  if (run.isJson) return run.printJson(view);
   const events = eventLines(view.events, screenOf(run));
   const reasons =
     view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("") +
@@ -239,8 +233,12 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
 
 export async function history(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "worker", "portal worker history demo");
-  const view = await withAuthor(run, ({ store }) => readHistory(store, name).then(orMissing(name)));
-  await (run.isJson ? printJson(run, view) : run.cli.print(historyTable(view, screenOf(run))));
+  const view = await withAuthor(run, async ({ store }) => {
+    const found = await readHistory(store, name);
+    if (found === undefined) throw noSuchWorker(name);
+    return found;
+  });
+  await (run.isJson ? run.printJson(view) : run.cli.print(historyTable(view, screenOf(run))));
 }
 
 export async function jobs(run: CommandRun): Promise<void> {
@@ -248,7 +246,7 @@ export async function jobs(run: CommandRun): Promise<void> {
     jobViews(await readClusterState(store), Date.now()),
   );
   await (run.isJson
-    ? printJson(run, { jobs: found })
+    ? run.printJson({ jobs: found })
     : run.cli.print(jobTable(found, screenOf(run))));
 }
 
@@ -284,13 +282,6 @@ function rejectProgramFlags(argv: readonly string[], [program]: readonly string[
 
 function spelled(run: CommandRun, reason: string): string {
   return spellQuotedCommands(reason, run.cli.name);
-}
-
-function orMissing(name: string) {
-  return <View>(view: View | undefined): View => {
-    if (view === undefined) throw noSuchWorker(name);
-    return view;
-  };
 }
 
 function isThisMachine(endpoint: string): boolean {

@@ -3,11 +3,16 @@
 // reopened. The monitor has no credentials of its own and uses the token of the most recent viewer.
 
 import { inRootContext } from "../../base/async/call-context.ts";
-import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/metric-samples.ts";
+import {
+  type HistorySample,
+  historySteps,
+  type Reading,
+  readMetrics,
+  sampleBetween,
+} from "../../base/metrics/metric-samples.ts";
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { systemClock, type Timer } from "../../io/time/clock.ts";
 import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.ts";
-import { historyTicks } from "./history-ticks.ts";
 import { leaseText as idText } from "./values.ts";
 
 const intervalMs = 2_000;
@@ -260,4 +265,30 @@ function memberView(monitored: MonitoredMember, all: readonly MonitoredMember[])
       },
     }),
   };
+}
+
+/**
+ * Merges the members' metrics histories of the last day into one tick per minute.
+ * Returns the ticks later than `after`. `pages` pairs each member's id with its /metrics/history
+ * response. An invalid response counts as empty, because etcd does not have that endpoint.
+ */
+function historyTicks(pages: readonly (readonly [string, string])[], after: number): ClusterTick[] {
+  const minutes = new Map<number, Record<string, MemberSample>>();
+  for (const [id, text] of pages) {
+    for (const { at, ...sample } of samplesIn(text)) {
+      if (at > after) minutes.set(at, { ...minutes.get(at), [id]: { ...sample, lag: null } });
+    }
+  }
+  return [...minutes].map(([at, members]) => ({ at, members })).sort((a, b) => a.at - b.at);
+}
+
+function samplesIn(text: string): readonly HistorySample[] {
+  try {
+    const samples: HistorySample[] = JSON.parse(text).samples.slice(-historySteps);
+    return samples.filter((sample) =>
+      Object.values(sample).every((value) => value === null || typeof value === "number"),
+    );
+  } catch {
+    return [];
+  }
 }

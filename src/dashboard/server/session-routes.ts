@@ -1,13 +1,17 @@
 // Routes that sign in and out with the store's users, and report whether authentication is enabled.
+// They also report which keys the user may access, so that the page can hide actions that would fail.
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
-import { hasReason } from "../../client/index.ts";
+import type { Permission } from "../../client/auth.ts";
+import { type Client, hasReason } from "../../client/index.ts";
+import { keyText } from "../../operations/key-files/key-text.ts";
 import { sessionCookie, userCookie } from "../../scheduler/transfer/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
-import { readOwnPrefixes } from "./own-prefixes.ts";
 import { parseInput, RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
+
+const maxRoles = 50;
 
 const signInSchema = z.strictObject({
   name: z.string().min(1).max(1024),
@@ -63,4 +67,34 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
       throw error;
     }
   }
+}
+
+/**
+ * Returns the permissions of user `name`. `client` must be authenticated as that user or have the
+ * root role. The store always lets users read their own account and roles.
+ */
+async function readOwnPrefixes(client: Client, name: string): Promise<OwnPrefixesView> {
+  const { roles } = await client.auth.userGet(name);
+  if (roles.includes("root")) return { isRoot: true, prefixes: [""], writable: [{ from: "" }] };
+  const found = await Promise.all(
+    roles.slice(0, maxRoles).map((role) => client.auth.roleGet(role)),
+  );
+  const permissions = found.flatMap((role) => role.permissions);
+  const writable =
+    roles.length > maxRoles
+      ? [{ from: "" }]
+      : permissions.filter(({ type }) => type !== "read").map(rangeOf);
+  const prefixes = permissions
+    .filter(({ type }) => type !== "write")
+    .map(({ key }) => keyText(key));
+  return { prefixes: [...new Set(prefixes)].sort(), writable };
+}
+
+/**
+ * Converts a permission to a hexadecimal range. An empty range end means the single key, and a zero
+ * byte means all keys from `key` onward.
+ */
+function rangeOf({ key, rangeEnd }: Permission): OwnPrefixesView["writable"][number] {
+  const [from, to] = [Buffer.from(key).toString("hex"), Buffer.from(rangeEnd).toString("hex")];
+  return to === "00" ? { from } : { from, to: to || `${from}00` };
 }

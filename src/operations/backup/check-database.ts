@@ -5,7 +5,7 @@
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { Bucket } from "../../store/member/snapshot/schema.ts";
-import type { BboltFile, Entries } from "../../store/storage/bbolt/bbolt-file.ts";
+import type { BboltFile, BboltSummary, Entries } from "../../store/storage/bbolt/bbolt-file.ts";
 import { Permission, Role, User } from "../../wire/generated/auth.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
@@ -24,10 +24,7 @@ export interface SnapshotContents {
   readonly roles: number;
 }
 
-export interface DatabaseReport extends SnapshotContents {
-  readonly pages: number;
-  readonly freePages: number;
-  readonly records: number;
+export interface DatabaseReport extends SnapshotContents, BboltSummary {
   readonly changes: number;
   /**
    * Number of keys attached to a lease that does not exist. Such keys never expire, in etcd or in

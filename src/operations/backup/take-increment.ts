@@ -10,7 +10,8 @@ import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { BackupError, HistoryCompactedError } from "./backup-errors.ts";
 import type { Sample } from "./full-backup.ts";
-import type { BackupLease, IncrementEnd, Predecessor } from "./increment-format.ts";
+import type { BackupLease, Predecessor } from "./increment-format.ts";
+import type { IncrementInfo } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 
 /** The backup or revision that an increment continues from. */
@@ -29,13 +30,9 @@ export interface IncrementRequest extends IncrementBase {
   readonly onProgress?: (revision: number, lastRevision: number) => void;
 }
 
-export interface TakenIncrement {
-  readonly path: string;
+export interface TakenIncrement extends Omit<IncrementInfo, "header"> {
   readonly since: number;
   readonly clusterId: string;
-  readonly sha256: string;
-  readonly end: IncrementEnd;
-  readonly sizeBytes: number;
 }
 
 /** The server's history does not continue the previous backup. */

@@ -6,8 +6,7 @@ import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import type { Revocation } from "../../../scheduler/control/lockout-warnings.ts";
 import { doneView } from "../../output/view.ts";
-import type { CommandRun } from "../command-run.ts";
-import { confirm, singleArgument } from "../command-run.ts";
+import { type CommandRun, confirm, singleArgument } from "../command-run.ts";
 
 export interface YesFlags {
   readonly yes?: boolean | undefined;

@@ -6,13 +6,12 @@ import type { Client } from "../../../client/client.ts";
 import type { Alarm } from "../../../client/maintenance.ts";
 import { healthRead } from "../../../operations/check/cluster-report.ts";
 import {
-  type EndpointHash,
   type EndpointHealth,
-  type EndpointStatus,
   endpointHashView,
   endpointHealthView,
   endpointStatusView,
 } from "../../output/status-views.ts";
+import type { View } from "../../output/view.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import {
   type Cli,
@@ -101,39 +100,33 @@ function alarmProblem(alarms: readonly Alarm[]): string {
   return `Active Alarm(s): ${alarms.map(({ alarm }) => `${alarm.toUpperCase()} `).join("")}`;
 }
 
-async function status(run: CommandRun, flags: EndpointFlags): Promise<void> {
-  const list: EndpointStatus[] = [];
-  const failures = await queryEach(run, flags, "status", async (client, endpoint) => {
-    list.push({ endpoint, status: await client.maintenance.status(run.callOptions) });
-  });
-  await run.print(endpointStatusView(list));
-  if (failures > 0) throw new OperationError("");
+function status(run: CommandRun, flags: EndpointFlags): Promise<void> {
+  return queryEach(run, flags, "status", endpointStatusView, async (client, endpoint) => ({
+    endpoint,
+    status: await client.maintenance.status(run.callOptions),
+  }));
 }
 
-async function hashKv(
-  run: CommandRun,
-  flags: EndpointFlags & { readonly rev?: number },
-): Promise<void> {
-  const list: EndpointHash[] = [];
-  const failures = await queryEach(run, flags, "hash", async (client, endpoint) => {
-    const hash = await client.maintenance.hashKv(flags.rev ?? 0, run.callOptions);
-    list.push({ endpoint, hash });
-  });
-  await run.print(endpointHashView(list));
-  if (failures > 0) throw new OperationError("");
+function hashKv(run: CommandRun, flags: EndpointFlags & { readonly rev?: number }): Promise<void> {
+  return queryEach(run, flags, "hash", endpointHashView, async (client, endpoint) => ({
+    endpoint,
+    hash: await client.maintenance.hashKv(flags.rev ?? 0, run.callOptions),
+  }));
 }
 
-/** Queries the endpoints one at a time and prints each failure. Returns the number of failures. */
-async function queryEach(
+/** Queries the endpoints one at a time and prints the failures and results. Throws if any failed. */
+async function queryEach<Result>(
   run: CommandRun,
   flags: EndpointFlags,
   what: string,
-  query: (client: Client, endpoint: string) => Promise<void>,
-): Promise<number> {
+  view: (results: readonly Result[]) => View,
+  query: (client: Client, endpoint: string) => Promise<Result>,
+): Promise<void> {
+  const results: Result[] = [];
   let failures = 0;
   for (const endpoint of await chosenEndpoints(run, flags)) {
     try {
-      await run.withClient((client) => query(client, endpoint), [endpoint]);
+      results.push(await run.withClient((client) => query(client, endpoint), [endpoint]));
     } catch (error) {
       failures += 1;
       const hint =
@@ -142,5 +135,6 @@ async function queryEach(
       run.cli.note(`Failed to get the ${what} of endpoint ${endpoint} (${reason})`);
     }
   }
-  return failures;
+  await run.print(view(results));
+  if (failures > 0) throw new OperationError("");
 }

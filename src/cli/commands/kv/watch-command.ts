@@ -3,10 +3,13 @@
 import type { Command } from "commander";
 import { InterruptedError, OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
+import type { WatchBatch, WatchEvent } from "../../../client/watch/watch-event.ts";
 import type { Watcher } from "../../../client/watch/watcher.ts";
+import { spawnForeground } from "../../../io/process/foreground.ts";
 import { readLines } from "../../cli-io.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
 import { watchView } from "../../output/kv-views.ts";
+import { goQuote } from "../../text/go-quote.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import {
   addWatchFlags,
@@ -15,7 +18,6 @@ import {
   type WatchFlags,
   watchCall,
 } from "./watch-arguments.ts";
-import { runForEvent } from "./watch-exec.ts";
 
 export function watchCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {
@@ -106,4 +108,43 @@ async function printEvents(run: CommandRun, watcher: Watcher, call: WatchCall): 
     if (!call.exec) continue;
     for (const event of batch.events) await runForEvent(call.exec, event, batch, run.cli.io.env);
   }
+}
+
+/** Runs the command to completion. A failure throws an OperationError, which ends the watch. */
+async function runForEvent(
+  words: readonly string[],
+  event: WatchEvent,
+  batch: WatchBatch,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<void> {
+  using running = spawnForeground(
+    { command: words, environment: { ...env, ...eventVariables(event, batch) } },
+    { stdio: ["ignore", "inherit", "inherit"] },
+  );
+  const { child } = running;
+  const problem = await new Promise<string>((resolve) => {
+    child.on("error", (error) => resolve(error.message));
+    child.on("exit", (code, signal) => {
+      resolve(code === 0 ? "" : signal ? `killed by ${signal}` : `exit status ${code}`);
+    });
+  });
+  if (problem !== "") {
+    throw new OperationError(`command ${JSON.stringify(words)} error (${problem})`);
+  }
+}
+
+function eventVariables(event: WatchEvent, batch: WatchBatch): Record<string, string> {
+  const type = event.type === "put" ? "PUT" : "DELETE";
+  return {
+    PORTAL_WATCH_REVISION: String(event.revision),
+    PORTAL_WATCH_EVENT_TYPE: type,
+    // An environment variable cannot contain a NUL byte.
+    PORTAL_WATCH_KEY: event.kv.keyText.replaceAll("\0", ""),
+    PORTAL_WATCH_VALUE: event.kv.text.replaceAll("\0", ""),
+    // etcdctl passes these as quoted strings.
+    ETCD_WATCH_REVISION: String(batch.header.revision),
+    ETCD_WATCH_EVENT_TYPE: goQuote(type),
+    ETCD_WATCH_KEY: goQuote(event.kv.key),
+    ETCD_WATCH_VALUE: goQuote(event.kv.value),
+  };
 }

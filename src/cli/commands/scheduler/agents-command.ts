@@ -1,9 +1,8 @@
 // Defines `portal agents` and its subcommands.
 
 import type { Command } from "commander";
-import { duration } from "../../worker/spec-flags.ts";
 import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
-import { withWait } from "./worker-command.ts";
+import { waitTimeoutOption, withWait } from "./worker-command.ts";
 
 export function agentsCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -37,11 +36,7 @@ export function agentsCommand(cli: Cli, program: Command): Command {
     .option("--off", "end the drain and allow scheduling on the agent again")
     .option("--reason <text>", "reason for the drain, shown with the agent's status")
     .option("--wait", "wait until the agent is empty and its services are ready elsewhere")
-    .option(
-      "--wait-timeout <duration>",
-      "maximum time to wait (default: until there is no progress for 1m)",
-      duration("wait-timeout"),
-    );
+    .option(...waitTimeoutOption);
   withWait(
     clientCommand(cli, group, {
       usage: "rebalance [worker]",

@@ -8,6 +8,12 @@ import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 
 const unsetHelp = "remove environment variables, or reset fields to their defaults";
 
+export const waitTimeoutOption = [
+  "--wait-timeout <duration>",
+  "maximum time to wait (default: until there is no progress for 1m)",
+  duration("wait-timeout"),
+] as const;
+
 export function workerCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "worker",
@@ -27,7 +33,6 @@ export function workerCommand(cli: Cli, program: Command): Command {
   setCommand(cli, group);
   addLifecycleCommands(cli, group);
   addOperationCommands(cli, group);
-  signalCommand(cli, group);
   execCommand(cli, group);
   webhookCommand(cli, group);
   return group;
@@ -143,17 +148,6 @@ function setCommand(cli: Cli, group: Command): void {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
   }
   withWait(command);
-}
-
-function signalCommand(cli: Cli, group: Command): void {
-  clientCommand(cli, group, {
-    usage: "signal <name>[/<instance>] <signal>",
-    summary: "Send a signal to a worker or to one of its instances",
-    details:
-      "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
-    examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
-    load: async () => (await import("../../worker/signal-action.ts")).signal,
-  });
 }
 
 function execCommand(cli: Cli, group: Command): void {
@@ -319,6 +313,14 @@ function addOperationCommands(cli: Cli, group: Command): void {
       load: async () => (await import("../../worker/operation-actions.ts")).runNow,
     }),
   );
+  clientCommand(cli, group, {
+    usage: "signal <name>[/<instance>] <signal>",
+    summary: "Send a signal to a worker or to one of its instances",
+    details:
+      "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
+    examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
+    load: async () => (await import("../../worker/operation-actions.ts")).signal,
+  });
 }
 
 function webhookCommand(cli: Cli, group: Command): void {
@@ -343,11 +345,7 @@ export function withWait(command: Command): Command {
       "wait for the result and exit with status 1 on failure (the default on a terminal)",
     )
     .option("--no-wait", "return without waiting for the result")
-    .option(
-      "--wait-timeout <duration>",
-      "maximum time to wait (default: until there is no progress for 1m)",
-      duration("wait-timeout"),
-    );
+    .option(...waitTimeoutOption);
 }
 
 function wholeNumber(flag: string) {

@@ -12,8 +12,7 @@ import type {
 import { parseMemberUrls } from "../../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../../backup/directory-source.ts";
 import { withSpinner } from "../../progress-bar.ts";
-import type { CommandRun } from "../command-run.ts";
-import { singleArgument } from "../command-run.ts";
+import { type CommandRun, singleArgument } from "../command-run.ts";
 
 export interface RestoreFlags {
   readonly dataDir?: string;

@@ -13,8 +13,7 @@ import {
   stoppedMemberAt,
 } from "../../backup/directory-source.ts";
 import { withProgress, withSpinner } from "../../progress-bar.ts";
-import type { CommandRun } from "../command-run.ts";
-import { singleArgument } from "../command-run.ts";
+import { type CommandRun, singleArgument } from "../command-run.ts";
 
 interface SaveCommandFlags extends DirectoryFlags {
   readonly archive?: boolean;

@@ -10,8 +10,7 @@ import {
 } from "../../backup/directory-source.ts";
 import { snapshotStatusView } from "../../output/status-views.ts";
 import { withSpinner } from "../../progress-bar.ts";
-import type { CommandRun } from "../command-run.ts";
-import { singleArgument } from "../command-run.ts";
+import { type CommandRun, singleArgument } from "../command-run.ts";
 
 export async function showStatus(
   run: CommandRun,

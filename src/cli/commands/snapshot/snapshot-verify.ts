@@ -21,8 +21,7 @@ import {
 } from "../../backup/directory-source.ts";
 import { goJson } from "../../output/go-json.ts";
 import { withSpinner } from "../../progress-bar.ts";
-import type { CommandRun } from "../command-run.ts";
-import { singleArgument } from "../command-run.ts";
+import { type CommandRun, singleArgument } from "../command-run.ts";
 
 /** The result of a check. `sha256` is absent for a data directory. */
 type Report = (SnapshotContents | DatabaseReport) & { readonly sha256?: string };
