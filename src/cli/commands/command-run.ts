@@ -15,6 +15,7 @@ import {
 import { createPrinter, type Printer } from "../output/printer.ts";
 import type { Output, View } from "../output/view.ts";
 import { spellCommands } from "../tool-name.ts";
+import type { Screen } from "../worker/describe.ts";
 import { addGlobalFlags, type GlobalOptions, resolveGlobalOptions } from "./global-options.ts";
 
 export class Cli {
@@ -116,6 +117,12 @@ export class CommandRun {
 
   get isJson(): boolean {
     return this.globals.writeOut === "json";
+  }
+
+  /** The colours and width of standard output, and the time from which tables compute ages. */
+  get screen(): Screen {
+    const { stdout } = this.cli.io;
+    return { colors: this.cli.colors(stdout), width: stdout.columns, now: Date.now() };
   }
 
   /** Prints a result in the selected output format. */

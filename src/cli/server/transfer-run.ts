@@ -117,7 +117,7 @@ async function startPlanning(
   const name = `transfer ${hostname()}:${port}${user && ` as ${user}`}`;
   const plannerLoop = new PlannerLoop({ name }, { store: new ClientStore(client), log });
   plannerLoop.start();
-  return { stop: () => plannerLoop.stop() };
+  return plannerLoop;
 }
 
 async function startAgent(

@@ -15,7 +15,7 @@ import { standardTransports } from "../../micro/transport/transport-rules.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
-import { parseHeaders, tableOptions, withRegistry } from "./service-actions.ts";
+import { parseHeaders, withRegistry } from "./service-actions.ts";
 
 export interface DebugFlags {
   readonly header?: readonly string[];
@@ -62,7 +62,7 @@ export async function stats(run: CommandRun, args: string[], flags: DebugFlags):
     String(answer.errors),
     String(answer.running),
   ]);
-  await run.cli.print(plainTable(columns, rows, tableOptions(run)));
+  await run.cli.print(plainTable(columns, rows, run.screen));
 }
 
 export async function trace(run: CommandRun, args: string[], flags: TraceFlags): Promise<void> {
@@ -84,7 +84,7 @@ export async function trace(run: CommandRun, args: string[], flags: TraceFlags):
     span.account ?? (span.peer || "-"),
     span.traceId ?? "-",
   ];
-  await run.cli.print(plainTable(columns, spans.map(row), tableOptions(run)));
+  await run.cli.print(plainTable(columns, spans.map(row), run.screen));
 }
 
 /**

@@ -151,19 +151,13 @@ function toDisplayError(error: unknown): unknown {
   return new OperationError(error.message);
 }
 
-export function tableOptions(run: CommandRun) {
-  const { stdout } = run.cli.io;
-  return { colors: run.cli.colors(stdout), width: stdout.columns };
-}
-
 function tableOf(run: CommandRun, records: readonly ServiceRecord[], isDetailed: boolean): string {
-  const options = tableOptions(run);
   if (!isDetailed) {
     const rows = records.map(({ name, version, nodes, endpoints }) => {
       const names = endpoints.map((endpoint) => endpoint.name).join(", ");
       return [name, version, String(nodes.length), names];
     });
-    return plainTable(["SERVICE", "VERSION", "INSTANCES", "ENDPOINTS"], rows, options);
+    return plainTable(["SERVICE", "VERSION", "INSTANCES", "ENDPOINTS"], rows, run.screen);
   }
   const rows = records.flatMap(({ version, nodes }) =>
     nodes.map(({ id, address, metadata }) => {
@@ -171,7 +165,7 @@ function tableOf(run: CommandRun, records: readonly ServiceRecord[], isDetailed:
       return [id, version, address, labels.join(" ")];
     }),
   );
-  return plainTable(["INSTANCE", "VERSION", "ADDRESS", "METADATA"], rows, options);
+  return plainTable(["INSTANCE", "VERSION", "ADDRESS", "METADATA"], rows, run.screen);
 }
 
 function parseJson(text: string): unknown {

@@ -15,7 +15,6 @@ import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal } from "./operation-actions.ts";
 import type { WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { screenOf } from "./worker-actions.ts";
 
 export interface RebalanceFlags extends WaitFlags {
   readonly dryRun?: boolean;
@@ -31,7 +30,7 @@ export async function list(run: CommandRun): Promise<void> {
     agentViews(await readClusterState(store)),
   );
   if (run.isJson) return run.printJson({ agents });
-  if (agents.length > 0) return run.cli.print(agentTable(agents, screenOf(run)));
+  if (agents.length > 0) return run.cli.print(agentTable(agents, run.screen));
   run.cli.note(
     run.cli.spell("No agents are registered. Run `portal agent` to start one on this machine."),
   );
@@ -45,7 +44,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
     throw noSuchAgent(name);
   });
   if (run.isJson) return run.printJson(agent);
-  const screen = screenOf(run);
+  const screen = run.screen;
   const reason = agent.drain?.reason ? ` (${agent.drain.reason})` : "";
   const drain = agent.drain ? `drained by ${agent.drain.by}${reason}\n` : "";
   const advice = agent.advice ? `${agent.advice}.\n` : "";

@@ -16,7 +16,6 @@ import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
 import type { Screen } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { screenOf } from "./worker-actions.ts";
 
 const barCharacters = "▁▂▃▄▅▆▇█";
 /** Width of a sparkline, chosen so that the whole row fits in 80 columns. */
@@ -81,7 +80,7 @@ async function listLogs(run: CommandRun, name: string): Promise<void> {
     agent,
     isTailOnly ? "last lines only: the agent is lost" : isGone ? "ended" : "current",
   ]);
-  await run.cli.print(plainTable(["INSTANCE", "AGENT", "LOG"], rows, screenOf(run)));
+  await run.cli.print(plainTable(["INSTANCE", "AGENT", "LOG"], rows, run.screen));
 }
 
 export const workerUsage = usageOf("worker", "portal worker usage demo", readWorkerUsage);
@@ -92,9 +91,7 @@ function usageOf(what: string, example: string, read: typeof readWorkerUsage) {
     const name = onlyName(words, what, example);
     const span = flags.day ? "day" : "hour";
     const usage = await withAuthor(run, ({ store }) => read(store, name, span, Date.now()));
-    await (run.isJson
-      ? run.printJson(usage)
-      : run.cli.print(usageText(usage, span, screenOf(run))));
+    await (run.isJson ? run.printJson(usage) : run.cli.print(usageText(usage, span, run.screen)));
     if (usage.missing.length > 0 && usage.cpuUsed.every((value) => value === null)) {
       throw new OperationError(`cannot read the usage of ${name}`);
     }

@@ -34,7 +34,6 @@ import {
   historyTable,
   jobTable,
   lastOutputText,
-  type Screen,
   workerTable,
   workerText,
 } from "./describe.ts";
@@ -196,7 +195,7 @@ export async function list(run: CommandRun): Promise<void> {
   const { workers, unreadable } = found;
   if (unreadable)
     run.cli.note(`The records of these workers cannot be read: ${unreadable.join(", ")}`);
-  if (workers.length > 0 || unreadable) return run.cli.print(workerTable(workers, screenOf(run)));
+  if (workers.length > 0 || unreadable) return run.cli.print(workerTable(workers, run.screen));
   run.cli.note(
     run.cli.spell(
       "No workers exist yet. To create one, run: portal worker create demo -- node server.js",
@@ -213,7 +212,7 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
     const isSettled = ["running", "done", "scheduled", "stopped"].includes(worker.status);
     const why = isSettled ? undefined : await readWhy(store, name, Date.now());
     const reasons = (why?.reasons ?? []).map((reason) => spelled(run, reason));
-    await run.cli.print(workerText(worker, reasons, screenOf(run)));
+    await run.cli.print(workerText(worker, reasons, run.screen));
   });
 }
 
@@ -224,7 +223,7 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
     async ({ store }) => (await readWhy(store, name, Date.now())) ?? rejectMissing(store, name),
   );
   if (run.isJson) return run.printJson(view);
-  const events = eventLines(view.events, screenOf(run));
+  const events = eventLines(view.events, run.screen);
   const reasons =
     view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("") +
     lastOutputText(view.lastWords);
@@ -238,21 +237,14 @@ export async function history(run: CommandRun, words: string[]): Promise<void> {
     if (found === undefined) throw noSuchWorker(name);
     return found;
   });
-  await (run.isJson ? run.printJson(view) : run.cli.print(historyTable(view, screenOf(run))));
+  await (run.isJson ? run.printJson(view) : run.cli.print(historyTable(view, run.screen)));
 }
 
 export async function jobs(run: CommandRun): Promise<void> {
   const found = await withAuthor(run, async ({ store }) =>
     jobViews(await readClusterState(store), Date.now()),
   );
-  await (run.isJson
-    ? run.printJson({ jobs: found })
-    : run.cli.print(jobTable(found, screenOf(run))));
-}
-
-export function screenOf(run: CommandRun): Screen {
-  const { stdout } = run.cli.io;
-  return { colors: run.cli.colors(stdout), width: stdout.columns, now: Date.now() };
+  await (run.isJson ? run.printJson({ jobs: found }) : run.cli.print(jobTable(found, run.screen)));
 }
 
 async function change(

@@ -122,17 +122,14 @@ export async function checkDatascale(
 ): Promise<void> {
   if (args.length > 0) throw new UsageError("check datascale takes no arguments");
   const load = volumeLoads[loadSize(flags.load)];
-  const isJson = run.isJson;
   const { times, before, after } = await withConnections(run, load.clients, async (connections) => {
     const [client] = connections as [Client];
     await requireEmptyPrefix(run, client, flags.prefix);
     const before = await memoryOf(run, "before the put operations");
     const { pairs, clients } = load;
-    if (!isJson) {
-      await run.cli.print(
-        `Start data scale check for work load [${pairs} key-value pairs, ${pairBytes} bytes per key-value, ${clients} concurrent clients].\n`,
-      );
-    }
+    await run.printText(
+      `Start data scale check for work load [${pairs} key-value pairs, ${pairBytes} bytes per key-value, ${clients} concurrent clients].`,
+    );
     using interruption = onInterrupt();
     const { signal } = interruption;
     const times = await withProgress(run.cli, "pairs", (onProgress) =>
@@ -145,7 +142,7 @@ export async function checkDatascale(
   });
   const usedMb = ((after - before) / (1024 * 1024)).toFixed(2);
   const passed = times.errors.size === 0;
-  if (isJson) {
+  if (run.isJson) {
     const summary = { passed, pairs: times.count, memoryMb: Number(usedMb) };
     await run.cli.print(`${goJson(summary)}\n`);
   } else if (passed) {

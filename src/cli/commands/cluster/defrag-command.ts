@@ -39,21 +39,20 @@ async function defrag(run: CommandRun, args: string[], flags: DefragFlags): Prom
       "start the member and run `portal defrag --endpoints=...`",
     );
   }
-  const isJson = run.isJson;
   const results = [];
   for (const endpoint of await chosenEndpoints(run, flags)) {
     const startedMs = performance.now();
     const failure = await defragOne(run, endpoint);
     const took = formatDuration(performance.now() - startedMs);
     results.push({ endpoint, took, ...(failure && { error: failure }) });
-    if (isJson) continue;
+    if (run.isJson) continue;
     if (failure === undefined) {
       await run.cli.print(`Finished defragmenting etcd member[${endpoint}]. took ${took}\n`);
     } else {
       run.cli.note(`Failed to defragment etcd member[${endpoint}]. took ${took}. (${failure})`);
     }
   }
-  if (isJson) await run.cli.print(`${goJson(results)}\n`);
+  if (run.isJson) await run.cli.print(`${goJson(results)}\n`);
   if (results.some(({ error }) => error)) throw new OperationError("");
 }
 
