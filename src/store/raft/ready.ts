@@ -61,15 +61,10 @@ export interface ProgressStatus {
   readonly isPaused: boolean;
 }
 
-export interface RaftStatus {
+export interface RaftStatus extends HardState, SoftState {
   readonly id: bigint;
-  readonly term: number;
-  readonly vote: bigint;
-  readonly commit: number;
   readonly applied: number;
   readonly lastIndex: number;
-  readonly leader: bigint;
-  readonly role: Role;
   /** The target of the leadership transfer in progress, or 0n if there is none. */
   readonly leadTransferee: bigint;
   readonly confState: ConfState;

@@ -82,7 +82,7 @@ export async function recover(
     throw new StatusError(Status.NOT_FOUND, `Cannot open the log: ${folder} contains no segments`);
   }
   const first = findFirstSegment(folder, segments, start);
-  const firstIndex = firstIndexAt(segments, first);
+  const firstIndex = segmentAt(segments, first).firstIndex;
   const replayer = new RecordReplayer(start ?? { index: Math.max(0, firstIndex - 1) }, firstIndex);
   let crc: number | undefined;
   let position = 0;
@@ -91,7 +91,7 @@ export async function recover(
   for (let i = first; i < segments.length; i++) {
     path = join(
       folder,
-      segmentFileName(segmentAt(segments, i).sequence, firstIndexAt(segments, i)),
+      segmentFileName(segmentAt(segments, i).sequence, segmentAt(segments, i).firstIndex),
     );
     const file = await disk.open(path, "read");
     try {
@@ -113,10 +113,6 @@ function segmentAt(segments: readonly SegmentName[], at: number): SegmentName {
   return segments[at] as SegmentName;
 }
 
-function firstIndexAt(segments: readonly SegmentName[], at: number): number {
-  return segmentAt(segments, at).firstIndex;
-}
-
 /**
  * Returns the position of the segment at which to start reading. Throws if that segment or any
  * later one is missing.
@@ -127,7 +123,7 @@ function findFirstSegment(
   start: WalStart | undefined,
 ): number {
   let first = start === undefined ? 0 : segments.length - 1;
-  while (first > 0 && firstIndexAt(segments, first) > (start?.index ?? 0)) first--;
+  while (first > 0 && segmentAt(segments, first).firstIndex > (start?.index ?? 0)) first--;
   const chosen = segmentAt(segments, first);
   if (start !== undefined && chosen.firstIndex > start.index) {
     const missing = join(folder, segmentFileName(Math.max(0, chosen.sequence - 1), 0));

@@ -4,7 +4,7 @@ import * as rpc from "../../../wire/generated/rpc.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { AuthGuard } from "./auth-guard.ts";
 import { Callers } from "./callers.ts";
-import { noTokenProvider } from "./no-token-provider.ts";
+import { noTokenProvider } from "./token-provider.ts";
 
 function guard(): AuthGuard {
   const auth = new AuthStore({ stage: () => {} });

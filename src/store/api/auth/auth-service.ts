@@ -8,7 +8,6 @@ import type { CallContext, MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
-import type { AuthInfo } from "../../auth/auth-info.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 import type { CallerSource } from "./callers.ts";
@@ -17,6 +16,11 @@ import type { PasswordWorkers, Requester } from "./password-workers.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
 type Handlers = TypedHandlers<typeof rpc.AuthDefinition>;
+
+interface MethodCodecs<Request, Response> {
+  readonly requestType: Pick<MessageType<Request>, "encode">;
+  readonly responseType: Pick<MessageType<Response>, "decode">;
+}
 
 export type AuthReplica = Pick<Replica, "auth" | "header" | "proposeAsync" | "readIndexAsync">;
 
@@ -42,6 +46,7 @@ const noPasswordUser = "auth: authentication failed, password was given for no p
  * login.
  */
 const maxAttempts = 10;
+const { methods } = rpc.AuthDefinition;
 
 export class AuthService implements Handlers {
   readonly #options: AuthServiceOptions;
@@ -78,122 +83,55 @@ export class AuthService implements Handlers {
     }
   };
 
-  readonly authEnable: Handlers["authEnable"] = (request, call) =>
-    this.#propose("authEnable", rpc.AuthEnableRequest, rpc.AuthEnableResponse, request, call);
-
-  readonly authDisable: Handlers["authDisable"] = (request, call) =>
-    this.#propose("authDisable", rpc.AuthDisableRequest, rpc.AuthDisableResponse, request, call);
+  readonly authEnable = this.#proposer("authEnable", methods.authEnable);
+  readonly authDisable = this.#proposer("authDisable", methods.authDisable);
 
   readonly userAdd: Handlers["userAdd"] = async (request, call) => {
     const hashed = request.options?.noPassword ? request : await this.#hashed(request, call);
-    return this.#propose(
-      "authUserAdd",
-      rpc.AuthUserAddRequest,
-      rpc.AuthUserAddResponse,
-      hashed,
-      call,
-    );
+    return this.#propose("authUserAdd", methods.userAdd, hashed, call);
   };
 
   readonly userChangePassword: Handlers["userChangePassword"] = async (request, call) => {
     const hashed = request.password === "" ? request : await this.#hashed(request, call);
-    const reply = rpc.AuthUserChangePasswordResponse;
-    return this.#propose(
-      "authUserChangePassword",
-      rpc.AuthUserChangePasswordRequest,
-      reply,
-      hashed,
-      call,
-    );
+    return this.#propose("authUserChangePassword", methods.userChangePassword, hashed, call);
   };
 
-  readonly userGet: Handlers["userGet"] = (request, call) =>
-    this.#propose("authUserGet", rpc.AuthUserGetRequest, rpc.AuthUserGetResponse, request, call);
+  readonly userGet = this.#proposer("authUserGet", methods.userGet);
+  readonly userList = this.#proposer("authUserList", methods.userList);
+  readonly userDelete = this.#proposer("authUserDelete", methods.userDelete);
+  readonly userGrantRole = this.#proposer("authUserGrantRole", methods.userGrantRole);
+  readonly userRevokeRole = this.#proposer("authUserRevokeRole", methods.userRevokeRole);
+  readonly roleAdd = this.#proposer("authRoleAdd", methods.roleAdd);
+  readonly roleGet = this.#proposer("authRoleGet", methods.roleGet);
+  readonly roleList = this.#proposer("authRoleList", methods.roleList);
+  readonly roleDelete = this.#proposer("authRoleDelete", methods.roleDelete);
+  readonly roleGrantPermission = this.#proposer(
+    "authRoleGrantPermission",
+    methods.roleGrantPermission,
+  );
+  readonly roleRevokePermission = this.#proposer(
+    "authRoleRevokePermission",
+    methods.roleRevokePermission,
+  );
 
-  readonly userList: Handlers["userList"] = (request, call) =>
-    this.#propose("authUserList", rpc.AuthUserListRequest, rpc.AuthUserListResponse, request, call);
-
-  readonly userDelete: Handlers["userDelete"] = (request, call) =>
-    this.#propose(
-      "authUserDelete",
-      rpc.AuthUserDeleteRequest,
-      rpc.AuthUserDeleteResponse,
-      request,
-      call,
-    );
-
-  readonly userGrantRole: Handlers["userGrantRole"] = (request, call) =>
-    this.#propose(
-      "authUserGrantRole",
-      rpc.AuthUserGrantRoleRequest,
-      rpc.AuthUserGrantRoleResponse,
-      request,
-      call,
-    );
-
-  readonly userRevokeRole: Handlers["userRevokeRole"] = (request, call) =>
-    this.#propose(
-      "authUserRevokeRole",
-      rpc.AuthUserRevokeRoleRequest,
-      rpc.AuthUserRevokeRoleResponse,
-      request,
-      call,
-    );
-
-  readonly roleAdd: Handlers["roleAdd"] = (request, call) =>
-    this.#propose("authRoleAdd", rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse, request, call);
-
-  readonly roleGet: Handlers["roleGet"] = (request, call) =>
-    this.#propose("authRoleGet", rpc.AuthRoleGetRequest, rpc.AuthRoleGetResponse, request, call);
-
-  readonly roleList: Handlers["roleList"] = (request, call) =>
-    this.#propose("authRoleList", rpc.AuthRoleListRequest, rpc.AuthRoleListResponse, request, call);
-
-  readonly roleDelete: Handlers["roleDelete"] = (request, call) =>
-    this.#propose(
-      "authRoleDelete",
-      rpc.AuthRoleDeleteRequest,
-      rpc.AuthRoleDeleteResponse,
-      request,
-      call,
-    );
-
-  readonly roleGrantPermission: Handlers["roleGrantPermission"] = (request, call) =>
-    this.#propose(
-      "authRoleGrantPermission",
-      rpc.AuthRoleGrantPermissionRequest,
-      rpc.AuthRoleGrantPermissionResponse,
-      request,
-      call,
-    );
-
-  readonly roleRevokePermission: Handlers["roleRevokePermission"] = (request, call) =>
-    this.#propose(
-      "authRoleRevokePermission",
-      rpc.AuthRoleRevokePermissionRequest,
-      rpc.AuthRoleRevokePermissionResponse,
-      request,
-      call,
-    );
+  /** Returns a handler that proposes its request unchanged. */
+  #proposer<Request, Response>(
+    field: keyof typeof CommandField,
+    method: MethodCodecs<Request, Response>,
+  ): (request: Request, call: CallContext) => Promise<Response> {
+    return (request, call) => this.#propose(field, method, request, call);
+  }
 
   async #propose<Request, Response>(
     field: keyof typeof CommandField,
-    requestType: Pick<MessageType<Request>, "encode">,
-    responseType: Pick<MessageType<Response>, "decode">,
+    { requestType, responseType }: MethodCodecs<Request, Response>,
     request: Request,
     call: CallContext,
   ): Promise<Response> {
     const message = requestType.encode(request).finish();
-    const principal = this.#dependencies.callers.of(call);
-    return responseType.decode(await this.#proposeAs(field, message, principal));
-  }
-
-  #proposeAs(
-    field: keyof typeof CommandField,
-    message: Uint8Array,
-    principal: AuthInfo | undefined,
-  ): Promise<Uint8Array> {
-    return this.#dependencies.replica.proposeAsync(CommandField[field], message, principal);
+    const { replica, callers } = this.#dependencies;
+    const reply = await replica.proposeAsync(CommandField[field], message, callers.of(call));
+    return responseType.decode(reply);
   }
 
   /** Returns a copy of the request in which a bcrypt hash replaces the password. */
@@ -229,7 +167,7 @@ export class AuthService implements Handlers {
         password: "",
         simpleToken,
       }).finish();
-      const reply = await this.#proposeAs("authenticate", entry, undefined);
+      const reply = await replica.proposeAsync(CommandField.authenticate, entry, undefined);
       if (checkedRevision !== replica.auth.revision) continue;
       const response = rpc.AuthenticateResponse.decode(reply);
       return { ...response, token: await tokens.issue(name, response.token) };

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { deleteUser, grantRole, revokeRole } from "../../auth/auth-changes.ts";
 import { Callers, refuseStale, userOrRefusal } from "./callers.ts";
-import { noTokenProvider } from "./no-token-provider.ts";
 import { AuthWorld, callWith } from "./testing/auth-world.ts";
+import { noTokenProvider } from "./token-provider.ts";
 
 const invalidToken = EtcdErrors.invalidAuthToken.message;
 

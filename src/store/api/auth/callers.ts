@@ -11,17 +11,15 @@
 // the token would be accepted for a new call. Otherwise every expiry would end a stream, and with
 // JWTs so would every change to any user. etcd checks a watch only when it is created.
 
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { StatusError } from "../../../base/status.ts";
 import type { Peer, ServerCall } from "../../../rpc/grpc/types.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
-import { commonNameOf } from "./common-name.ts";
 import { senderOf } from "./fair-queue.ts";
-import { fingerprintOf, type TokenHolder } from "./token-holder.ts";
-import type { TokenProvider } from "./token-provider.ts";
+import type { TokenHolder, TokenProvider } from "./token-provider.ts";
 
 /** The parts of a call that identify its user. */
 export type Call = Pick<ServerCall, "headers" | "peer">;
@@ -304,4 +302,21 @@ function readCredentials(headers: HeaderList): Credentials {
 function firstValue(headers: HeaderList, name: string): string | undefined {
   for (let i = 0; i + 1 < headers.length; i += 2) if (headers[i] === name) return headers[i + 1];
   return undefined;
+}
+
+/**
+ * Returns the common name of a node:tls certificate, "" if it has none, or undefined without a
+ * certificate. If there are several, returns the last, as Go does.
+ */
+function commonNameOf(certificate: unknown): string | undefined {
+  if (typeof certificate !== "object" || certificate === null) return undefined;
+  const { subject } = certificate as { readonly subject?: { readonly CN?: string | string[] } };
+  if (subject === undefined) return undefined;
+  const name: string | readonly string[] | undefined = subject.CN;
+  return (typeof name === "string" ? name : name?.at(-1)) ?? "";
+}
+
+/** Returns a short hash that identifies a token in logs without disclosing it. */
+function fingerprintOf(token: string): string {
+  return createHash("sha256").update(token).digest("hex").slice(0, 12);
 }

@@ -9,8 +9,7 @@ import type { AuthStore } from "../../auth/auth-store.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { JwtSigner, UnverifiedJwt } from "./jwt-signer.ts";
 import type { Requester } from "./password-workers.ts";
-import type { TokenHolder } from "./token-holder.ts";
-import type { TokenProvider } from "./token-provider.ts";
+import type { TokenHolder, TokenProvider } from "./token-provider.ts";
 
 const maxCachedTokens = 10_000;
 const maxRefused = 256;

@@ -7,7 +7,7 @@
 
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
-import type { TokenHolder } from "./token-holder.ts";
+import type { TokenHolder } from "./token-provider.ts";
 
 /** A simple token. Each use extends its lifetime. */
 export class SimpleToken implements TokenHolder {

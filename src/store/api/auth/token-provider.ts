@@ -1,8 +1,10 @@
 // The interface that the token types of `--auth-token` implement: issuing tokens, looking them up
 // and waiting for them.
 
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import type { AuthInfo } from "../../auth/auth-info.ts";
+import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Requester } from "./password-workers.ts";
-import type { TokenHolder } from "./token-holder.ts";
 
 export interface TokenProvider {
   /** Returns the token's holder, or undefined if the token is not valid. */
@@ -29,3 +31,25 @@ export interface TokenProvider {
   issue(user: string, logged: string): Promise<string>;
   close(): void;
 }
+
+/**
+ * The identity behind a valid token. `Callers` caches the holder with a call's header list to avoid
+ * repeated lookups, so a provider that invalidates a token must also invalidate its holder.
+ */
+export interface TokenHolder {
+  /**
+   * Returns the token's user, or undefined if the token is no longer valid. Returns the same object
+   * until the auth state changes.
+   */
+  use(auth: AuthStore): AuthInfo | undefined;
+}
+
+/** The provider for `--auth-token=""`. Logins fail, so only client certificates identify users. */
+export const noTokenProvider: TokenProvider = {
+  find: () => undefined,
+  isUndecided: () => false,
+  whenDecided: () => Promise.resolve(),
+  newSeed: () => "",
+  issue: () => Promise.reject(toStatusError(EtcdErrors.authFailed)),
+  close: () => {},
+};

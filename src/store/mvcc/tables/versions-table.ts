@@ -250,7 +250,7 @@ function laterOf(a: KeyVersion | undefined, b: KeyVersion): KeyVersion {
 function rowsOf({ start, end }: KeySpan): ScanRange {
   return {
     start: versionsKey(rowNameOf(start), 0, 0),
-    ...(end !== undefined && { end: escapedName(rowBound(end)) }),
+    ...(end !== undefined && { end: latin1Bytes(escaped(rowBound(end))) }),
   };
 }
 
@@ -277,10 +277,6 @@ function versionsKey(name: string, main: number, sub: number): Buffer {
 
 function escaped(name: string): string {
   return name.includes("\0") ? name.replaceAll("\0", "\0\xff") : name;
-}
-
-function escapedName(name: string): Buffer {
-  return latin1Bytes(escaped(name));
 }
 
 function nameOfRow(rowKey: Buffer, keyLength: number): string {

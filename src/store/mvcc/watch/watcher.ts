@@ -7,7 +7,7 @@ import type { LargeRevision } from "./large-revision.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
 /** The parameters of a watch. */
-export interface WatchSpec {
+export interface WatchSpec extends Partial<WatchOptions> {
   readonly key: Uint8Array;
   /**
    * Exclusive upper bound. If undefined, only `key` is watched. If empty, there is no upper bound.
@@ -15,9 +15,6 @@ export interface WatchSpec {
   readonly rangeEnd: Uint8Array | undefined;
   /** First revision to deliver. If 0 or less, the watch starts after the current revision. */
   readonly startRevision: number;
-  readonly prevKv?: boolean;
-  readonly noPut?: boolean;
-  readonly noDelete?: boolean;
 }
 
 /**
