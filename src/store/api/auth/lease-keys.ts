@@ -1,7 +1,6 @@
 // Authorizes the calls that list leases or their keys. The user must be allowed to read every key
 // attached to those leases.
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
@@ -35,4 +34,8 @@ export async function checkLeasesReadable(
     }
   }
   if (auth.revision !== revision) throw toStatusError(EtcdErrors.authOldRevision);
+}
+
+function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
 }
