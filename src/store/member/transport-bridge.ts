@@ -1,26 +1,21 @@
 // Connects the peer transport to the member. It passes incoming messages and transport events to
 // the Raft loop, and keeps the transport's peers in sync with the applied membership.
 
-import type { Clock } from "../../io/time/clock.ts";
-import type { Transport, TransportHandler } from "../peer/types.ts";
-import type { RawNode } from "../raft/raw-node.ts";
+import type { TransportHandler } from "../peer/types.ts";
 import type { DiskHealth } from "./disk-health.ts";
 import { FastFailover } from "./leadership/fast-failover.ts";
-import type { CatchUps } from "./loop/catch-ups.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
-import type { Membership, MembershipEffect } from "./membership/membership.ts";
-import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
+import type { MembershipEffect } from "./membership/membership.ts";
+import type { ReplicaDependencies } from "./replica-options.ts";
 import { SnapshotRetries } from "./snapshot/snapshot-retries.ts";
 
-export interface TransportBridgeDependencies {
+export interface TransportBridgeDependencies
+  extends Pick<
+    ReplicaDependencies,
+    "clock" | "raw" | "catchUps" | "transport" | "membership" | "snapshots"
+  > {
   readonly memberId: bigint;
-  readonly clock: Clock;
-  readonly raw: RawNode;
   readonly loop: RaftLoop;
-  readonly catchUps: CatchUps;
-  readonly transport: Transport;
-  readonly membership: Membership;
-  readonly snapshots: SnapshotExchange;
   readonly diskHealth: DiskHealth;
   /** Called when the cluster has removed this member. */
   onRemoved(): void;

@@ -1,6 +1,10 @@
-// Sends one request to another member and buffers the reply, with limits on its size and duration.
+// Sends single HTTP requests to other members, and reads and classifies their replies. Every reply
+// has a limit on its size, and on its duration or idle time.
 
+import type { IncomingMessage } from "node:http";
 import { type HttpReply, httpExchange } from "../../io/net/http-exchange.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { IdleTimer } from "./idle-timer.ts";
 import type { PeerDialer } from "./peer-dialer.ts";
 import { parsePeerUrl } from "./peer-url.ts";
 
@@ -40,4 +44,40 @@ export async function requestPeer(
   return httpExchange(clientRequest, { body, maxReplyBytes, tooLargeText }).finally(() =>
     timeout.removeEventListener("abort", onTimeout),
   );
+}
+
+const maxTextReplyBytes = 64 << 10;
+const replyIdleMs = 5000;
+
+/**
+ * Reads the body as text. If the reply fails, stalls or exceeds the limit, it resolves to the text
+ * so far. Never rejects.
+ */
+export function readReply(clock: Clock, response: IncomingMessage): Promise<string> {
+  return new Promise((resolve) => {
+    let text = "";
+    const timer = new IdleTimer(clock, replyIdleMs, () => response.destroy());
+    response.setEncoding("utf8");
+    response.on("data", (part: string) => {
+      timer.touch();
+      text += part;
+      if (text.length > maxTextReplyBytes) response.destroy();
+    });
+    response.on("error", () => undefined); // A "close" event follows.
+    response.once("close", () => {
+      timer.cancel();
+      resolve(text);
+    });
+  });
+}
+
+/**
+ * Returns whether a reply says that this member was removed from the cluster: 410 for a stream, or
+ * 403 for a message.
+ */
+export function isRemovalNotice(status: number, text: string): boolean {
+  if (status === 410) return true;
+  // etcd also returns 403 for a message addressed to another member, which only means that a peer
+  // URL is stale. The two cases differ only in their text.
+  return status === 403 && !text.includes("mismatch member");
 }

@@ -8,9 +8,7 @@
 import type { ServerResponse } from "node:http";
 import { assert } from "../../base/assert.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import type { Random } from "../../base/random.ts";
-import type { Disk } from "../../io/disk/disk.ts";
-import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { Timer } from "../../io/time/clock.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { Peer } from "./peer.ts";
 import { defaultPeerLimits, type PeerContext, type PeerLimits } from "./peer-context.ts";
@@ -31,12 +29,7 @@ export interface PeerTransportOptions {
   readonly limits?: Partial<PeerLimits>;
 }
 
-export interface PeerTransportDependencies {
-  readonly clock: Clock;
-  readonly disk: Disk;
-  readonly random: Random;
-  readonly log: Logger;
-}
+export type PeerTransportDependencies = Pick<PeerContext, "clock" | "disk" | "random" | "log">;
 
 /**
  * Maximum number of remotes, which are senders that are not known members yet. Further senders get

@@ -7,12 +7,12 @@ import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import type { Message } from "../raft/message.ts";
-import { isRemovalNotice, readReply } from "./http-reply.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
 import type { PeerContext } from "./peer-context.ts";
 import { linkTo, type PeerLink } from "./peer-link.ts";
 import { identityHeaders, paths } from "./peer-protocol.ts";
+import { isRemovalNotice, readReply } from "./peer-request.ts";
 
 const maxPosts = 4;
 const maxQueued = 64;

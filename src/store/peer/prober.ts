@@ -2,10 +2,10 @@
 // two clocks.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
-import { readReply } from "./http-reply.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { formatId, paths } from "./peer-protocol.ts";
+import { readReply } from "./peer-request.ts";
 
 /** The weight of the newest sample in the moving average of the round-trip time. */
 const newestWeight = 0.125;

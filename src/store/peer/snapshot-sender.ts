@@ -7,12 +7,12 @@ import { Wakeup } from "../../base/async/wakeup.ts";
 import { writeUint64 } from "../../base/bytes.ts";
 import type { DiskFile } from "../../io/disk/disk.ts";
 import type { Message } from "../raft/message.ts";
-import { isRemovalNotice, readReply } from "./http-reply.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
 import type { PeerContext } from "./peer-context.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { formatId, identityHeaders, paths } from "./peer-protocol.ts";
+import { isRemovalNotice, readReply } from "./peer-request.ts";
 import type { PeerAddress } from "./peer-url.ts";
 import type { SnapshotFile } from "./types.ts";
 

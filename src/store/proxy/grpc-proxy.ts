@@ -11,9 +11,10 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import type { KeepaliveOptions } from "../../rpc/grpc/keepalive.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import type { RawUnaryHandler, ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
+import { LeaseTimeToLiveResponse } from "../../wire/generated/rpc.ts";
 import { handlerOf } from "../api/http/serve-endpoint.ts";
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
@@ -23,23 +24,19 @@ import type { ServerTls } from "../config/tls/server-tls.ts";
 import { ClusterProxy, type ClusterProxyOptions } from "./cluster-proxy.ts";
 import { fetchMetrics } from "./fetch-metrics.ts";
 import { KvProxy } from "./kv-proxy.ts";
-import { timeToLiveHandler } from "./lease-proxy.ts";
 import { Namespace } from "./namespace.ts";
 import { proxyEndpoints } from "./proxy-endpoints.ts";
 import { registerProxyMethods } from "./proxy-methods.ts";
 import { RangeCache } from "./range-cache.ts";
-import { Upstream } from "./upstream.ts";
+import { answerWith, optionsFor, unaryRelay } from "./relay.ts";
+import { Upstream, type UpstreamOptions } from "./upstream.ts";
 import { WatchProxy, type WatchProxyOptions } from "./watch-proxy.ts";
 
-export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions {
+export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions, UpstreamOptions {
   readonly listen: HostPort;
   /** An additional address that serves only the HTTP endpoints. */
   readonly metrics: (HostPort & { readonly secure: boolean }) | undefined;
   readonly tls: ServerTls | undefined;
-  readonly endpoints: readonly string[];
-  readonly syncIntervalMs: number;
-  /** Options for the connections to members, such as certificates, message sizes and keepalive. */
-  readonly channel: ChannelOptions;
   /** TLS options with which the proxy connects to itself for /proxy/health. */
   readonly selfTls: ChannelOptions["tls"];
   readonly namespace: string;
@@ -236,5 +233,27 @@ function callLog(log: Logger): ServerInterceptor {
         },
       };
     },
+  };
+}
+
+/**
+ * The proxy's LeaseTimeToLive. With `--namespace`, it hides the lease's keys outside the namespace
+ * and strips the prefix from the others.
+ */
+function timeToLiveHandler(upstream: Upstream, namespace: Namespace | undefined): RawUnaryHandler {
+  const path = "/etcdserverpb.Lease/LeaseTimeToLive";
+  if (namespace === undefined) return unaryRelay(upstream, path, { isRead: true });
+  return (call, message, start, end) => {
+    const ask = async () => {
+      const bytes = message.subarray(start, end);
+      const reply = LeaseTimeToLiveResponse.decode(
+        await upstream.unary(path, bytes, optionsFor(call, true)),
+      );
+      const keys = reply.keys
+        .filter((key) => namespace.has(key))
+        .map((key) => namespace.strip(key));
+      return LeaseTimeToLiveResponse.encode({ ...reply, keys }).finish();
+    };
+    answerWith(call, ask());
   };
 }

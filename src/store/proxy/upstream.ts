@@ -22,6 +22,7 @@ import { archiveMetadata } from "../../wire/snapshot-format.ts";
 
 export interface UpstreamOptions {
   readonly endpoints: readonly string[];
+  /** Options for the connections to members, such as certificates, message sizes and keepalive. */
   readonly channel: ChannelOptions;
   /**
    * Interval at which the endpoints are refreshed from MemberList, or 0 to keep the configured

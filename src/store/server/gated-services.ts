@@ -18,8 +18,7 @@ import { sendStatus } from "../api/gateway/gateway-status.ts";
 import { textReply } from "../api/http/endpoint.ts";
 import { HealthEndpoints } from "../api/http/health-endpoints.ts";
 import { openingHealth } from "../api/http/health-source.ts";
-import { parseTarget } from "../api/http/request-target.ts";
-import { handlerOf } from "../api/http/serve-endpoint.ts";
+import { handlerOf, parseTarget } from "../api/http/serve-endpoint.ts";
 import { kindOfClientPath, MemberGate } from "./member-gate.ts";
 import type { MemberServices } from "./member-services.ts";
 

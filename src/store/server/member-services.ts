@@ -2,10 +2,12 @@
 // protocol.
 
 import type { Logger } from "../../base/log/logger.ts";
-import type { MetricRegistry } from "../../base/metrics/metric-registry.ts";
+import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
+import { formatDuration } from "../../base/text/durations.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { SlowCallOptions } from "../../rpc/grpc/server/slow-calls.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import type { OpenSession } from "../../rpc/native/native-session.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
@@ -20,8 +22,7 @@ import { ClusterService } from "../api/admin/cluster-service.ts";
 import { MaintenanceService } from "../api/admin/maintenance-service.ts";
 import type { CallerSource, Callers } from "../api/auth/callers.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
-import { electionService } from "../api/concurrency/election-service.ts";
-import { lockService } from "../api/concurrency/lock-service.ts";
+import { electionService, lockService } from "../api/concurrency/queue-services.ts";
 import { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
 import type { HttpRouter } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
@@ -29,9 +30,13 @@ import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
 import { LongRanges } from "../api/limits/long-ranges.ts";
-import { CallTimes } from "../api/metrics/call-times.ts";
+import { CallTimes, registerClientMetrics } from "../api/metrics/call-times.ts";
+import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
+import { registerLogMetrics, registerMemberMetrics } from "../api/metrics/member-metrics.ts";
 import { MetricsHistory } from "../api/metrics/metrics-history.ts";
-import { slowCallLog } from "../api/slow-call-log.ts";
+import { registerPlaceholderMetrics } from "../api/metrics/placeholder-metrics.ts";
+import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
+import { registerRuntimeMetrics } from "../api/metrics/runtime-metrics.ts";
 import { WatchService } from "../api/watch/watch-service.ts";
 import type { JwtKeys } from "../config/auth-token.ts";
 import { FileReloader } from "../config/file-reloader.ts";
@@ -41,7 +46,6 @@ import type { MemberReplica } from "../member/replica.ts";
 import { memberAuth } from "./member-auth.ts";
 import type { MemberGate } from "./member-gate.ts";
 import { memberHttp } from "./member-http.ts";
-import { memberRegistry } from "./member-registry.ts";
 import { memberTracing } from "./member-tracing.ts";
 import { NativeKv } from "./native/native-kv.ts";
 import { MemberSession } from "./native/native-session.ts";
@@ -103,7 +107,7 @@ export function memberServices(
       ...(rules === undefined ? [] : [rules.guard]),
     ],
     maxReceiveMessageBytes: maxMessageBytes(config),
-    slowCalls: slowCallLog(config.warnUnaryMs, log, () => clock.wallNow(), times.observe),
+    slowCalls: { ...slowCallLog(config.warnUnaryMs, log, clock), observe: times.observe },
     causeOfFailure,
     onHandlerError: (error, method) =>
       log.named("api/services").error("a handler failed", { method: method.path, error }),
@@ -173,4 +177,46 @@ function fileLimits(
     "limits",
   );
   return { guard, close: () => reloader.close() };
+}
+
+/**
+ * Registers the metrics that a member serves on /metrics. The peer network's metrics are added
+ * separately.
+ */
+function memberRegistry(
+  replica: MemberReplica,
+  grpc: GrpcServer,
+  watch: WatchService,
+  times: CallTimes,
+  log: Logger,
+): MetricRegistry {
+  const registry = new MetricRegistry();
+  registerMemberMetrics(registry, replica, watch);
+  registerGrpcMetrics(registry, grpc);
+  registerClientMetrics(registry, grpc);
+  times.register(registry, grpc);
+  registerPlaceholderMetrics(registry);
+  registerLogMetrics(registry, log);
+  registerRuntimeMetrics(registry);
+  registerProcessMetrics(registry, Date.now() / 1000 - process.uptime());
+  return registry;
+}
+
+/**
+ * Logs a warning for each slow unary call, with its client, method and duration. The request is
+ * omitted because keys and values may be confidential.
+ */
+function slowCallLog(thresholdMs: number, log: Logger, clock: Clock): SlowCallOptions {
+  const lines = log.named("v3rpc/interceptor");
+  return {
+    thresholdMs,
+    report: (call, tookMs, code) =>
+      lines.warn("request stats", {
+        "start time": new Date(clock.wallNow() - tookMs).toISOString(),
+        "time spent": formatDuration(tookMs),
+        remote: call.peer.address,
+        "response type": call.method.path,
+        "status code": code,
+      }),
+  };
 }

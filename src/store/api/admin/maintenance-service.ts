@@ -1,6 +1,7 @@
 // The Maintenance service: status, hashes, alarms, snapshots, defragmentation, leadership transfer
 // and downgrades.
 
+import { createHash } from "node:crypto";
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
@@ -12,6 +13,7 @@ import {
   AlarmType,
   DowngradeRequest_DowngradeAction as DowngradeAction,
   type MaintenanceDefinition,
+  type ResponseHeader,
   type SnapshotResponse,
 } from "../../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../../wire/snapshot-format.ts";
@@ -20,9 +22,8 @@ import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.t
 import { reportedAlarms } from "../../member/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
-import type { SnapshotFormat } from "../../member/snapshot/snapshot-files.ts";
+import type { SnapshotFormat, SnapshotReader } from "../../member/snapshot/snapshot-files.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
-import { snapshotChunks } from "./snapshot-stream.ts";
 
 type Handlers = TypedHandlers<typeof MaintenanceDefinition>;
 
@@ -180,4 +181,42 @@ async function checkDowngrade(text: string, replica: Replica): Promise<void> {
     throw toStatusError(EtcdErrors.invalidDowngradeTargetVersion);
   }
   if (replica.downgrade.enabled) throw toStatusError(EtcdErrors.downgradeInProcess);
+}
+
+/**
+ * etcd sends 32 KiB chunks. Larger chunks cost both sides less CPU time, and every client accepts
+ * this size.
+ */
+const chunkBytes = 128 * 1024;
+
+/**
+ * Streams the response of Maintenance.Snapshot: the database file in chunks, followed by the
+ * SHA-256 of the whole file. The file is read only as fast as the client receives it, so no chunks
+ * accumulate in memory.
+ *
+ * It always closes `reader`. The first response's header carries the snapshot's revision.
+ */
+async function* snapshotChunks(
+  reader: SnapshotReader,
+  header: ResponseHeader,
+  version: string,
+): AsyncGenerator<SnapshotResponse> {
+  try {
+    const { sizeBytes, revision } = reader;
+    const hash = createHash("sha256");
+    for (let at = 0; at < sizeBytes; ) {
+      // Each chunk needs its own buffer because the transport does not copy it.
+      const blob = Buffer.allocUnsafe(Math.min(chunkBytes, sizeBytes - at));
+      const count = await reader.read(blob, at);
+      if (count !== blob.length)
+        throw new Error("the snapshot file is shorter than its reported size");
+      hash.update(blob);
+      const first = at === 0 ? { ...header, revision } : undefined;
+      at += count;
+      yield { header: first, remainingBytes: sizeBytes - at, blob, version };
+    }
+    yield { header: undefined, remainingBytes: 0, blob: hash.digest(), version };
+  } finally {
+    await reader.close();
+  }
 }

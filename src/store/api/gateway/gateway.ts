@@ -13,8 +13,8 @@ import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts"
 import { metadataOf } from "./gateway-metadata.ts";
 import { sendStatus } from "./gateway-status.ts";
 import { JsonReply, Replies } from "./json-reply.ts";
-import { JsonRequests } from "./json-requests.ts";
 import { JsonError, stepBytes } from "./json-scan.ts";
+import { JsonRequests } from "./json-to-message.ts";
 import { LocalCall, LocalSession } from "./local-call.ts";
 import { type Route, routes } from "./routes.ts";
 

@@ -4,9 +4,9 @@ import { Status } from "../../../base/status.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
 import { TxnResponse, WatchResponse } from "../../../wire/generated/rpc.ts";
 import { JsonReply, Replies } from "./json-reply.ts";
-import { JsonRequests } from "./json-requests.ts";
 import { stepBytes } from "./json-scan.ts";
 import { chunkBytes, JsonStream } from "./json-stream.ts";
+import { JsonRequests } from "./json-to-message.ts";
 import { jsonOfMessage } from "./message-to-json.ts";
 import { type Route, routes } from "./routes.ts";
 

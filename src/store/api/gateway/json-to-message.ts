@@ -6,6 +6,7 @@
 import { isAscii } from "node:buffer";
 import { unreachable } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
+import { decodeTextFile } from "../../../base/text/decode-text-file.ts";
 import { integerRanges, parseInteger } from "./json-number.ts";
 import { JsonError, scanScalar, scanValue, skipSpace, stepBytes } from "./json-scan.ts";
 import { type Field, type MessageTable, messageTable } from "./message-table.ts";
@@ -301,4 +302,37 @@ const base64Form = /^(?:[A-Za-z0-9+/]*|[A-Za-z0-9_-]*)={0,2}$/;
 function parseWrappedBase64(text: string): Buffer | undefined {
   const joined = text.replaceAll(/[\r\n]/g, "");
   return joined === text ? undefined : parseBase64(joined);
+}
+
+/**
+ * Decodes the messages in a request body incrementally, so that a body of several megabytes does
+ * not block the event loop.
+ */
+export class JsonRequests {
+  readonly #table: MessageTable;
+  readonly #body: Buffer;
+  #at = 0;
+
+  /**
+   * Throws a `StatusError` if the body has a byte-order mark but is not valid text in that
+   * encoding.
+   */
+  constructor(table: MessageTable, body: Buffer) {
+    this.#table = table;
+    // Files saved on Windows often start with a byte-order mark, and clients post them unchanged.
+    const isMarked =
+      (body[0] ?? 0) >= 0xef && /^(efbbbf|fffe|feff)/.test(body.toString("hex", 0, 3));
+    this.#body = isMarked ? Buffer.from(decodeTextFile(body, "the request")) : body;
+  }
+
+  /**
+   * Returns the next message as protobuf, or undefined at the end of the body. Throws a `JsonError`
+   * for malformed input.
+   */
+  *next(): Steps<Buffer | undefined> {
+    const start = skipSpace(this.#body, this.#at);
+    if (start === this.#body.length) return undefined;
+    this.#at = yield* scanValue(this.#body, start);
+    return yield* messageOfJson(this.#table, this.#body, start, this.#at);
+  }
 }

@@ -9,8 +9,7 @@ import { Gateway } from "../gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
 import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
 import { HealthEndpoints, type HealthSource } from "./health-endpoints.ts";
-import { parseTarget } from "./request-target.ts";
-import { handlerOf, serveEndpoint } from "./serve-endpoint.ts";
+import { handlerOf, parseTarget, serveEndpoint } from "./serve-endpoint.ts";
 
 export interface Versions {
   readonly server: string;

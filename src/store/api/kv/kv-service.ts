@@ -3,7 +3,7 @@
 // store.
 
 import { runSteps, type Steps } from "../../../base/async/steps.ts";
-import { StatusError } from "../../../base/status.ts";
+import { type StatusCode, StatusError } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
@@ -26,13 +26,13 @@ import type { AuthInfo } from "../../auth/auth-info.ts";
 import { checkTxn as checkTxnAuth } from "../../member/apply/auth-gate.ts";
 import { decodeTxn, maxInlineTxnBytes } from "../../member/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../../member/apply/range-options.ts";
+import type { Reader } from "../../member/loop/read-rounds.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
 import { failCallOnMalformedRequest, failCallOnThrow, failWith, refuse } from "../failed-calls.ts";
 import { LongRanges } from "../limits/long-ranges.ts";
 import { addRawService } from "../service-handlers.ts";
 import { FlatTxnCheck } from "./flat-txn-check.ts";
-import { PendingRead } from "./pending-read.ts";
 import { sendRange } from "./range-reply.ts";
 import { RangeStream, type RangeStreamDependencies } from "./range-stream.ts";
 import {
@@ -314,5 +314,37 @@ function serveUnlessCancelled(call: RawUnaryCall, serve: () => void): void {
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     failWith(call, error);
+  }
+}
+
+/** Serves the request in message[start, end). It must not throw. */
+type ServeRead<Call> = (call: Call, message: Buffer, start: number, end: number) => void;
+
+/**
+ * A linearizable read that waits for its read index. It holds only the call and the position of the
+ * encoded request, which is parsed again later. This avoids a promise, a closure and a decoded
+ * request for each read.
+ */
+class PendingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> implements Reader {
+  readonly #serve: ServeRead<Call>;
+  readonly #call: Call;
+  readonly #message: Buffer;
+  readonly #start: number;
+  readonly #end: number;
+
+  constructor(serve: ServeRead<Call>, call: Call, message: Buffer, start: number, end: number) {
+    this.#serve = serve;
+    this.#call = call;
+    this.#message = message;
+    this.#start = start;
+    this.#end = end;
+  }
+
+  onReadable(): void {
+    if (!this.#call.cancelled) this.#serve(this.#call, this.#message, this.#start, this.#end);
+  }
+
+  fail(code: StatusCode, message: string): void {
+    this.#call.fail(code, message);
   }
 }

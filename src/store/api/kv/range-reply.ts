@@ -25,9 +25,8 @@ import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { refuse } from "../failed-calls.ts";
-import { chunkBytes } from "../limits/chunk-pool.ts";
-import { clientOf } from "../limits/client-of.ts";
-import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
+import { clientOf } from "../limits/in-flight.ts";
+import { chunkBytes, type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 /** Maximum number of bytes that one response may buffer. */
 const maxBufferedBytes = 64 * 1024 * 1024;

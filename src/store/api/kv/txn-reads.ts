@@ -14,7 +14,7 @@ import { writeResponse } from "../../member/apply/txn-result.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import { failWith } from "../failed-calls.ts";
-import { clientOf } from "../limits/client-of.ts";
+import { clientOf } from "../limits/in-flight.ts";
 import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 type ReadReplica = Pick<Replica, "store" | "lessor" | "raftTerm">;

@@ -12,8 +12,7 @@ import {
   TraceServiceDefinition,
 } from "../../../wire/generated/otlp.ts";
 import { SpanExporter } from "./span-exporter.ts";
-import { traceContextOf } from "./trace-context.ts";
-import { Tracer } from "./tracer.ts";
+import { Tracer, traceContextOf } from "./tracer.ts";
 
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {

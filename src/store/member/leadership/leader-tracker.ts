@@ -2,22 +2,16 @@
 // member gains and loses leadership, notifies listeners of leader changes, and picks the error for
 // a request that timed out.
 
-import type { Clock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
-import type { Lessor } from "../../lease/lessor.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { Role, SoftState } from "../../raft/ready.ts";
-import type { MemberMetrics } from "../member-metrics.ts";
-import type { Membership } from "../membership/membership.ts";
+import type { ReplicaDependencies } from "../replica-options.ts";
 
-export interface LeaderTrackerDependencies {
+export interface LeaderTrackerDependencies
+  extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics"> {
   readonly memberId: bigint;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
-  readonly clock: Clock;
-  readonly lessor: Lessor;
-  readonly membership: Membership;
-  readonly metrics: MemberMetrics;
   peers(): readonly PeerHealth[];
 }
 

@@ -26,22 +26,18 @@
 // All of this affects only when elections start, never who may win them, so it cannot break safety.
 
 import { emptyBytes } from "../../../base/bytes.ts";
-import type { Logger } from "../../../base/log/logger.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
-import type { Clock } from "../../../io/time/clock.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
 import { EntryType } from "../../raft/types.ts";
+import type { ReplicaDependencies } from "../replica-options.ts";
 
 export interface SlowDiskHandoverOptions {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
 }
 
-export interface SlowDiskHandoverDependencies {
-  readonly clock: Clock;
-  readonly raw: RawNode;
+export interface SlowDiskHandoverDependencies
+  extends Pick<ReplicaDependencies, "clock" | "raw" | "logger"> {
   readonly diskMonitor: Pick<DiskMonitor, "slowMs" | "stallMs" | "recentStallMs" | "problem">;
-  readonly logger: Logger;
 }
 
 interface Request {

@@ -5,26 +5,19 @@
 
 import { StatusError } from "../../../base/status.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
-import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
-import { type LeaseTimes, type Lessor, RenewResult } from "../../lease/lessor.ts";
+import { type LeaseTimes, RenewResult } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { hungDiskError } from "../disk-health.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
-import type { MemberMetrics } from "../member-metrics.ts";
-import type { Membership } from "../membership/membership.ts";
-import type { PeerCalls } from "../membership/peer-calls.ts";
+import type { ReplicaDependencies } from "../replica-options.ts";
 import { CommandField, type Replica } from "../replica-types.ts";
 
-export interface LeaseCallsDependencies {
-  readonly clock: Clock;
-  readonly lessor: Lessor;
+export interface LeaseCallsDependencies
+  extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics" | "calls"> {
   readonly store: Pick<Store, "openTxn" | "whenTxnEnded">;
-  readonly membership: Membership;
   readonly leadership: LeaderTracker;
-  readonly metrics: MemberMetrics;
-  readonly calls: PeerCalls;
   readonly diskMonitor: Pick<DiskMonitor, "recentStallMs">;
   readonly replica: Pick<
     Replica,

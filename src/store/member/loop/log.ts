@@ -3,6 +3,7 @@
 
 import type { Entry, HardState } from "../../raft/types.ts";
 import type { EntryReader } from "../../wal/entry-reader.ts";
+import type { WalSnapshot } from "../../wal/format.ts";
 
 export type LogReader = Pick<EntryReader, "read" | "close">;
 
@@ -17,7 +18,7 @@ export interface Log {
     mustSync: boolean,
   ): Promise<void>;
   /** Records that the database holds everything up to the snapshot's index. */
-  saveSnapshot(snapshot: LogSnapshot): Promise<void>;
+  saveSnapshot(snapshot: WalSnapshot): Promise<void>;
   /** Allows the log to delete segments that are only needed for entries up to `index`. */
   release(index: number): Promise<void>;
   /** Returns the total size of the segments after the one that contains entry `index`. */
@@ -25,13 +26,6 @@ export interface Log {
   /** Opens a reader for committed entries that have not been released. */
   openReader(): LogReader;
   close(): Promise<void>;
-}
-
-export interface LogSnapshot {
-  readonly index: number;
-  readonly term: number;
-  /** Encoded raftpb.ConfState. */
-  readonly confState: Uint8Array;
 }
 
 const done = Promise.resolve();

@@ -47,11 +47,10 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { HardState } from "../../raft/types.ts";
 import type { WalRefusedError } from "../../wal/errors.ts";
+import type { ReplicaDependencies } from "../replica-options.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
-import { ApplyFailpointQueue } from "./apply-failpoint-queue.ts";
 import type { CatchUps } from "./catch-ups.ts";
-import type { Log } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
@@ -94,20 +93,17 @@ export interface LogRetention {
   readonly keptBytes: number;
 }
 
-export interface RaftLoopDependencies {
-  readonly raw: RawNode;
-  readonly storage: LogStorage;
-  readonly log: Log;
-  readonly hardState: HardState;
-  readonly transport: Transport;
-  readonly clock: Clock;
+export interface RaftLoopDependencies
+  extends Pick<
+    ReplicaDependencies,
+    "raw" | "storage" | "log" | "hardState" | "transport" | "clock" | "catchUps"
+  > {
   readonly proposals: Proposals;
   readonly reads: ReadRounds;
   readonly poll: AppliedPoll;
   readonly applier: Pick<Applier, "add" | "index" | "isIdle" | "whenIdle">;
   readonly handler: RaftLoopHandler;
   readonly retention: LogRetention;
-  readonly catchUps: CatchUps;
 }
 
 /**
@@ -455,4 +451,31 @@ function isAck(message: Message): boolean {
 
 function isAppend(message: Message): boolean {
   return message.to === localAppendThread;
+}
+
+/**
+ * Implements the `beforeApplyOneEntryNormal` failpoint, which blocks the state machine while the
+ * Raft core keeps running. Batches wait here in order. The queue is bounded by the core's limit on
+ * unapplied entries.
+ */
+class ApplyFailpointQueue {
+  #last: Promise<void> | undefined;
+
+  /**
+   * True if new batches must go through this queue, because the failpoint is armed or earlier
+   * batches are waiting.
+   */
+  get isActive(): boolean {
+    return failpoints.beforeApplyOneEntryNormal !== undefined || this.#last !== undefined;
+  }
+
+  /** Runs `apply` after all earlier batches, once the failpoint releases it. */
+  add(apply: () => void): void {
+    const task = (this.#last ?? Promise.resolve()).then(async () => {
+      await failpoints.beforeApplyOneEntryNormal?.reach();
+      if (this.#last === task) this.#last = undefined;
+      apply();
+    });
+    this.#last = task;
+  }
 }

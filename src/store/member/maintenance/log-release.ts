@@ -3,20 +3,15 @@
 // A record is due after `snapshotCount` entries, and also whenever the applied entries have reached a new segment.
 // The second rule bounds the WAL, and the replay at a start, in bytes however large the entries are.
 
-import type { Logger } from "../../../base/log/logger.ts";
-import type { Clock } from "../../../io/time/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { WalSnapshot } from "../../wal/format.ts";
 import type { CatchUps } from "../loop/catch-ups.ts";
-import type { Log, LogSnapshot } from "../loop/log.ts";
-import type { MemberMetrics } from "../member-metrics.ts";
+import type { ReplicaDependencies } from "../replica-options.ts";
 
-export interface LogReleaseDependencies {
-  readonly clock: Clock;
-  readonly log: Log;
+export interface LogReleaseDependencies
+  extends Pick<ReplicaDependencies, "clock" | "log" | "metrics" | "logger"> {
   readonly raw: Pick<RawNode, "applied">;
   readonly catchUps: Pick<CatchUps, "retainedIndex">;
-  readonly metrics: MemberMetrics;
-  readonly logger: Logger;
 }
 
 export class LogRelease {
@@ -47,7 +42,7 @@ export class LogRelease {
    * Called when the database durably holds everything up to the snapshot's index. Calls must not
    * overlap.
    */
-  async onFlushed(snapshot: LogSnapshot): Promise<void> {
+  async onFlushed(snapshot: WalSnapshot): Promise<void> {
     const { clock, log, metrics, logger } = this.#dependencies;
     const { index } = snapshot;
     // This comes first because it needs no space: on a full disk it may free the space for the record.

@@ -15,7 +15,8 @@ import { isLocked } from "../../../io/lock/file-locks.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
-import type { Log, LogReader, LogSnapshot } from "../loop/log.ts";
+import type { WalSnapshot } from "../../wal/format.ts";
+import type { Log, LogReader } from "../loop/log.ts";
 import { buildDatabase } from "./build-database.ts";
 import { buildNextDatabase, databasePath, indexOf, installNextDatabase } from "./database-swap.ts";
 import { etcdDatabasePath, isPlaceholder, replaceWithPlaceholder } from "./db-placeholder.ts";
@@ -188,7 +189,7 @@ export class TakeoverLog implements Log {
     return this.#log.append(...args);
   }
 
-  async saveSnapshot(snapshot: LogSnapshot): Promise<void> {
+  async saveSnapshot(snapshot: WalSnapshot): Promise<void> {
     await this.#takeover.finish();
     await this.#log.saveSnapshot(snapshot);
   }

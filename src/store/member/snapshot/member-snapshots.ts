@@ -12,12 +12,9 @@ import type { Histogram } from "../../../base/metrics/instruments.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
-import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
-import type { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";
-import type { DatabaseFiles } from "../../storage/database-files.ts";
-import { DatabaseInstaller } from "./database-installer.ts";
+import { DatabaseInstaller, type DatabaseInstallerDependencies } from "./database-installer.ts";
 import { diskWithReserve } from "./disk-reserve.ts";
 import type {
   SnapshotFiles,
@@ -38,15 +35,10 @@ const maxWaiting = 16;
  */
 const maxReaders = 4;
 
-export interface MemberSnapshotsDependencies {
-  readonly clock: Clock;
-  readonly disk: Disk;
-  readonly databases: DatabaseFiles;
-  /** The directory that contains `db`. */
-  readonly memberFolder: string;
+export interface MemberSnapshotsDependencies
+  extends Omit<DatabaseInstallerDependencies, "onReplaced"> {
   /** Directory for the temporary snapshot files that clients read. It is created on demand. */
   readonly tempFolder: string;
-  readonly store: Store;
   /** Returns the index of the last entry that the store has applied. */
   readonly appliedIndex: () => number;
   /** Records how long each file took to write. */

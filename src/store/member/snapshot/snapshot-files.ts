@@ -3,14 +3,10 @@
 
 import { join } from "node:path";
 import type { Disk } from "../../../io/disk/disk.ts";
-import type { ConfState } from "../../raft/message.ts";
+import type { SnapshotMetadata } from "../../raft/message.ts";
 
 /** The last log entry that a snapshot includes, and the Raft configuration as of that entry. */
-export interface SnapshotPoint {
-  readonly index: number;
-  readonly term: number;
-  readonly confState: ConfState;
-}
+export type SnapshotPoint = SnapshotMetadata;
 
 export interface SnapshotInfo extends SnapshotPoint {
   readonly sizeBytes: number;

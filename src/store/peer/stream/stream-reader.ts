@@ -7,7 +7,6 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import { Backoff } from "../../../base/async/backoff.ts";
 import type { Timer } from "../../../io/time/clock.ts";
 import type { Message } from "../../raft/message.ts";
-import { isRemovalNotice, readReply } from "../http-reply.ts";
 import type { PeerLink } from "../peer-link.ts";
 import {
   archiveHeader,
@@ -17,6 +16,7 @@ import {
   paths,
   pollHeader,
 } from "../peer-protocol.ts";
+import { isRemovalNotice, readReply } from "../peer-request.ts";
 import type { PeerAddress } from "../peer-url.ts";
 import { StreamDecoder } from "./stream-decoder.ts";
 import type { StreamKind } from "./stream-encoder.ts";
