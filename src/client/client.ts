@@ -21,6 +21,7 @@ import { Keyspace } from "./kv/keyspace.ts";
 import { KeepAlive } from "./lease/keep-alive.ts";
 import { Leases } from "./lease/leases.ts";
 import { Maintenance } from "./maintenance.ts";
+import type { SharedConnections } from "./recipes/queues.ts";
 import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 
 export interface ClientOptions {
@@ -203,12 +204,9 @@ export function readClientOptions(given: ClientOptions, fallback: string): Clien
   );
 }
 
-interface Connections {
+interface Connections extends SharedConnections {
   readonly endpoints: readonly string[];
   readonly transport: Transport;
-  readonly caller: Caller;
-  readonly multiplexer: WatchMultiplexer;
-  readonly leases: Leases;
   readonly keepAlive: KeepAlive;
 }
 

@@ -1,6 +1,6 @@
 // Runs a group's `load` function with a timeout, and validates its result for caching.
 
-import { orAborted } from "../base/async/or-aborted.ts";
+import { orAborted } from "../base/async/abort.ts";
 import { type GivenBytes, toBytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
 import { Kind, OptionRules } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";

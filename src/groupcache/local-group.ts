@@ -6,8 +6,8 @@
 // guarantees.
 
 import { isUtf8 } from "node:buffer";
+import { orAborted } from "../base/async/abort.ts";
 import { inRootContext } from "../base/async/call-context.ts";
-import { orAborted } from "../base/async/or-aborted.ts";
 import { asBuffer } from "../base/bytes.ts";
 import { toJson } from "../base/encoding/strict-json.ts";
 import { type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";

@@ -2,7 +2,7 @@
 // of their arrival.
 
 import { Status, StatusError } from "../status.ts";
-import { listenForAbort } from "./listen-for-abort.ts";
+import { listenForAbort } from "./abort.ts";
 
 export class ConcurrencyLimit {
   readonly #maxRunning: number;

@@ -1,8 +1,7 @@
 import { getEventListeners } from "node:events";
 import { describe, expect, test } from "vitest";
 import { ManualClock, settle } from "../../io/testing/manual-clock.ts";
-import { AutoResetEvent } from "./auto-reset-event.ts";
-import { Wakeup } from "./wakeup.ts";
+import { AutoResetEvent, Wakeup } from "./wakeup.ts";
 
 async function isResolved(promise: Promise<void>): Promise<boolean> {
   return Promise.race([promise.then(() => true), settle().then(() => false)]);

@@ -2,7 +2,7 @@
 // keeps taking them.
 
 import { unreachable } from "../../base/assert.ts";
-import { orAborted } from "../../base/async/or-aborted.ts";
+import { orAborted } from "../../base/async/abort.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { type HostPort, parseAddress } from "../../base/text/address.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";

@@ -1,6 +1,6 @@
 // Cleans up the storages of a backup command when it ends or is interrupted.
 
-import { orAborted } from "../../base/async/or-aborted.ts";
+import { orAborted } from "../../base/async/abort.ts";
 import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import { onInterrupt } from "../interrupt.ts";

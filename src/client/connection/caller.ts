@@ -4,8 +4,7 @@
 // Invariant: a write is retried only if it was certainly not executed, or if the caller has marked
 // it as repeatable.
 
-import { anySignal } from "../../base/async/any-signal.ts";
-import { orAborted } from "../../base/async/or-aborted.ts";
+import { anySignal, orAborted } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay, waitAtMost } from "../../io/time/delay.ts";

@@ -2,7 +2,7 @@
 // while its owner needs it and reconnects with backoff when it breaks. It runs in the root async
 // context, because it does not belong to any one caller.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
 import { Status } from "../../base/status.ts";

@@ -2,15 +2,16 @@
 // the lease, applies the caller's timeout and signal, and removes the contender's key if the
 // acquisition fails.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
+import type { ResponseHeader } from "../../wire/generated/rpc.ts";
 import { toBytes } from "../bytes.ts";
-import type { CallOptions } from "../call-options.ts";
-import { callKinds, clientOptionRules } from "../call-options.ts";
+import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
 import {
   ClosedError,
@@ -26,6 +27,7 @@ import {
   type Contender,
   KeyQueue,
   leave,
+  proclaim,
   type QueueStore,
   sessionTtlSeconds,
 } from "../key-queue/key-queue.ts";
@@ -35,7 +37,6 @@ import type { Leases } from "../lease/leases.ts";
 import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 import { Watcher } from "../watch/watcher.ts";
 import { ContenderGates } from "./contender-gates.ts";
-import { Proclaimer } from "./proclaimer.ts";
 import type { TurnDependencies } from "./turn.ts";
 
 export interface LockOptions {
@@ -251,5 +252,39 @@ export class Queues {
         }
       },
     };
+  }
+}
+
+/**
+ * Publishes a leader's values in order. Each write requires that the key has not changed since the
+ * previous one, so an attempt that a silent member executes late cannot restore an older value.
+ */
+class Proclaimer {
+  readonly #contender: Contender;
+  readonly #queue = new SerialQueue();
+  /** The store's revision when the key was last written or read. */
+  #seenRevision: number;
+
+  constructor(contender: Contender, seenRevision: number) {
+    this.#contender = contender;
+    this.#seenRevision = seenRevision;
+  }
+
+  /** Sets the key's value. Resolves to undefined if the contender has lost its place. */
+  proclaim(store: QueueStore, value: Uint8Array): Promise<ResponseHeader | undefined> {
+    const { key, revision } = this.#contender;
+    return this.#queue.run(async () => {
+      for (;;) {
+        const header = await proclaim(store, this.#contender, value, this.#seenRevision);
+        if (header !== undefined) {
+          this.#seenRevision = header.revision;
+          return header;
+        }
+        // The key is gone, or an earlier attempt has changed it without being acknowledged.
+        const [kv] = (await store.range({ key, keysOnly: true })).kvs;
+        if (kv?.createRevision !== revision) return undefined;
+        this.#seenRevision = kv.modRevision;
+      }
+    });
   }
 }

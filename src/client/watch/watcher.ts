@@ -5,8 +5,8 @@
 // and it resumes from the same revision once the reader has caught up.
 
 import { AsyncResource } from "node:async_hooks";
+import { listenForAbort } from "../../base/async/abort.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
-import { listenForAbort } from "../../base/async/listen-for-abort.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { hint, insteadOf, Kind } from "../../base/options/option-rules.ts";

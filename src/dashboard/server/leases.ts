@@ -3,7 +3,7 @@
 // lease, and the oldest key holds the lock. The leases therefore lead to every lock without a scan
 // of the key space.
 
-import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { mapConcurrently } from "../../base/async/concurrently.ts";
 import type { Client, LeaseTimeToLive } from "../../client/index.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import { maxConcurrentReads, undefinedIfDenied } from "../../operations/key-files/secret-keys.ts";

@@ -4,8 +4,7 @@
 
 import type { SrvRecord } from "node:dns";
 import type { Resolver } from "node:dns/promises";
-import { anySignal } from "../../base/async/any-signal.ts";
-import { listenForAbort } from "../../base/async/listen-for-abort.ts";
+import { anySignal, listenForAbort } from "../../base/async/abort.ts";
 import { nodeDns } from "../node-modules.ts";
 import type { Clock, Timer } from "../time/clock.ts";
 import { waitAtMost } from "../time/delay.ts";

@@ -4,7 +4,7 @@
 
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
-import { orAborted } from "../../base/async/or-aborted.ts";
+import { orAborted } from "../../base/async/abort.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import {
   type Connection,

@@ -23,22 +23,12 @@ export interface Machine {
 }
 
 export function systemMachine(folder: string): Machine {
-  return new SystemMachine(folder);
-}
-
-class SystemMachine implements Machine {
-  readonly #folder: string;
-  #before = cpuTimes();
-
-  constructor(folder: string) {
-    this.#folder = folder;
-  }
-
-  read(): MachineStats {
+  let before = cpuTimes();
+  const read = (): MachineStats => {
     const times = cpuTimes();
-    const spent = times.all - this.#before.all;
-    const cpuUsed = spent > 0 ? 1 - (times.idle - this.#before.idle) / spent : 0;
-    this.#before = times;
+    const spent = times.all - before.all;
+    const cpuUsed = spent > 0 ? 1 - (times.idle - before.idle) / spent : 0;
+    before = times;
     const total = totalmem();
     const limit = process.constrainedMemory?.() ?? 0;
     // If there is no memory limit, the kernel reports a value larger than any machine has.
@@ -51,10 +41,11 @@ class SystemMachine implements Machine {
       memoryBytes,
       cpuUsed: Math.min(1, Math.max(0, cpuUsed)),
       memoryUsedBytes: Math.min(memoryBytes, total - freemem()),
-      ...readDisk(this.#folder),
+      ...readDisk(folder),
       load: [one, five, fifteen],
     };
-  }
+  };
+  return { read };
 }
 
 function cpuTimes(): { readonly all: number; readonly idle: number } {

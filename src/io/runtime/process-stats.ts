@@ -1,5 +1,5 @@
-// Resource usage of this process. The fields that come from /proc are undefined on systems without
-// it.
+// Resource usage and limits of this process. The fields that come from /proc are undefined on
+// systems without it.
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { getHeapStatistics } from "node:v8";
@@ -66,11 +66,44 @@ export function readDescriptors(): Descriptors | undefined {
   }
 }
 
-/** Returns a file from /proc/self, or "" if it cannot be read. */
-function readProc(name: string): string {
+/** Returns a file from /proc/OWNER, or "" if it cannot be read. */
+function readProc(name: string, owner = "self"): string {
   try {
-    return readFileSync(`/proc/self/${name}`, "utf8");
+    return readFileSync(`/proc/${owner}/${name}`, "utf8");
   } catch {
     return "";
   }
+}
+
+/**
+ * V8's limit includes the young generation, which is three semi-spaces. `heap-flags.ts` sets them to
+ * at most 32 MiB each.
+ */
+const youngBytes = 96 * 1024 * 1024;
+
+/**
+ * Returns the space for long-lived objects, which is about the value of `--max-old-space-size`. The
+ * process aborts when it is full.
+ */
+export function oldHeapBytes(): number {
+  const limitBytes = getHeapStatistics().heap_size_limit;
+  return Math.max(limitBytes / 2, limitBytes - youngBytes);
+}
+
+/**
+ * Counts the bytes read from a disk, as opposed to the kernel's page cache. Only Linux reports this.
+ * Elsewhere, the counters stay at 0. Each call takes some tens of microseconds.
+ */
+export interface DiskReadCounters {
+  ofThread(): number;
+  ofProcess(): number;
+}
+
+export const systemDiskReadCounters: DiskReadCounters = {
+  ofThread: () => readBytesIn("thread-self"),
+  ofProcess: () => readBytesIn("self"),
+};
+
+function readBytesIn(owner: "self" | "thread-self"): number {
+  return Number(/^read_bytes: (\d+)/m.exec(readProc("io", owner))?.[1] ?? 0);
 }

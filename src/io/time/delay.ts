@@ -1,6 +1,6 @@
 // Abortable delays and timeouts on an injected clock.
 
-import { listenForAbort } from "../../base/async/listen-for-abort.ts";
+import { listenForAbort } from "../../base/async/abort.ts";
 import type { Clock } from "./clock.ts";
 
 /**

@@ -1,7 +1,6 @@
 // Combines a call's timeout and cancellation signals into one deadline and one abort signal.
 
-import { listenForAbort } from "../../base/async/listen-for-abort.ts";
-import { orAborted } from "../../base/async/or-aborted.ts";
+import { listenForAbort, orAborted } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 

@@ -2,7 +2,7 @@
 // "hello" on an instance of "greeter". Bodies pass through unchanged, and the service decodes and
 // validates them.
 
-import { isCausedByAbort } from "../../base/async/or-aborted.ts";
+import { isCausedByAbort } from "../../base/async/abort.ts";
 import { isThenable } from "../../base/encoding/strict-json.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";

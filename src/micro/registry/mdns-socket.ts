@@ -5,7 +5,7 @@
 import type { EventEmitter } from "node:events";
 import { Server } from "bonjour-service/dist/lib/mdns-server.js";
 import { Status, StatusError } from "../../base/status.ts";
-import { createMulticastSocket } from "../../io/net/multicast-socket.ts";
+import { createMulticastSocket } from "../../io/net/udp.ts";
 
 export interface MdnsOptions {
   /**

@@ -1,6 +1,6 @@
 // Waits for the process signals that request a shutdown.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 
 const names = ["SIGTERM", "SIGINT"] as const;
 

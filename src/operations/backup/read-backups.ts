@@ -1,6 +1,6 @@
 // Reads the metadata of stored backups, and sorts them into full backups, increments and damaged files.
 
-import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { BackupError } from "./backup-errors.ts";
 import type { Backups, DamagedBackup } from "./chain.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";

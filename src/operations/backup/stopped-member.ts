@@ -20,7 +20,7 @@ import { isDirectory } from "../../io/disk/directory-access.ts";
 import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
-import { oldHeapBytes } from "../../io/runtime/heap-size.ts";
+import { oldHeapBytes } from "../../io/runtime/process-stats.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
 import { AuthStore } from "../../store/auth/auth-store.ts";
 import { isUnfinished } from "../../store/member/apply/outcome.ts";

@@ -1,7 +1,7 @@
 // Verifies and merges backups in any storage. Both tasks read pages out of order, so they work on
 // local copies.
 
-import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { BackupError, withBackupErrors } from "./backup-errors.ts";
 import type { Backups } from "./chain.ts";

@@ -9,7 +9,7 @@
 // in the same transaction as the worker, so the worker's mod revision covers them too.
 
 import { z } from "zod";
-import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { keys, prefixes } from "../../scheduler/model/keys.ts";

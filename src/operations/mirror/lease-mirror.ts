@@ -5,7 +5,7 @@
 // ended at the source. In that case the source has deleted the key, and the watch will deliver the
 // deletion.
 
-import { mapConcurrently } from "../../base/async/map-concurrently.ts";
+import { mapConcurrently } from "../../base/async/concurrently.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import type { Lease } from "../../client/lease/lease.ts";

@@ -1,7 +1,7 @@
 // Opens a TCP or TLS connection with a timeout, and turns system errors from connecting or
 // listening into errors that suggest a remedy.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import {

@@ -3,9 +3,9 @@
 // limited.
 
 import type { PeerCertificate } from "node:tls";
+import { isCausedByAbort } from "../../base/async/abort.ts";
 import { inOwnContext } from "../../base/async/call-context.ts";
 import { callAbortController } from "../../base/async/call-signal.ts";
-import { isCausedByAbort } from "../../base/async/or-aborted.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import type { Logger } from "../../base/log/logger.ts";

@@ -7,9 +7,9 @@
 // several addresses, the client also leaves a member that has gone silent (native-failover.ts).
 
 import type { ConnectionOptions } from "node:tls";
+import { orAborted } from "../../base/async/abort.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
-import { orAborted } from "../../base/async/or-aborted.ts";
 import { type Bytes, toBytes } from "../../base/encoding/to-bytes.ts";
 import { Kind, OptionRules } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";

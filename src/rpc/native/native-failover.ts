@@ -2,9 +2,8 @@
 // it has answered a linearizable read. The client leaves a member that has gone silent only when
 // another one is serving, so an election or a blocked event loop does not cause a move.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal, orAborted } from "../../base/async/abort.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
-import { orAborted } from "../../base/async/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay, settlesWithin } from "../../io/time/delay.ts";

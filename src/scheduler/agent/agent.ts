@@ -5,8 +5,8 @@
 // expire, and registers again when the lease is lost. lease-watchdog.ts explains why an instance
 // therefore never runs twice.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Backoff } from "../../base/async/backoff.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { PortalError } from "../../client/index.ts";

@@ -2,7 +2,7 @@
 // loop (`#step`) converges on the goal, and never starts a process before the previous one has
 // exited. assignment-state.ts describes the states and their invariants.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Releases } from "../artifacts/releases.ts";
 import type {

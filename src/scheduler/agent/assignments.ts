@@ -1,6 +1,6 @@
 // Keeps one Assignment for each of this agent's orders, in sync with the store.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { DependencyGraph } from "../model/dependency-graph.ts";
 import { keys } from "../model/keys.ts";

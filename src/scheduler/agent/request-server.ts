@@ -3,7 +3,7 @@
 
 import { gzipSync } from "node:zlib";
 import type { z } from "zod";
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { gzipSuffix, keys, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";

@@ -2,7 +2,7 @@
 // batched into one transaction. Each write is conditional on its order, so a finished order leaves
 // no state behind.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { keys } from "../model/keys.ts";
 import type { Change, Condition, StoreDependencies } from "../store/store.ts";
 import type { Assignment } from "./assignment.ts";

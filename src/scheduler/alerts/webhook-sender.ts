@@ -8,8 +8,8 @@
 // process still leads. That bounds the requests for one alert however often the planner changes.
 // A planner that dies between the response and the deletion causes one repetition, with the same id.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { backoffDelayMs } from "../../base/async/backoff.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { LiveView } from "../../client/watch/live-view.ts";
 import { delay } from "../../io/time/delay.ts";
 import {

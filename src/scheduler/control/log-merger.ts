@@ -5,7 +5,7 @@
 // end are waited for. A followed log can be silent for hours, so it is waited for only as long as a
 // line can take to arrive. A line that takes longer is output out of order.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 

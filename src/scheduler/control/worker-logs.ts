@@ -1,7 +1,7 @@
 // Combines the logs of a worker's instances into one stream. With several logs, the lines are merged
 // in time order, and each is prefixed with its instance.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";

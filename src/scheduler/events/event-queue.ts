@@ -1,7 +1,7 @@
 // Batches the events of an agent's instances, and writes them every 500 ms. Events are dropped if
 // the write fails or the queue is full.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { EventRecord } from "../model/records.ts";
 

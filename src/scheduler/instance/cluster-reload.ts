@@ -5,7 +5,7 @@
 // restarted agent. Repeating it is harmless: the primary acts on each id once, and it skips the
 // processes that already run the generation.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { CommandOptions } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";

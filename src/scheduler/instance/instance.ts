@@ -2,7 +2,7 @@
 // whether to restart. All other methods only set `#intent` and wake the loop. A new run therefore
 // never starts before the previous one is gone, in whatever order the methods are called.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { Status } from "../../base/status.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";

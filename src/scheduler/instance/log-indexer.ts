@@ -2,7 +2,7 @@
 // an idle log costs no CPU time.
 
 import { join } from "node:path";
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { TokenBucket } from "../../base/limits/token-bucket.ts";
 import { delay } from "../../io/time/delay.ts";
 import { logFileName } from "./log-files.ts";

@@ -2,8 +2,8 @@
 // Processes that outlive the session leader are stopped too. Callers only set the deadline for
 // stopping.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Backoff } from "../../base/async/backoff.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { ExitStatus, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";

@@ -6,7 +6,7 @@
 // publisher therefore also repairs what an earlier agent left on a resumed lease, and what expired
 // with a lost one.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";

@@ -4,7 +4,7 @@
 // A write that timed out can still be applied after a later one. For some time after a failure,
 // the stored records are therefore read and compared again.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { ListenerRecord } from "../model/endpoint-records.ts";

@@ -6,7 +6,7 @@
 // an address: one listens, and another takes over when it exits. SO_REUSEPORT is not an
 // alternative. Node 20 lacks it, and it would silently share the port with unrelated programs.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";

@@ -1,7 +1,7 @@
 // Follows the cluster state for a command or request that waits for an outcome. A LiveView retries
 // silently forever, so this class turns a refusal by the store into an error.
 
-import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";

@@ -7,7 +7,7 @@ import { closeAndThrow } from "../../base/async/close-all.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { withFile } from "../../io/disk/with-file.ts";
-import { oldHeapBytes } from "../../io/runtime/heap-size.ts";
+import { oldHeapBytes } from "../../io/runtime/process-stats.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import type { StoreOptions } from "../mvcc/store-options.ts";

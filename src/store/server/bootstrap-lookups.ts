@@ -1,7 +1,7 @@
 // The look-ups with which a member without data finds its cluster: host names, DNS SRV records and
 // the v3 discovery service. None of them runs when a member restarts with its data.
 
-import { anySignal } from "../../base/async/any-signal.ts";
+import { anySignal } from "../../base/async/abort.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { type HostNames, systemHostNames } from "../../io/dns/host-names.ts";
 import { lookUpSrv } from "../../io/dns/srv-lookup.ts";

@@ -6,7 +6,7 @@
 // predecessor by hash. Two commands that write at once can therefore only fork a chain, and both
 // branches are valid.
 
-import { mapConcurrently } from "../../../base/async/map-concurrently.ts";
+import { mapConcurrently } from "../../../base/async/concurrently.ts";
 import { type Disk, type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";

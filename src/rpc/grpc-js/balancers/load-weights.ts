@@ -4,8 +4,8 @@
 
 import { OrcaLoadReport } from "../../../wire/generated/orca.ts";
 import type { BalancerWorld } from "../../grpc/balancer/balancer.ts";
+import { WeightedRoundRobin } from "../../grpc/balancer/pickers.ts";
 import type { Picker } from "../../grpc/balancer/spread-balancer.ts";
-import { WeightedRoundRobin } from "../../grpc/balancer/weighted-round-robin.ts";
 import type { Subchannel } from "../../grpc/client/subchannel.ts";
 import { findHeader } from "../../http2/header-rules.ts";
 import type { HeaderList } from "../../http2/types.ts";

@@ -4,7 +4,7 @@
 
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
-import { orAborted } from "../../../base/async/or-aborted.ts";
+import { orAborted } from "../../../base/async/abort.ts";
 import { isHostName } from "../../../base/text/address.ts";
 import { connectionOver, type Network } from "../../../io/net/network.ts";
 import { nodeTls } from "../../../io/node-modules.ts";

@@ -5,12 +5,10 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { LoadBalancingConfig } from "../client/service-config.ts";
 import type { Balancer, BalancerFactory, Balancers, BalancerWorld } from "./balancer.ts";
 import { GuardedBalancer } from "./guarded-balancer.ts";
-import { LeastRequest } from "./least-request.ts";
 import { PickFirst } from "./pick-first.ts";
+import { LeastRequest, RoundRobin, WeightedRoundRobin } from "./pickers.ts";
 import { RingHash } from "./ring-hash.ts";
-import { RoundRobin } from "./round-robin.ts";
 import { type Picker, SpreadBalancer } from "./spread-balancer.ts";
-import { WeightedRoundRobin } from "./weighted-round-robin.ts";
 
 export type BuiltInBalancer =
   | "pick_first"

@@ -2,7 +2,7 @@
 // waiting for, because a bare "deadline exceeded" suggests a slow server even when the call never
 // reached one.
 
-import { listenForAbort } from "../../../base/async/listen-for-abort.ts";
+import { listenForAbort } from "../../../base/async/abort.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { cancelled, deadlineExceeded, type Failure } from "../failure.ts";
 

@@ -6,7 +6,7 @@ import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
-import { RetryThrottle } from "../../retry/retry-throttle.ts";
+import { RetryThrottle } from "../../retry/retries.ts";
 import { withCallerContext } from "../balancer/guarded-balancer.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { channelClosing, failureOf } from "../failure.ts";
@@ -29,7 +29,7 @@ import {
 import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
 import { type Connections, tooManyPending } from "./connections.ts";
-import { FinishListener } from "./finish-listener.ts";
+import { FinishListener } from "./forwarding-listener.ts";
 import type { ResponseRules } from "./outcome.ts";
 import { RequestHeaders } from "./request-headers.ts";
 import type { MethodRules, ServiceConfig } from "./service-config.ts";

@@ -7,7 +7,7 @@ import { inRootContext } from "../../../base/async/call-context.ts";
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import { ProcessKeepAlive } from "../../../io/runtime/process-keep-alive.ts";
-import type { Clock, Timer } from "../../../io/time/clock.ts";
+import type { Timer } from "../../../io/time/clock.ts";
 import type { Balancer, Balancers } from "../balancer/balancer.ts";
 import { type BalancerChoice, chooseBalancer } from "../balancer/choose-balancer.ts";
 import { channelClosing, type Failure, type FailureReason, failureOf } from "../failure.ts";
@@ -19,7 +19,7 @@ import type { ChannelState } from "../types.ts";
 import type { ClientCall } from "./client-call.ts";
 import { CheckedServiceConfig, type ServiceConfig } from "./service-config.ts";
 import { StateHistory } from "./state-history.ts";
-import type { Connector, Subchannel, SubchannelOptions } from "./subchannel.ts";
+import type { Subchannel, SubchannelDependencies, SubchannelOptions } from "./subchannel.ts";
 import { Subchannels } from "./subchannels.ts";
 
 export interface ConnectionsOptions {
@@ -41,10 +41,7 @@ export interface ConnectionsOptions {
   readonly onResolverUpdate: () => void;
 }
 
-export interface ConnectionsDependencies {
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly connector: Connector;
+export interface ConnectionsDependencies extends SubchannelDependencies {
   readonly startResolver: StartResolver;
 }
 

@@ -5,11 +5,10 @@
 import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { HostNames } from "../../../io/dns/host-names.ts";
-import type { TextRecords } from "../../../io/dns/txt-records.ts";
-import type { Clock, Timer } from "../../../io/time/clock.ts";
+import type { Timer } from "../../../io/time/clock.ts";
 import { connectionBackoff } from "../client/subchannel.ts";
 import { type Endpoint, targetText } from "../target.ts";
-import { DnsServiceConfig } from "./dns-service-config.ts";
+import { DnsServiceConfig, type DnsServiceConfigDependencies } from "./dns-service-config.ts";
 import type { Resolver, ResolverListener } from "./resolver.ts";
 
 export interface DnsResolverOptions {
@@ -24,11 +23,8 @@ export interface DnsResolverOptions {
   readonly serviceConfig?: boolean;
 }
 
-export interface DnsResolverDependencies {
-  readonly clock: Clock;
-  readonly random: () => number;
+export interface DnsResolverDependencies extends DnsServiceConfigDependencies {
   readonly hostNames: HostNames;
-  readonly textRecords: TextRecords;
 }
 
 /** Maximum number of addresses used from one lookup. */

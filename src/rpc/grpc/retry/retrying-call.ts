@@ -6,8 +6,7 @@
 import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { Retries } from "../../retry/retries.ts";
-import type { RetryThrottle } from "../../retry/retry-throttle.ts";
+import { Retries, type RetryThrottle } from "../../retry/retries.ts";
 import { withDeadline } from "../client/call-options.ts";
 import { CallWatch, type WatchedCall } from "../client/call-watch.ts";
 import type { ClientCall } from "../client/client-call.ts";
@@ -23,7 +22,6 @@ import type {
   Peer,
   WriteOptions,
 } from "../types.ts";
-import { Attempt, type AttemptOwner } from "./attempt.ts";
 
 export interface RetryingCallDependencies {
   readonly clock: Clock;
@@ -46,7 +44,7 @@ interface BufferedMessage {
   readonly compress: boolean;
 }
 
-export class RetryingCall implements ClientCallHandle, AttemptOwner, WatchedCall {
+export class RetryingCall implements ClientCallHandle, WatchedCall {
   readonly #policy: AttemptPolicy;
   readonly #options: CallOptions;
   readonly #deadlineMs: number;
@@ -157,6 +155,7 @@ export class RetryingCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#committed?.call.resume();
   }
 
+  /** Called when an attempt receives response headers, which precede any message. */
   onAttemptHeaders(attempt: Attempt, headers: Metadata): void {
     this.#commit(attempt);
     this.#listener.onHeaders(headers);
@@ -310,4 +309,48 @@ function readPushback(trailers: Metadata): number | "never" | undefined {
   if (text === undefined) return undefined;
   const delayMs = /^\d{1,10}$/.test(text) ? Number(text) : -1;
   return delayMs >= 0 && delayMs < 2 ** 31 ? delayMs : "never";
+}
+
+/**
+ * One attempt of a retried or hedged call. It forwards events to its owner until it is dropped, and
+ * ignores them afterwards.
+ */
+class Attempt implements ClientCallListener {
+  /** The underlying call, set as soon as it has started. */
+  call!: ClientCall;
+  /** True from when a write returns false until the next drain. */
+  isFull = false;
+  #isDropped = false;
+  readonly #owner: RetryingCall;
+
+  constructor(owner: RetryingCall) {
+    this.#owner = owner;
+  }
+
+  write(source: Uint8Array, start: number, end: number, compress: boolean): void {
+    if (!this.call.write(source, start, end, { compress })) this.isFull = true;
+  }
+
+  drop(): void {
+    if (this.#isDropped) return;
+    this.#isDropped = true;
+    this.call.cancel();
+  }
+
+  onHeaders(headers: Metadata): void {
+    if (!this.#isDropped) this.#owner.onAttemptHeaders(this, headers);
+  }
+
+  onMessage(message: Buffer, start: number, end: number, compressed: boolean): void {
+    if (!this.#isDropped) this.#owner.onAttemptMessage(message, start, end, compressed);
+  }
+
+  onDrain(): void {
+    this.isFull = false;
+    if (!this.#isDropped) this.#owner.onAttemptDrain();
+  }
+
+  onEnd(code: StatusCode, message: string, trailers: Metadata): void {
+    if (!this.#isDropped) this.#owner.onAttemptEnd(this, code, message, trailers);
+  }
 }

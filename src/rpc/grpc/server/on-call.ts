@@ -2,8 +2,8 @@
 // call, and can inspect or change metadata and messages, reject calls and translate errors. It
 // applies only to typed methods. Use `ServerInterceptor.begin` to intercept raw methods too.
 
+import { orAborted } from "../../../base/async/abort.ts";
 import { markHandled } from "../../../base/async/mark-handled.ts";
-import { orAborted } from "../../../base/async/or-aborted.ts";
 import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";

@@ -7,7 +7,7 @@ import type {
   PeerCertificate,
   TlsOptions,
 } from "node:tls";
-import { firstMatch } from "../../../base/async/first-match.ts";
+import { firstMatch } from "../../../base/async/concurrently.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { canonicalAddress } from "../../../base/text/address.ts";
 import { fingerprintOf } from "../file-reloader.ts";

@@ -2,7 +2,7 @@
 // --initial-cluster or joins a running one. The ids, the first log entries and the error messages
 // match etcd's, so that Portal and etcd members can form one cluster.
 
-import { firstMatch } from "../../../base/async/first-match.ts";
+import { firstMatch } from "../../../base/async/concurrently.ts";
 import { Status } from "../../../base/status.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";

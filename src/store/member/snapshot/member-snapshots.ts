@@ -6,8 +6,7 @@
 // finished.
 
 import { join } from "node:path";
-import { anySignal } from "../../../base/async/any-signal.ts";
-import { orAborted } from "../../../base/async/or-aborted.ts";
+import { anySignal, orAborted } from "../../../base/async/abort.ts";
 import type { Histogram } from "../../../base/metrics/instruments.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";

@@ -20,7 +20,7 @@
 // not prefetch, or does not wait, merely blocks.
 
 import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
-import type { DiskReadCounters } from "../../../../io/disk/disk-read-counters.ts";
+import type { DiskReadCounters } from "../../../../io/runtime/process-stats.ts";
 import type { Clock } from "../../../../io/time/clock.ts";
 import type { Tuning } from "../tuning.ts";
 import { type LoadableFile, PageLoader } from "./page-loader.ts";

@@ -1,4 +1,4 @@
-// Runs a task for each item of a list, with a limit on how many run at once.
+// Runs an asynchronous task for several items of a list at once.
 
 /**
  * Starts the tasks in order and returns their results in that order. After a failure it starts no
@@ -24,4 +24,16 @@ export async function mapConcurrently<Item, Result>(
   await Promise.all(Array.from({ length: maxRunning }, work));
   if (errors.length > 0) throw errors[0];
   return results;
+}
+
+/**
+ * Resolves to the item whose test is the first to return true, or to undefined if none does. A test
+ * that rejects counts as false. A slow test does not delay a match that is already known.
+ */
+export function firstMatch<Item>(
+  items: readonly Item[],
+  matches: (item: Item) => Promise<boolean>,
+): Promise<Item | undefined> {
+  const tests = items.map(async (item) => ((await matches(item)) ? item : Promise.reject()));
+  return Promise.any(tests).catch(() => undefined);
 }

@@ -1,6 +1,6 @@
 import { getEventListeners } from "node:events";
 import { expect, it } from "vitest";
-import { orAborted } from "./or-aborted.ts";
+import { orAborted } from "./abort.ts";
 
 it("settles as the work does and removes its listener", async () => {
   const { signal } = new AbortController();
