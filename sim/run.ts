@@ -17,14 +17,21 @@ const usage = `Usage:
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
-  npm run sim -- --ci                   run the CI seeds: 3,000 Raft groups, 400 clusters, 600 schedulers
+  npm run sim -- --ci                   run the CI seeds: 3,000 Raft groups, 250 clusters, 150 schedulers
+  npm run sim -- --release              run 3,000 Raft groups, 400 clusters and 600 schedulers
   npm run sim -- --long                 run 6,000 Raft groups, 2,000 clusters and 2,000 schedulers
   npm run sim -- --member N             run seed N of the single-member power failure simulation
 
   --raft      simulate groups of bare Raft cores instead of whole clusters
   --scheduler simulate the scheduler's agents and planners on an in-memory store
-  --rest      with --ci or --long, omit the first seeds, which npm run test:all runs
+  --rest      with --ci, --release or --long, omit the first seeds, which npm run test:all runs
   --jobs J    number of parallel processes (default: one per core)`;
+
+const lastSeeds = {
+  ci: { raft: 3000, cluster: 250, scheduler: 150 },
+  release: { raft: 3000, cluster: 400, scheduler: 600 },
+  long: { raft: 6000, cluster: 2000, scheduler: 2000 },
+} as const;
 
 interface SeedResult {
   readonly seed: number;
@@ -146,6 +153,7 @@ function readOptions() {
       scheduler: { type: "boolean", default: false },
       full: { type: "boolean", default: false },
       ci: { type: "boolean", default: false },
+      release: { type: "boolean", default: false },
       rest: { type: "boolean", default: false },
       long: { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
@@ -193,23 +201,17 @@ async function main(): Promise<number> {
   return failed === 0 && passed > 0 ? 0 : 1;
 }
 
-function plan(
-  kind: Kind,
-  values: Pick<ReturnType<typeof readOptions>, "seeds" | "hours" | "from" | "ci" | "long" | "rest">,
-): Work[] {
+function plan(kind: Kind, values: ReturnType<typeof readOptions>): Work[] {
   const endless = Number.MAX_SAFE_INTEGER;
-  if (values.ci || values.long) {
-    const upTo = (kind: Kind, to: number): Work => ({
+  const preset = (["long", "release", "ci"] as const).find((name) => values[name]);
+  if (preset !== undefined) {
+    const workOf = (kind: Kind): Work => ({
       kind,
       from: values.rest ? lastTestedSeed[kind] + 1 : 1,
-      to,
+      to: lastSeeds[preset][kind],
       maxDurationMs: endless,
     });
-    return [
-      upTo("raft", values.long ? 6000 : 3000),
-      upTo("cluster", values.long ? 2000 : 400),
-      upTo("scheduler", values.long ? 2000 : 600),
-    ];
+    return [workOf("raft"), workOf("cluster"), workOf("scheduler")];
   }
   const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds ?? "");
   if (range) {
