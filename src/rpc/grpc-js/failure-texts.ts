@@ -7,7 +7,7 @@ import { Status } from "./constants.ts";
 import { Metadata } from "./metadata.ts";
 import type { StatusObject } from "./statuses.ts";
 
-/** What the texts of a client's failures mention about the call. */
+/** The details of a call that appear in the client's error messages. */
 export interface FailedCall {
   /** The channel's target, including its scheme. */
   readonly target: string;
