@@ -15,6 +15,14 @@ export class HistoryCompactedError extends BackupError {
   override readonly name = "HistoryCompactedError";
 }
 
+/**
+ * The storage works, but cannot provide this file, for example because it is archived or was
+ * deleted. The file is not known to be damaged, and a later read may succeed.
+ */
+export class UnreadableBackupError extends BackupError {
+  override readonly name = "UnreadableBackupError";
+}
+
 /** Runs `act`, and converts a system error into an OperationError. */
 export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
   try {

@@ -14,8 +14,10 @@ import { type BackupName, hasBackupSuffix } from "./backup-names.ts";
 export interface StoredFile {
   readonly storage: Storage;
   readonly path: string;
-  /** Changes if the file is replaced. It is absent if the listing does not provide it. */
+  /** Changes if the file is replaced. A listing may omit the version, the size and the time. */
   readonly version?: string;
+  readonly sizeBytes?: number | undefined;
+  readonly modifiedMs?: number | undefined;
   /** True if the file may belong to another program, so that it is no fault if it is not a backup. */
   readonly mayBeForeign?: boolean;
 }
@@ -28,8 +30,11 @@ export interface Storage {
   list(path: string): Promise<StoredFile[]>;
   /** Calls `use` with a disk on which it can read `path`. */
   read<Result>(path: string, use: (disk: Disk) => Promise<Result>): Promise<Result>;
-  /** Resolves to a local file with the contents of `path`. It writes `copy` if it needs one. */
-  fetch(path: string, copy: () => Promise<string>): Promise<string>;
+  /**
+   * Resolves to a local file with the contents of `path`. It writes `copy` if it needs one, and
+   * calls `onBytes` with the size of each piece that it has downloaded.
+   */
+  fetch(path: string, copy: () => Promise<string>, onBytes?: (n: number) => void): Promise<string>;
   /** Resolves to the local file in which to prepare `path`. */
   stage(path: string): Promise<string>;
   /**

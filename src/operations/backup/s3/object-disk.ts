@@ -1,14 +1,13 @@
 // Presents an S3 object as a file on a disk, so that the readers of local backups can read it. It
-// fetches blocks on demand, so reading a full backup's metadata does not download the backup.
+// fetches small ranges on demand, so reading a backup's metadata does not download the backup. The
+// ranges grow while the reads are sequential.
 
 import { type Disk, type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
-import type { ObjectRange } from "./s3-bucket.ts";
+import type { ObjectRange, ReadRange } from "./s3-bucket.ts";
 
-const blockBytes = 1024 * 1024;
-const maxCachedBlocks = 4;
-
-/** Reads a range of the object, or resolves to undefined if the object does not exist. */
-type ReadRange = (start: number, length: number) => Promise<ObjectRange | undefined>;
+const minRangeBytes = 16 * 1024;
+const maxRangeBytes = 1024 * 1024;
+const maxCachedRanges = 6;
 
 /**
  * Calls `use` with a disk on which every path opens the object. If a request fails, this rejects
@@ -30,8 +29,8 @@ export async function withObjectDisk<Result>(
 
 class ObjectFile implements DiskFile {
   readonly #readRange: ReadRange;
-  /** The blocks by index, least recently used first. */
-  readonly #blocks = new Map<number, Promise<ObjectRange>>();
+  /** The latest ranges, newest first. */
+  #ranges: ObjectRange[] = [];
   #first: Promise<ObjectRange> | undefined;
   #failure: { readonly error: unknown } | undefined;
 
@@ -43,9 +42,8 @@ class ObjectFile implements DiskFile {
     const length = Math.max(0, Math.min(buffer.length, (await this.size()) - position));
     for (let filled = 0; filled < length; ) {
       const at = position + filled;
-      const { bytes } = await this.#block(Math.floor(at / blockBytes));
-      const part = bytes.subarray(at % blockBytes, (at % blockBytes) + length - filled);
-      if (part.length === 0) return filled;
+      const { start, bytes } = await this.#rangeAt(at, length - filled);
+      const part = bytes.subarray(at - start, at - start + length - filled);
       buffer.set(part, filled);
       filled += part.length;
     }
@@ -53,11 +51,11 @@ class ObjectFile implements DiskFile {
   }
 
   async size(): Promise<number> {
-    return (await this.#block(0)).sizeBytes;
+    return (await this.#firstRange()).sizeBytes;
   }
 
   async modifiedAt(): Promise<number | undefined> {
-    return (await this.#block(0)).modifiedMs;
+    return (await this.#firstRange()).modifiedMs;
   }
 
   throwIfFailed(): void {
@@ -71,25 +69,31 @@ class ObjectFile implements DiskFile {
   datasync = unsupported;
   truncate = unsupported;
 
-  #block(index: number): Promise<ObjectRange> {
-    this.#first ??= this.#fetch(0);
-    if (index === 0) return this.#first;
-    const block = this.#blocks.get(index) ?? this.#fetch(index);
-    this.#blocks.delete(index);
-    this.#blocks.set(index, block);
-    const [oldest = 0] = this.#blocks.keys();
-    if (this.#blocks.size > maxCachedBlocks) this.#blocks.delete(oldest);
-    return block;
+  #firstRange(): Promise<ObjectRange> {
+    this.#first ??= this.#fetch(0, minRangeBytes);
+    return this.#first;
   }
 
-  async #fetch(index: number): Promise<ObjectRange> {
+  async #rangeAt(at: number, wantedBytes: number): Promise<ObjectRange> {
+    const cached = this.#ranges.find(
+      ({ start, bytes }) => start <= at && at < start + bytes.length,
+    );
+    if (cached !== undefined) return cached;
+    const previous = this.#ranges.find(({ start, bytes }) => start + bytes.length === at);
+    const start = previous ? at : at - (at % minRangeBytes);
+    const aheadBytes = previous ? 2 * previous.bytes.length : minRangeBytes;
+    const length = Math.max(aheadBytes, at - start + wantedBytes);
+    return this.#fetch(start, Math.min(length, maxRangeBytes));
+  }
+
+  async #fetch(start: number, length: number): Promise<ObjectRange> {
     this.throwIfFailed();
-    const range = await this.#readRange(index * blockBytes, blockBytes).catch((error) => {
+    const range = await this.#readRange(start, length).catch((error) => {
       this.#failure ??= { error };
       throw error;
     });
-    if (range !== undefined) return range;
-    throw Object.assign(new Error("the object does not exist"), { code: "ENOENT" });
+    this.#ranges = [range, ...this.#ranges].slice(0, maxCachedRanges);
+    return range;
   }
 }
 

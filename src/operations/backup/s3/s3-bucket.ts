@@ -4,6 +4,7 @@
 import { createHash } from "node:crypto";
 import type { Readable } from "node:stream";
 import {
+  type _Object,
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
   CreateMultipartUploadCommand,
@@ -19,6 +20,7 @@ import { type BackoffRule, backoffDelayMs } from "../../../base/async/backoff.ts
 import { OperationError } from "../../../base/operation-error.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
+import { UnreadableBackupError } from "../backup-errors.ts";
 import { connectS3, type S3Connection } from "./s3-client.ts";
 import { credentialsError, isTransient, regionIn, S3Error, type SdkError } from "./s3-failure.ts";
 
@@ -28,11 +30,17 @@ export interface BucketOptions {
 }
 
 export interface ObjectRange {
+  readonly start: number;
   readonly bytes: Buffer;
   /** The size of the whole object. */
   readonly sizeBytes: number;
-  readonly modifiedMs: number | undefined;
+  readonly modifiedMs?: number | undefined;
+  /** The ETag is opaque. It is not an MD5 if the object is encrypted or has parts. */
+  readonly tag?: string | undefined;
 }
+
+/** Reads up to `length` bytes at `start`. */
+export type ReadRange = (start: number, length: number) => Promise<ObjectRange>;
 
 export interface Upload {
   readonly key: string;
@@ -74,7 +82,7 @@ export class S3Bucket {
   }
 
   /** Yields the objects whose keys start with `prefix` and have no further slash. */
-  async *list(prefix: string): AsyncGenerator<{ key: string; version: string }> {
+  async *list(prefix: string): AsyncGenerator<_Object> {
     const input = { Bucket: this.#name, Prefix: prefix, Delimiter: "/" };
     const pages = new PageTokens(this.#url(prefix));
     for (let token: string | undefined; ; ) {
@@ -83,12 +91,32 @@ export class S3Bucket {
       );
       // Any other server that answers 200 would otherwise look like an empty bucket.
       if (page.IsTruncated === undefined && page.Name === undefined) throw pages.invalid();
-      for (const { Key, ETag, Size } of page.Contents ?? []) {
-        if (Key?.startsWith(prefix)) yield { key: Key, version: `${ETag} ${Size}` };
-      }
+      yield* (page.Contents ?? []).filter(({ Key }) => Key?.startsWith(prefix));
       if (!page.IsTruncated) return;
       token = pages.next(page.NextContinuationToken);
     }
+  }
+
+  /**
+   * Returns a reader whose ranges all come from one version of an object. It rejects with an
+   * UnreadableBackupError if the failure concerns only that object.
+   */
+  reader(key: string): ReadRange {
+    let first: ObjectRange | undefined;
+    return async (start, length) => {
+      const range = await this.read(key, start, length).catch((error) => {
+        if (!(error instanceof S3Error && error.concernsObject)) throw error;
+        throw new UnreadableBackupError(error.message, error.hint);
+      });
+      first ??= range;
+      if (range && range.sizeBytes === first?.sizeBytes && range.tag === first.tag) return range;
+      throw new UnreadableBackupError(
+        first === undefined
+          ? `cannot open ${this.#url(key)}: the object does not exist`
+          : `${this.#url(key)} was ${range ? "replaced" : "deleted"} while it was being read`,
+        "check the name, and whether another command or a lifecycle rule changes these backups",
+      );
+    };
   }
 
   /** Reads up to `length` bytes at `start`. Resolves to undefined if the object does not exist. */
@@ -97,7 +125,7 @@ export class S3Bucket {
     try {
       return await this.#send("read", key, async (client, options) => {
         const response = await client.send(new GetObjectCommand(input), options);
-        const { ContentRange, ContentLength, LastModified } = response;
+        const { ContentRange, ContentLength, LastModified, ETag } = response;
         const sizeBytes = Number(ContentRange?.split("/")[1] ?? ContentLength);
         if (!Number.isSafeInteger(sizeBytes)) {
           (response.Body as Readable).destroy();
@@ -108,14 +136,14 @@ export class S3Bucket {
         const skip = ContentRange === undefined ? start : 0;
         const wanted = Math.max(0, Math.min(length, sizeBytes - start));
         const bytes = await readBody(response.Body as Readable, skip, wanted);
-        return { bytes, sizeBytes, modifiedMs: LastModified?.getTime() };
+        return { start, bytes, sizeBytes, modifiedMs: LastModified?.getTime(), tag: ETag };
       });
     } catch (error) {
       if (!(error instanceof S3Error)) throw error;
       if (error.status === 404 && error.reason !== "NoSuchBucket") return undefined;
-      // An empty object has no satisfiable range.
-      if (error.status !== 416 || start > 0) throw error;
-      return { bytes: Buffer.alloc(0), sizeBytes: 0, modifiedMs: undefined };
+      // The object is empty, or a shorter one has replaced it.
+      if (error.status !== 416) throw error;
+      return { start, bytes: Buffer.alloc(0), sizeBytes: 0 };
     }
   }
 

@@ -17,12 +17,15 @@ export class S3Error extends OperationError {
   /** S3's error code, such as "NoSuchKey". */
   readonly reason: string;
   readonly status: number | undefined;
+  /** True if other objects may be readable, which is not so in an outage. */
+  readonly concernsObject: boolean;
 
   constructor(action: string, error: SdkError, server: string, secrets: readonly string[]) {
     const cause = describe(error, redact(error.message, secrets), server);
     super(`cannot ${action}: ${cause}`, hintFor(error));
     this.reason = error.name;
     this.status = statusOf(error);
+    this.concernsObject = objectReason.test(error.name) && !isTransient(error);
   }
 }
 
@@ -38,10 +41,12 @@ const transientReasons = new Set([
   "TimeoutError",
   "XAmzContentSHA256Mismatch",
 ]);
+const throttlingOrKmsOutage = /Throttl|^KMS\..*(Internal|Timeout|Unavailable)/;
+const objectReason = /^(AccessDenied$|InvalidObjectState$|KMS\.)/;
 const certificateCode = /CERT|SELF_SIGNED|UNABLE_TO_/;
 
 export function isTransient(error: SdkError): boolean {
-  if (transientReasons.has(error.name)) return true;
+  if (transientReasons.has(error.name) || throttlingOrKmsOutage.test(error.name)) return true;
   if (error instanceof TunnelError) return error.status === undefined || error.status >= 500;
   const status = statusOf(error) ?? 0;
   if (status >= 300) return status === 408 || status === 429 || (status >= 500 && status !== 501);
@@ -96,7 +101,12 @@ function hintFor(error: SdkError): string | undefined {
   if (certificateCode.test(error.code ?? "")) {
     return "check the name in AWS_ENDPOINT_URL, and set AWS_CA_BUNDLE to the CA that signed the server's certificate";
   }
+  if (/\bkms\b/i.test(`${error.name} ${error.message}`)) {
+    return "the KMS key must be enabled, and the credentials need kms:Decrypt for it";
+  }
   switch (error.name) {
+    case "InvalidObjectState":
+      return "retrieve the archived object with `aws s3api restore-object`, and try again when it is available";
     case "NoSuchBucket":
       return "check the bucket's name, or create the bucket";
     case "InvalidAccessKeyId":

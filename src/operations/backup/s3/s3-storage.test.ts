@@ -223,16 +223,73 @@ describe("a request", () => {
     mock.fault = () => refusal(500, "InternalError");
     expect(await failureOf(readBackup({ storage, path: url }))).toContain("InternalError");
   });
+});
 
-  test("reads only the blocks that a reader needs", async () => {
-    const large = randomBytes(5_000_000);
-    mock.add(`p/${name}`, large);
-    const [start, end] = [3_100_000, 3_200_000];
-    const bytes = await storage.read(url, (disk) =>
-      withFile(disk, url, "read", (file) => readAt(file, start, end - start)),
+describe("a read", () => {
+  const large = randomBytes(2_000_000);
+  const read = (positions: number[], length: number) =>
+    storage.read(url, (disk) =>
+      withFile(disk, url, "read", async (file) => {
+        for (const at of positions) {
+          const bytes = await readAt(file, at, length);
+          expect(bytes.equals(large.subarray(at, at + length))).toBe(true);
+        }
+      }),
     );
-    expect(bytes.equals(large.subarray(start, end))).toBe(true);
-    expect(mock.count("get")).toBe(3);
+  beforeEach(() => mock.add(`p/${name}`, large));
+
+  test("of both ends transfers two small ranges", async () => {
+    await read([0, 4_096, 1_999_900, 1_999_000, 8], 100);
+    const ranges = mock.requests.map(({ headers }) => headers.range);
+    expect(ranges).toEqual(["bytes=0-16383", "bytes=1998848-2015231"]);
+  });
+
+  test("of everything in small steps takes few requests", async () => {
+    await read(
+      Array.from({ length: 200 }, (_, index) => index * 10_000),
+      10_000,
+    );
+    expect(mock.count("get")).toBe(7);
+    await read([700_001, 3], 1_200_000);
+  });
+
+  test("reports its progress towards the listed size", async () => {
+    mock.objects.set(`p/${name}`, { bytes: contents.subarray(0, 2_500), modifiedMs: 7_000 });
+    const listed = await storage.list("s3://bucket/p");
+    expect(listed).toMatchObject([{ sizeBytes: 2_500, modifiedMs: 7_000 }]);
+    const onBytes = vi.fn();
+    await storage.fetch(url, async () => join(folder, "copy"), onBytes);
+    expect(onBytes.mock.calls).toEqual([[1_000], [1_000], [500]]);
+  });
+
+  test.each([
+    [403, "InvalidObjectState", "restore-object"],
+    [400, "KMS.DisabledException", "kms:Decrypt"],
+    [403, "AccessDenied", "s3:GetObject"],
+    [404, "NoSuchKey", "lifecycle rule"],
+  ])("blames only the object for %d %s", async (status, code, hint) => {
+    mock.fault = () => refusal(status, code);
+    const expected = { name: "UnreadableBackupError", hint: expect.stringContaining(hint) };
+    await expect(read([0], 1)).rejects.toMatchObject(expected);
+    await expect(download()).rejects.toMatchObject(expected);
+  });
+
+  test.each([
+    [400, "KMS.ThrottlingException"],
+    [403, "InvalidAccessKeyId"],
+    [404, "NoSuchBucket"],
+  ])("does not blame the object for %d %s", async (status, code) => {
+    mock.fault = () => refusal(status, code);
+    await expect(download()).rejects.toMatchObject({ name: "OperationError" });
+  });
+
+  test.each([
+    ["deleted", () => mock.objects.clear()],
+    ["replaced", () => mock.add(`p/${name}`, Buffer.alloc(large.length))],
+    ["replaced", () => mock.add(`p/${name}`, "shorter")],
+  ])("notices that the object is %s between two ranges", async (word, change) => {
+    mock.fault = () => void (mock.count("get") === 2 && change());
+    expect(await failureOf(download())).toContain(`${word} while it was being read`);
   });
 });
 

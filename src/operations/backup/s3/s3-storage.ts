@@ -10,7 +10,6 @@ import { mapConcurrently } from "../../../base/async/concurrently.ts";
 import { type Disk, type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
-import { BackupError } from "../backup-errors.ts";
 import { type BackupName, hasBackupSuffix, parseBackupName } from "../backup-names.ts";
 import type { Scratch } from "../scratch.ts";
 import type { Storage, StoredFile } from "../storage.ts";
@@ -56,31 +55,41 @@ export class S3Storage implements Storage {
     const { bucket, key } = this.#locate(path);
     const prefix = prefixOf(key);
     const files: StoredFile[] = [];
-    for await (const { key, version } of bucket.list(prefix)) {
-      const name = key.slice(prefix.length);
+    for await (const { Key = "", ETag, Size, LastModified } of bucket.list(prefix)) {
+      const name = Key.slice(prefix.length);
       if (!hasBackupSuffix(name) || name.includes("/") || hasControlCharacter(name)) continue;
-      const mayBeForeign = parseBackupName(name) === undefined;
-      files.push({ storage: this, path: this.pathIn(path, name), version, mayBeForeign });
+      files.push({
+        storage: this,
+        path: this.pathIn(path, name),
+        version: `${ETag} ${Size}`,
+        sizeBytes: Size,
+        modifiedMs: LastModified?.getTime(),
+        mayBeForeign: parseBackupName(name) === undefined,
+      });
     }
     return files;
   }
 
   read<Result>(path: string, use: (disk: Disk) => Promise<Result>): Promise<Result> {
     const { bucket, key } = this.#locate(path);
-    return withObjectDisk((start, length) => bucket.read(key, start, length), use);
+    return withObjectDisk(bucket.reader(key), use);
   }
 
-  async fetch(path: string, copy: () => Promise<string>): Promise<string> {
+  async fetch(
+    path: string,
+    copy: () => Promise<string>,
+    onBytes?: (count: number) => void,
+  ): Promise<string> {
     const { bucket, key } = this.#locate(path);
     const { partBytes = defaultPartBytes } = this.#options;
+    const readRange = bucket.reader(key);
     const local = await copy();
     await withFile(systemDisk, local, "create-exclusive", async (file) => {
       for (let at = 0, sizeBytes = 1; at < sizeBytes; at += partBytes) {
-        const range = await bucket.read(key, at, partBytes);
-        if (range === undefined)
-          throw new BackupError(`${path} was deleted while it was being read`);
+        const range = await readRange(at, partBytes);
         await file.write(range.bytes, 0, range.bytes.length, at);
         sizeBytes = range.sizeBytes;
+        onBytes?.(range.bytes.length);
       }
     });
     return local;
@@ -176,8 +185,8 @@ async function isKnownToExist(bucket: S3Bucket, key: string): Promise<boolean> {
   try {
     return (await bucket.read(key, 0, 1)) !== undefined;
   } catch (error) {
-    if (error instanceof S3Error && error.reason === "AccessDenied") return false;
-    throw error;
+    if (!(error instanceof S3Error && error.concernsObject)) throw error;
+    return error.reason === "InvalidObjectState";
   }
 }
 

@@ -201,6 +201,7 @@ export class MockS3 {
     if (body.length === 0) return refusal(416, "InvalidRange");
     const headers = {
       "content-range": `bytes ${start}-${start + body.length - 1}/${object.bytes.length}`,
+      etag: md5(object.bytes),
       "last-modified": new Date(object.modifiedMs).toUTCString(),
     };
     return { status: 206, body, headers };
@@ -214,9 +215,9 @@ export class MockS3 {
     );
     const page = keys.slice(0, this.pageSize);
     const items = page.map((key) => {
-      const { bytes } = this.objects.get(key) as { bytes: Buffer };
+      const { bytes, modifiedMs } = this.objects.get(key) as { bytes: Buffer; modifiedMs: number };
       const fields = text("Key", key) + text("ETag", md5(bytes)) + text("Size", bytes.length);
-      return tag("Contents", fields);
+      return tag("Contents", fields + text("LastModified", new Date(modifiedMs).toISOString()));
     });
     const next = text("NextContinuationToken", Buffer.from(page.at(-1) ?? "").toString("base64"));
     const more = text("IsTruncated", keys.length > page.length) + next;
