@@ -1,10 +1,12 @@
 // A progress bar on standard error. It appears only on a terminal, after one second, and is erased
 // when the work is done.
 
+import { humanBytes } from "../base/text/human-bytes.ts";
 import type { Cli } from "./commands/command-run.ts";
 
 const showAfterMs = 1_000;
 const redrawMs = 100;
+const logEveryMs = 2_000;
 const barWidth = 24;
 const spinnerFrames = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"];
 
@@ -12,7 +14,7 @@ type Format = (amount: number) => string;
 
 export class ProgressBar implements Disposable {
   readonly #cli: Cli;
-  readonly #label: string;
+  #label: string;
   readonly #format: Format;
   readonly #startedMs = performance.now();
   #timer: NodeJS.Timeout | undefined;
@@ -42,9 +44,15 @@ export class ProgressBar implements Disposable {
   }
 
   /** Sets the progress. If `total` is 0, the bar shows only a spinner and the elapsed time. */
-  update(done: number, total: number): void {
+  update(done: number, total: number, label = this.#label): void {
+    this.#label = label;
     this.#done = done;
     this.#total = total;
+  }
+
+  summary(): string {
+    if (this.#total === 0) return `${this.#label} ...`;
+    return `${this.#label}: ${this.#format(this.#done)} of ${this.#format(this.#total)}`;
   }
 
   [Symbol.dispose](): void {
@@ -91,6 +99,20 @@ export async function withProgress<Result>(
 ): Promise<Result> {
   using bar = new ProgressBar(cli, label, { format });
   return await work((done, total) => bar.update(done, total));
+}
+
+/**
+ * Shows the bytes that each step of `work` has processed. Without a terminal it prints a line every
+ * few seconds, for long tasks that are followed in a container's log.
+ */
+export async function withLoggedProgress<Result>(
+  cli: Cli,
+  firstStep: string,
+  work: (onProgress: (done: number, total: number, step: string) => void) => Promise<Result>,
+): Promise<Result> {
+  using bar = new ProgressBar(cli, firstStep, { format: humanBytes });
+  const timer = setInterval(() => cli.io.stderr.isTTY || cli.note(bar.summary()), logEveryMs);
+  return await work((...state) => bar.update(...state)).finally(() => clearInterval(timer));
 }
 
 /** Shows a spinner while `work` is pending. */

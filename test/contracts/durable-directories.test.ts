@@ -30,9 +30,16 @@ const writers: Record<string, (disk: MemoryDisk) => Promise<unknown>> = {
     await writeDatabaseFile({ snapshot, disk, path: "/snapshot", clock });
     const folders = { dataDir: path, walDir: "/top/for/the/log" };
     await restoreMember(
-      "/snapshot",
-      { ...testOptions, ...folders, skipHashCheck: true, bumpRevision: 0 },
-      { disk, clock, databases: new LsmDatabaseFiles({}, { disk }), lookUpHost: async (h) => h },
+      async () => "/snapshot",
+      { ...testOptions, ...folders, bumpRevision: 0 },
+      {
+        disk,
+        clock,
+        databases: new LsmDatabaseFiles({}, { disk }),
+        lookUpHost: async (h) => h,
+        linkFolder: async () => {},
+        lockFolder: async () => ({ release: async () => {} }),
+      },
     );
   },
 };

@@ -1,30 +1,27 @@
 // Implements `portal restore`: selects the backups that hold the requested revision and merges
 // them. The result becomes a member's data directory, or a snapshot that etcd's tools can restore.
 
-import { utimes } from "node:fs/promises";
-import { dirname, join } from "node:path";
 import { UsageError } from "../../base/operation-error.ts";
-import { systemDisk } from "../../io/disk/disk.ts";
-import { withBackupErrors } from "../../operations/backup/backup-errors.ts";
 import {
   type MergedBackup,
   unknownLeaseTtlSeconds,
 } from "../../operations/backup/merge-backups.ts";
-import { readBackups } from "../../operations/backup/read-backups.ts";
-import { restoreDataDir } from "../../operations/backup/restore-data-dir.ts";
 import {
-  chooseTarget,
-  type RestoreTarget,
-  type TargetFlags,
-  timeOfTarget,
-} from "../../operations/backup/restore-target.ts";
+  restoreChain,
+  restoreToFile,
+  withTarget,
+} from "../../operations/backup/restore-backups.ts";
+import type { RestoreTarget, TargetFlags } from "../../operations/backup/restore-target.ts";
 import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
 import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
-import { mergeStored } from "../../operations/backup/stored-backups.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { type RestoreFlags, restoreOptions } from "../commands/snapshot/snapshot-restore.ts";
+import {
+  type RestoreFlags,
+  restoreOptions,
+  skipRepeatedRestore,
+} from "../commands/snapshot/snapshot-restore.ts";
 import { goJson } from "../output/go-json.ts";
-import { withProgress, withSpinner } from "../progress-bar.ts";
+import { withLoggedProgress } from "../progress-bar.ts";
 import { withStorages } from "./with-storages.ts";
 
 export interface ChainRestoreFlags extends RestoreFlags, TargetFlags, StorageFlags {
@@ -54,9 +51,7 @@ export async function restoreBackups(
   if (isS3Url(flags.snapshot ?? flags.dataDir ?? "")) {
     throw new UsageError("--snapshot and --data-dir must be local paths");
   }
-  // The place of the output is known to be writable, and is meant for data of this size.
-  const tempDir = flags.tempDir ?? (flags.snapshot && dirname(flags.snapshot));
-  await withStorages(args, { tempDir }, (storages) => restore(run, storages, args, flags));
+  await withStorages(args, flags, (storages) => restore(run, storages, args, flags));
 }
 
 async function restore(
@@ -65,44 +60,22 @@ async function restore(
   paths: readonly string[],
   flags: ChainRestoreFlags,
 ): Promise<void> {
-  const target = await withBackupErrors(async () => {
-    const backups = await readBackups(await storages.list(paths));
-    for (const { error } of backups.damaged) run.cli.note(`warning: ${error.message}`);
-    return chooseTarget(backups, flags, (message) => run.cli.note(`warning: ${message}`));
-  });
-  const { snapshot } = flags;
-  const inScratch = () => storages.scratch.newPath();
-  if (snapshot !== undefined) {
-    if (await systemDisk.exists(snapshot)) throw new UsageError(`${snapshot} already exists`);
-    const merged = await withProgress(run.cli, "changes", (show) =>
-      mergeStored(
-        storages,
-        { ...target, path: snapshot, onProgress: (done) => show(done, 0) },
-        inScratch,
-      ),
-    );
-    // A full backup's time is its file's. In a backup directory, this one must not count as new.
-    const time = new Date(timeOfTarget(target));
-    await utimes(snapshot, time, time).catch((error: Error) =>
-      run.cli.note(`warning: keep ${snapshot} outside the backup directory: ${error.message}`),
-    );
-    return printResult(run, target, merged, { snapshot });
-  }
-  const options = restoreOptions(flags);
-  let merged: MergedBackup | undefined;
-  const restoring = restoreDataDir(options, async (scratchFolder) => {
-    const path = join(scratchFolder, "snapshot");
-    let copies = 0;
-    const inDataDir = async () => join(scratchFolder, `backup-${++copies}`);
-    merged = await mergeStored(
-      storages,
-      { ...target, path },
-      flags.tempDir ? inScratch : inDataDir,
-    );
-    return path;
-  });
-  const member = await withSpinner(run.cli, "restoring", restoring);
-  await printResult(run, target, merged as MergedBackup, { dataDir: options.dataDir, ...member });
+  const { snapshot, to, chain, skipSpaceCheck } = flags;
+  const into = snapshot ?? restoreOptions(flags, { paths, to, chain });
+  if (typeof into !== "string" && (await skipRepeatedRestore(run, into))) return;
+  const warn = (message: string) => run.cli.note(`warning: ${message}`);
+  const { target, merged, output } = await withLoggedProgress(run.cli, "searching", (onProgress) =>
+    withTarget(storages, paths, flags, warn, async (target) => {
+      const controls = { onProgress, skipSpaceCheck, usesScratch: flags.tempDir !== undefined };
+      if (typeof into === "string") {
+        const merged = await restoreToFile(storages, target, into, controls);
+        return { target, merged, output: { snapshot: into } };
+      }
+      const merged = await restoreChain(storages, target, into, controls);
+      return { target, merged, output: { dataDir: into.dataDir, ...merged } };
+    }),
+  );
+  await printResult(run, target, merged, output);
 }
 
 type RestoreOutput =

@@ -5,7 +5,7 @@
 import { readUint64 } from "../../base/bytes.ts";
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
-import { withFile } from "../../io/disk/with-file.ts";
+import { readAt, withFile } from "../../io/disk/with-file.ts";
 import { endsWithHash, verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
 import {
@@ -33,7 +33,7 @@ export interface FullBackup {
   readonly memberIds: readonly string[];
   /** SHA-256 of the database, as stored at the end of the file. */
   readonly sha256: string;
-  /** Modification time of the file, in ISO 8601 format. */
+  /** The time that the file records, or else its modification time, in ISO 8601 format. */
   readonly time: string;
   readonly sizeBytes: number;
 }
@@ -48,6 +48,13 @@ export interface Sample {
 const sampleRevisions = 100;
 export const maxSamples = 8;
 const maxMembers = 1_000;
+/**
+ * A merged snapshot records its time in the unused part of bbolt's first meta page. bbolt clears
+ * that part, so unlike a row, the time does not pass into the snapshots of a restored cluster.
+ */
+const timeOffset = 256;
+const timeLabel = "portal-backup-time ";
+const timeLength = "2026-01-01T00:00:00.000Z".length;
 
 /**
  * Reads a full backup's metadata. With `verify`, it also hashes the whole file. Rejects with a
@@ -81,7 +88,7 @@ export async function readFullBackup(
       authRevision: authRevision?.length === 8 ? readUint64(authRevision, 0) : 0,
       sha256,
       memberIds: await readMemberIds(file),
-      time: new Date(Math.round((await disk.modifiedAt?.(path)) ?? 0)).toISOString(),
+      time: await readTime(disk, path),
       sizeBytes: await withFile(disk, path, "read", (opened) => opened.size()),
     };
   });
@@ -145,10 +152,29 @@ export async function withDatabase<Result>(
     return await use(file);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    throw new BackupError(`cannot use ${path}: ${error.message}`, "take another full backup");
+    throw new BackupError(
+      `cannot use ${path}: ${error.message}`,
+      "take another full backup, or restore an earlier one with --chain",
+    );
   } finally {
     await file?.close();
   }
+}
+
+/** Records when the store had the state in the file, which must not have its hash yet. */
+export function recordTime(disk: Disk, path: string, time: string): Promise<void> {
+  const bytes = Buffer.from(timeLabel + new Date(time).toISOString());
+  return withFile(disk, path, "read-write", (file) =>
+    file.write(bytes, 0, bytes.length, timeOffset),
+  );
+}
+
+async function readTime(disk: Disk, path: string): Promise<string> {
+  const length = timeLabel.length + timeLength;
+  const bytes = await withFile(disk, path, "read", (file) => readAt(file, timeOffset, length));
+  const [, recorded = ""] = String(bytes).split(timeLabel);
+  const timeMs = Date.parse(recorded) || ((await disk.modifiedAt?.(path)) ?? 0);
+  return new Date(Math.round(timeMs)).toISOString();
 }
 
 async function readMemberIds(file: BboltFile): Promise<string[]> {

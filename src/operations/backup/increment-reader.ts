@@ -21,6 +21,9 @@ import {
 } from "./increment-format.ts";
 import { fieldsOf, toEnd, toHeader, toLeases } from "./increment-json.ts";
 
+/** The end block and the hash fit into this many bytes. */
+const maxTailBytes = 512;
+
 /** One change, given as offsets into `bytes`. The buffer is valid only during the callback. */
 export interface IncrementRow {
   readonly at: RowKey;
@@ -73,6 +76,13 @@ export async function readIncrement(
   } finally {
     await file.close();
   }
+}
+
+/** Reads only the first and the last block, and the stored hash, which it does not verify. */
+export async function readIncrementMetadata(disk: Disk, path: string): Promise<IncrementInfo> {
+  const file = await openBackup(disk, path);
+  const reader = new IncrementReader(path, file, () => {});
+  return (await reader.readMetadata().finally(() => file.close())) ?? readIncrement(disk, path);
 }
 
 export async function openBackup(disk: Disk, path: string): Promise<DiskFile> {
@@ -138,6 +148,23 @@ class IncrementReader {
       sha256: found.toString("hex"),
       sizeBytes,
     };
+  }
+
+  /** Resolves to undefined if the file does not end with an end block. */
+  async readMetadata(): Promise<IncrementInfo | undefined> {
+    const sizeBytes = await this.#file.size();
+    const blocksEnd = sizeBytes - sha256Bytes;
+    const headerEnd = await this.#readBlock(incrementMagic.length, blocksEnd);
+    const start = Math.max(headerEnd, sizeBytes - maxTailBytes);
+    const tail = await this.#bytes(start, sizeBytes - start);
+    // JSON contains no control characters, so the last byte with this value is the block's kind.
+    const payloadAt = tail.subarray(0, -sha256Bytes).lastIndexOf(BlockKind.end) + 1;
+    if (payloadAt < blockHeaderBytes) return undefined;
+    const position = start + payloadAt - blockHeaderBytes;
+    if ((await this.#readBlock(position, blocksEnd).catch(() => 0)) !== blocksEnd) return undefined;
+    const [header, end] = [this.#header as IncrementHeader, this.#end as IncrementEnd];
+    const sha256 = tail.subarray(-sha256Bytes).toString("hex");
+    return { path: this.#path, header, end, sha256, sizeBytes };
   }
 
   /** Reads one block and returns the offset of the next. */

@@ -13,7 +13,7 @@ import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { BackupError } from "./backup-errors.ts";
 import type { Chain } from "./chain.ts";
-import { withDatabase } from "./full-backup.ts";
+import { recordTime, withDatabase } from "./full-backup.ts";
 import { type BackupLease, decodeRowKey } from "./increment-format.ts";
 import { readIncrement } from "./increment-reader.ts";
 
@@ -43,7 +43,10 @@ export interface MergeRequest {
   readonly revision: number;
   /** The output file. An existing file is replaced. */
   readonly path: string;
-  readonly onProgress?: (changes: number) => void;
+  /** The time to record in the file. */
+  readonly time?: string;
+  /** Receives the size of the rows that have been copied. */
+  readonly onProgress?: (bytes: number) => void;
 }
 
 /**
@@ -61,6 +64,7 @@ export async function mergeBackups(disk: Disk, request: MergeRequest): Promise<M
       const merge = new Merge(disk, request, file, writer);
       const merged = await merge.run();
       await writer.finish();
+      if (request.time) await recordTime(disk, path, request.time);
       await appendHash(disk, path);
       await disk.syncFolder(dirname(path));
       return merged;
@@ -80,6 +84,7 @@ class Merge {
   /** The lease of each leased key, as of the last row copied. */
   readonly #leaseOfKey = new Map<string, bigint>();
   #changes = 0;
+  #copiedBytes = 0;
 
   constructor(disk: Disk, request: MergeRequest, file: BboltFile, writer: BboltWriter) {
     this.#disk = disk;
@@ -122,10 +127,11 @@ class Merge {
         if (at.main > revision) return;
         this.#trackLease(bytes, keyEnd, end, at.isTombstone);
         this.#changes += 1;
+        this.#copiedBytes += end - start;
         if (!bucket.addRange(bytes, start, keyEnd, bytes, keyEnd, end))
           await this.#writer.drained();
       }
-      onProgress?.(this.#changes);
+      onProgress?.(this.#copiedBytes);
     }
   }
 
@@ -136,7 +142,8 @@ class Merge {
       if (at.main > revision) return;
       this.#trackLease(bytes, valueStart, valueEnd, at.isTombstone);
       this.#changes += 1;
-      onProgress?.(this.#changes);
+      this.#copiedBytes += valueEnd - keyStart;
+      onProgress?.(this.#copiedBytes);
       if (!bucket.addRange(bytes, keyStart, keyEnd, bytes, valueStart, valueEnd)) {
         await this.#writer.drained();
       }

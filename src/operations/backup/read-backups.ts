@@ -4,12 +4,17 @@ import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { BackupError } from "./backup-errors.ts";
 import type { Backups, DamagedBackup } from "./chain.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";
-import { type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
+import {
+  type IncrementInfo,
+  isIncrement,
+  readIncrement,
+  readIncrementMetadata,
+} from "./increment-reader.ts";
 import type { StoredFile } from "./storage.ts";
 
 export type Backup = FullBackup | IncrementInfo;
 
-const maxConcurrentReads = 8;
+export const maxConcurrentReads = 8;
 
 /**
  * Reads each file with `read`. Files that cannot be used are listed in `damaged`, unless they may
@@ -23,7 +28,10 @@ export async function readBackups(
     const result = await read(file);
     return "error" in result && file.mayBeForeign ? undefined : result;
   });
-  const all = results.filter((result) => result !== undefined);
+  return sortBackups(results.filter((result) => result !== undefined));
+}
+
+export function sortBackups(all: readonly (Backup | DamagedBackup)[]): Backups {
   return {
     fulls: all.filter((result) => "compactRevision" in result),
     increments: all.filter((result) => "header" in result),
@@ -32,16 +40,17 @@ export async function readBackups(
 }
 
 /**
- * An increment is always verified in full, and a full backup only if `verify` is set. Rejects only
- * if the storage fails.
+ * An increment is verified in full unless `skipsRows` is set, and a full backup only if `verify` is
+ * set. Rejects only if the storage fails.
  */
 export async function readBackup(
   { storage, path }: StoredFile,
-  options = { verify: false },
+  options: { readonly verify: boolean; readonly skipsRows?: boolean } = { verify: false },
 ): Promise<Backup | DamagedBackup> {
   try {
     return await storage.read<Backup>(path, async (disk) => {
       if (!(await isIncrement(disk, path))) return readFullBackup(disk, path, options);
+      if (options.skipsRows) return readIncrementMetadata(disk, path);
       // Every increment lists all leases, and a folder may hold tens of thousands of increments.
       const { leases: _, ...info } = await readIncrement(disk, path);
       return info;

@@ -1,19 +1,16 @@
-// Selects the chain and the revision that `portal restore` restores. It refuses to guess if backups
-// are missing, or if the backups of different clusters could be meant.
+// Selects the chain and the revision that `portal restore` restores. It refuses to guess if the
+// backups of different clusters could be meant.
 
 import { basename } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import {
-  type Backups,
   type Chain,
   chainFor,
-  chainsOf,
   endRevision,
   endTime,
   identityOf,
   isSameCluster,
   latestChain,
-  orphansOf,
   restorePoints,
   startTime,
 } from "./chain.ts";
@@ -30,15 +27,34 @@ export interface RestoreTarget {
   readonly time?: string;
 }
 
+/** The parsed flags. Without a revision and a time, the latest state is wanted. */
+export interface Wanted {
+  readonly chain?: string | undefined;
+  readonly revision?: number;
+  readonly timeMs?: number;
+}
+
+export function parseWanted({ to, chain }: TargetFlags): Wanted {
+  if (to === undefined) return { chain };
+  if (/^\d+$/.test(to)) return { chain, revision: Number(to) };
+  if (!Number.isNaN(Date.parse(to))) return { chain, timeMs: Date.parse(to) };
+  throw new UsageError(
+    `--to: "${to}" is neither a revision nor a time`,
+    "write a time like 2026-11-21T10:30:00Z",
+  );
+}
+
+/** Reports whether --chain allows the full backup at `path`. */
+export function isInChoice({ chain }: Wanted, path: string): boolean {
+  return chain === undefined || chain === path || chain === basename(path);
+}
+
 /** Throws an OperationError if the flags select no backup, or an ambiguous one. */
 export function chooseTarget(
-  backups: Backups,
-  { to, chain: name }: TargetFlags,
+  chains: readonly Chain[],
+  { chain: name, revision, timeMs }: Wanted,
   warn: (message: string) => void,
 ): RestoreTarget {
-  const chains = chainsOf(backups).filter(
-    ({ full }) => name === undefined || name === full.path || name === basename(full.path),
-  );
   const latest = latestChain(chains);
   if (latest === undefined) {
     throw new OperationError(
@@ -48,46 +64,23 @@ export function chooseTarget(
         : "--chain takes the name of a full backup, as `portal backup verify` lists it",
     );
   }
-  if (to === undefined) {
-    requireCompleteChain(backups, latest);
+  if (timeMs !== undefined) return targetAtTime(chains, timeMs);
+  if (revision === undefined) {
     requireOneHistory(chains, latest, Number.POSITIVE_INFINITY);
     return targetAt(ofSameCluster(chains, latest), endRevision(latest));
   }
-  if (/^\d+$/.test(to)) {
-    const target = targetAt(chains, Number(to));
-    const own = new Set(ofSameCluster(chains, target.chain));
-    const others = chains.filter((chain) => !own.has(chain) && chain.full !== target.chain.full);
-    const other = chainFor(others, target.revision);
-    if (other) warn(`${other.full.path} of another cluster also has revision ${to}; see --chain`);
-    return target;
-  }
-  const wanted = Date.parse(to);
-  if (Number.isNaN(wanted)) {
-    throw new UsageError(
-      `--to: "${to}" is neither a revision nor a time`,
-      "write a time like 2026-11-21T10:30:00Z",
-    );
-  }
-  return targetAtTime(chains, wanted);
+  const target = targetAt(chains, revision);
+  const own = new Set(ofSameCluster(chains, target.chain));
+  const others = chains.filter((chain) => !own.has(chain) && chain.full !== target.chain.full);
+  const other = chainFor(others, revision)?.full.path;
+  if (other) warn(`${other} of another cluster also has revision ${revision}; see --chain`);
+  return target;
 }
 
 /** Returns the time of the first backup that contains the target's revision. */
 export function timeOfTarget({ chain, revision, time }: RestoreTarget): string {
   const point = restorePoints(chain).find((each) => each.revision >= revision);
   return time ?? point?.time ?? chain.full.time;
-}
-
-/**
- * Throws if a backup is damaged or orphaned. Without --to the user expects the latest state, so the
- * restore must not silently stop earlier.
- */
-function requireCompleteChain(backups: Backups, latest: Chain): void {
-  const problems = orphansOf(backups).length + backups.damaged.length;
-  if (problems === 0) return;
-  throw new OperationError(
-    `${problems === 1 ? "a backup is" : `${problems} backups are`} damaged or missing a predecessor`,
-    `run \`portal backup verify\` for details, or pass --to ${endRevision(latest)} to restore the intact backups`,
-  );
 }
 
 /**

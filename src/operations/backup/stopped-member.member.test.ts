@@ -52,7 +52,13 @@ async function restored(source: string, ...flags: string[]) {
   const dataDir = newPath();
   await snapshot("restore", source, `--data-dir=${dataDir}`, ...flags);
   expect(await isPlaceholder(disk, join(dataDir, "member/snap/db"))).toBe(true);
-  expect(await readdir(join(dataDir, "member"))).toEqual(["db", "snap", "tables", "wal"]);
+  expect(await readdir(join(dataDir, "member"))).toEqual([
+    "db",
+    "restored",
+    "snap",
+    "tables",
+    "wal",
+  ]);
   await using portal = await Portal.start({ dataDir });
   return await contentOf(portal);
 }

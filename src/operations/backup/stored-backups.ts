@@ -3,12 +3,14 @@
 
 import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { BackupError, withBackupErrors } from "./backup-errors.ts";
-import type { Backups } from "./chain.ts";
+import { BackupError } from "./backup-errors.ts";
+import type { Backups, Chain } from "./chain.ts";
 import { checkDatabase } from "./check-database.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";
 import { type MergedBackup, type MergeRequest, mergeBackups } from "./merge-backups.ts";
 import { readBackups } from "./read-backups.ts";
+import type { OnRestoreProgress } from "./restore-data-dir.ts";
+import { isS3Url } from "./s3/s3-url.ts";
 import { diskWithCopies } from "./storage.ts";
 import type { Storages } from "./storages.ts";
 
@@ -44,19 +46,38 @@ async function checkFull(storages: Storages, path: string): Promise<void> {
 }
 
 /** Merges a chain. Backups that are not local are first downloaded to the paths that `copy` gives. */
-export function mergeStored(
+export async function mergeStored(
   storages: Storages,
   request: MergeRequest,
   copy: () => Promise<string>,
+  onProgress?: OnRestoreProgress,
 ): Promise<MergedBackup> {
-  return withBackupErrors(async () => {
-    const { full, increments } = request.chain;
-    const copies = new Map<string, string>();
+  const { full, increments } = request.chain;
+  const { totalBytes, remoteBytes } = sizesOf(request.chain);
+  const copies = new Map<string, string>();
+  let fetchedBytes = 0;
+  const onBytes = (count: number) => {
+    fetchedBytes += count;
+    onProgress?.(fetchedBytes, remoteBytes, "downloading");
+  };
+  try {
+    if (remoteBytes > 0) onBytes(0);
     await mapConcurrently([full, ...increments], maxConcurrentDownloads, async ({ path }) => {
-      copies.set(path, await (await storages.of(path)).fetch(path, copy));
+      copies.set(path, await (await storages.of(path)).fetch(path, copy, onBytes));
     });
-    const merged = await mergeBackups(diskWithCopies(copies), request);
+    const onMerged = (bytes: number) => onProgress?.(bytes, totalBytes, "merging");
+    onMerged(0);
+    return await mergeBackups(diskWithCopies(copies), { ...request, onProgress: onMerged });
+  } finally {
     for (const [path, local] of copies) if (local !== path) await systemDisk.remove(local);
-    return merged;
-  });
+  }
+}
+
+export function sizesOf({ full, increments }: Chain): { totalBytes: number; remoteBytes: number } {
+  const sizes = { totalBytes: 0, remoteBytes: 0 };
+  for (const { path, sizeBytes } of [full, ...increments]) {
+    sizes.totalBytes += sizeBytes;
+    if (isS3Url(path)) sizes.remoteBytes += sizeBytes;
+  }
+  return sizes;
 }

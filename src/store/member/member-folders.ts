@@ -9,6 +9,7 @@ import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import type { MemberDependencies } from "./member-options.ts";
+import { findStaging } from "./snapshot/restore-staging.ts";
 
 const checkIntervalMs = 2_000;
 
@@ -40,6 +41,25 @@ export async function lockMemberFolders(
     if (!(error instanceof StatusError)) throw error;
     const text = `Cannot open the log in ${walDir}: another process is using it. Stop that process, or give each member a --wal-dir of its own.`;
     throw new StatusError(error.code, text, { cause: error });
+  }
+}
+
+/**
+ * Rejects if a restore into the directory is unfinished, because the member would start empty. If
+ * the member has a log, it removes what a killed restore has left.
+ */
+export async function requireNoRestore(
+  disk: Disk,
+  dataDir: string,
+  walDir = join(dataDir, "member", "wal"),
+): Promise<void> {
+  for (const staging of await findStaging(disk, dataDir)) {
+    if ((await lastSegmentIn(disk, walDir)) === undefined) {
+      const text = `Cannot open data directory ${dataDir}: a restore into it is running or was interrupted. Repeat the restore, or remove ${staging} to start without it.`;
+      throw new StatusError(Status.FAILED_PRECONDITION, text);
+    }
+    // The directory may belong to another user, and it does no harm.
+    await disk.remove(staging).catch(() => {});
   }
 }
 

@@ -34,7 +34,7 @@ export function restoreCommand(cli: Cli, program: Command): Command {
     )
     .option(
       "--temp-dir <dir>",
-      "directory for downloads from S3 (default: the data directory, or beside the snapshot)",
+      "directory for downloads from S3 (default: on the disk of the result)",
     );
   return addRestoreFlags(command);
 }

@@ -133,6 +133,8 @@ export function addRestoreFlags(command: Command): Command {
         0,
       )
       .option("--mark-compacted", "mark all history as compacted (required with --bump-revision)")
+      .option("--skip-if-restored", "succeed if this command has already created the directory")
+      .option("--skip-space-check", "restore even if the disk seems too small")
       // This flag is accepted for etcdutl compatibility and ignored, because Portal does not
       // memory-map the database.
       .addOption(new Option("--initial-memory-map-size <bytes>").hideHelp())

@@ -2,7 +2,7 @@
 // etcd snapshot.
 
 import { UsageError } from "../../../base/operation-error.ts";
-import { restoreDataDir } from "../../../operations/backup/restore-data-dir.ts";
+import { isRestoredAlready, restoreDataDir } from "../../../operations/backup/restore-data-dir.ts";
 import { ConfigError } from "../../../store/config/config-error.ts";
 import { parseInitialCluster } from "../../../store/config/initial-cluster.ts";
 import type {
@@ -11,7 +11,7 @@ import type {
 } from "../../../store/member/snapshot/restore-member.ts";
 import { parseMemberUrls } from "../../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../../backup/directory-source.ts";
-import { withSpinner } from "../../progress-bar.ts";
+import { withLoggedProgress } from "../../progress-bar.ts";
 import { type CommandRun, singleArgument } from "../command-run.ts";
 
 export interface RestoreFlags {
@@ -22,6 +22,8 @@ export interface RestoreFlags {
   readonly initialClusterToken: string;
   readonly initialAdvertisePeerUrls: string;
   readonly skipHashCheck?: boolean;
+  readonly skipSpaceCheck?: boolean;
+  readonly skipIfRestored?: boolean;
   readonly bumpRevision: number;
   readonly markCompacted?: boolean;
 }
@@ -37,20 +39,36 @@ export async function restoreSnapshot(
   flags: SnapshotRestoreFlags,
 ): Promise<void> {
   const path = singleArgument(args, "snapshot restore requires exactly one argument");
-  const options = restoreOptions(flags);
+  const options = restoreOptions(flags, { path });
+  if (await skipRepeatedRestore(run, options)) return;
   const member = await stoppedMemberAt(path, { walDir: flags.fromWalDir, skipWal: flags.skipWal });
-  const source: RestoreSource = member
+  const source: string | RestoreSource = member
     ? (scratchFolder) => snapshotDirectory(run, member, "archive", scratchFolder)
     : path;
-  const restoring = restoreDataDir(options, source);
-  const { memberId, clusterId } = await withSpinner(run.cli, "restoring", restoring);
+  const { memberId, clusterId } = await withLoggedProgress(run.cli, "reading", (onProgress) =>
+    restoreDataDir(options, source, { ...flags, onProgress }),
+  );
   await run.cli.print(
     `Snapshot restored to ${options.dataDir}\nMember ${memberId.toString(16)} of cluster ${clusterId.toString(16)}\n`,
   );
 }
 
-/** Validates the flags and converts them to restore options. */
-export function restoreOptions(flags: RestoreFlags): RestoreOptions {
+/** Resolves to true, and says so, if an earlier run of this command has done the work. */
+export async function skipRepeatedRestore(
+  run: CommandRun,
+  options: RestoreOptions,
+): Promise<boolean> {
+  if (!(await isRestoredAlready(options))) return false;
+  const { dataDir } = options;
+  await run.print({
+    simple: () => `Restored to ${dataDir} by an earlier run of this command\n`,
+    json: () => ({ dataDir, skipped: true }),
+  });
+  return true;
+}
+
+/** Validates the flags and converts them to restore options. `source` identifies the backup. */
+export function restoreOptions(flags: RestoreFlags, source: object): RestoreOptions {
   const { name, bumpRevision } = flags;
   if (bumpRevision < 0) throw new UsageError("--bump-revision cannot be negative");
   if (bumpRevision > 0 !== (flags.markCompacted ?? false)) {
@@ -71,7 +89,9 @@ export function restoreOptions(flags: RestoreFlags): RestoreOptions {
     peerUrls,
     initialCluster: initialCluster ? membersOf(initialCluster) : [{ name, peerUrls }],
     clusterToken: flags.initialClusterToken,
-    skipHashCheck: flags.skipHashCheck ?? false,
+    // The token is left out, because a pod may generate one for each attempt.
+    origin: JSON.stringify({ ...source, name, peerUrls, initialCluster, walDir, bumpRevision }),
+    skipsIfRestored: flags.skipIfRestored,
     bumpRevision,
   };
 }

@@ -8,10 +8,8 @@ import { UsageError } from "../../../base/operation-error.ts";
 import { isDirectory } from "../../../io/disk/directory-access.ts";
 import { systemDisk as disk } from "../../../io/disk/disk.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
-import { withBackupErrors } from "../../../operations/backup/backup-errors.ts";
 import { isIncrement } from "../../../operations/backup/increment-reader.ts";
-import { readBackups } from "../../../operations/backup/read-backups.ts";
-import { chooseTarget } from "../../../operations/backup/restore-target.ts";
+import { withTarget } from "../../../operations/backup/restore-backups.ts";
 import { isS3Url } from "../../../operations/backup/s3/s3-url.ts";
 import { lockStopped, type StoppedMember } from "../../../operations/backup/stopped-member.ts";
 import { mergeStored } from "../../../operations/backup/stored-backups.ts";
@@ -113,19 +111,15 @@ async function mergeChain(name: string, path: string, run: CommandRun): Promise<
   const files: BackupFile[] = [];
   const warn = (message: string) => run.cli.note(`warning: ${message}`);
   await withStorages([name], { tempDir: dirname(path) }, (storages) =>
-    withBackupErrors(async () => {
-      const backups = await readBackups(await storages.list([name]));
-      for (const { error } of backups.damaged) warn(error.message);
-      // A time selects the last intact backup, even if a later one is damaged.
-      const target = chooseTarget(backups, { to: "9999-01-01T00:00:00Z" }, warn);
+    // A time selects the last intact backup, even if a later one is damaged.
+    withTarget(storages, [name], { to: "9999-01-01T00:00:00Z" }, warn, async (target) => {
+      if (target.chain.increments.length > 0) {
+        await mergeStored(storages, { ...target, path }, () => storages.scratch.newPath());
+        files.push({ name, path, hasIncrements: true });
+      }
       const full = target.chain.full.path;
-      files.push({
-        name: full,
-        path: await (await storages.of(full)).fetch(full, async () => `${path}-full`),
-      });
-      if (target.chain.increments.length === 0) return;
-      await mergeStored(storages, { ...target, path }, () => storages.scratch.newPath());
-      files.push({ name, path, hasIncrements: true });
+      const local = await (await storages.of(full)).fetch(full, async () => `${path}-full`);
+      files.unshift({ name: full, path: local });
     }),
   );
   return files;

@@ -11,7 +11,7 @@ import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { toRefusedError, WalCorruptError, WalRefusedError } from "../../wal/errors.ts";
 import { DataInconsistencyError } from "../maintenance/corruption-checks.ts";
-import { lockMemberFolders } from "../member-folders.ts";
+import { lockMemberFolders, requireNoRestore } from "../member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "../member-options.ts";
 import { decodeConfState } from "../membership/conf-state.ts";
 import { type OpenedMember, openLocked, openMember } from "../open-member.ts";
@@ -63,6 +63,7 @@ export async function openRepairingMember(
     }
     return opened;
   }
+  await requireNoRestore(dependencies.disk, dataDir, walDir);
   const lock = await lockMemberFolders(dataDir, walDir, dependencies);
   const loop = new RepairLoop(options, dependencies, handler);
   let closing: Promise<void> | undefined;

@@ -52,6 +52,8 @@ export interface BuildDatabaseDependencies {
    */
   readonly edit?: DatabaseEdit;
   readonly signal?: AbortSignal;
+  /** Receives the size of the history rows that have been imported. */
+  readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
 export interface DatabaseEdit {
@@ -95,7 +97,7 @@ export async function buildDatabase(
     const lastRevision = Math.max(lastChange, marks.scheduledCompaction);
     const bumped = edit?.bumpRevision ? bumpedRevision(lastRevision, edit.bumpRevision) : undefined;
     await importLeases(file, importer, leases, pace);
-    await importHistory(file, importer, pace);
+    await importHistory(file, importer, pace, dependencies.onProgress);
     // As etcdutl does, record the bumped revision as a history row without a key.
     if (bumped && importer.add(encodeRevision(bumped), Buffer.alloc(0), 0, 0))
       await importer.write();
@@ -168,13 +170,18 @@ async function importHistory(
   file: BboltFile,
   importer: StoreImporter,
   pace: TimeSlicer,
+  onProgress: BuildDatabaseDependencies["onProgress"],
 ): Promise<void> {
+  let doneBytes = 0;
   for await (const { bytes, bounds, count } of file.scan(Bucket.key)) {
     for (let i = 0; i < 3 * count; i += 3) {
       const keyEnd = bounds[i + 1] as number;
       const key = bytes.subarray(bounds[i], keyEnd);
-      if (importer.add(key, bytes, keyEnd, bounds[i + 2] as number)) await importer.write();
+      const end = bounds[i + 2] as number;
+      doneBytes += key.length + end - keyEnd;
+      if (importer.add(key, bytes, keyEnd, end)) await importer.write();
     }
+    onProgress?.(doneBytes);
     await pace.rest();
   }
 }

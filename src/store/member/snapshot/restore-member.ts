@@ -2,19 +2,21 @@
 // cluster is new. Its members come from the flags, and its WAL holds only the entries that add
 // them. Every member of the new cluster is restored from the same file.
 //
-// The WAL is written last. The server rejects a directory without one, so it never starts from an
-// interrupted restore.
+// The member is built in a staging directory and renamed, so the target is never half restored. The
+// staging directory is beside the target, or inside it if the target exists, because that may be a
+// mount point or the only writable directory.
 
-import { join } from "node:path";
+import { dirname, join, resolve, sep } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
+import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
+import { lockDirectory } from "../../../io/lock/directory-lock.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { ConfChange, ConfChangeType } from "../../../wire/generated/raft.ts";
 import { EntryType } from "../../raft/types.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { Wal, type WalEntry } from "../../wal/wal.ts";
-import { lockMemberFolders } from "../member-folders.ts";
 import {
   type BootstrapState,
   type NewClusterOptions,
@@ -24,16 +26,18 @@ import { confStateOf, encodeConfState } from "../membership/conf-state.ts";
 import { buildDatabase, type DatabaseEdit } from "./build-database.ts";
 import { buildNextDatabase, installNextDatabase } from "./database-swap.ts";
 import { ensurePlaceholder, isPlaceholder } from "./db-placeholder.ts";
-import { verifyFileHash } from "./file-hash.ts";
 import { restoreArchive } from "./restore-archive.ts";
+import {
+  findStaging,
+  type StagingDependencies,
+  stagingBeside,
+  stagingName,
+  withStaging,
+} from "./restore-staging.ts";
 import { snapshotFormatOf } from "./snapshot-format.ts";
 
-/**
- * The path of a snapshot in either format, or a function that writes one into a scratch directory
- * and resolves to its path. The scratch directory is inside the new data directory, the one place
- * that is known to be writable.
- */
-export type RestoreSource = string | ((scratchFolder: string) => Promise<string>);
+/** Resolves to the path of a snapshot in either format, which it may write into `scratchFolder`. */
+export type RestoreSource = (scratchFolder: string) => Promise<string>;
 
 export interface RestoreOptions extends NewClusterOptions {
   /**
@@ -43,21 +47,23 @@ export interface RestoreOptions extends NewClusterOptions {
   readonly dataDir: string;
   /** The WAL directory, which must not exist yet. Defaults to <dataDir>/member/wal. */
   readonly walDir?: string | undefined;
-  /**
-   * Skips the SHA-256 check. This allows a file without a hash, such as one copied from etcd's data
-   * directory.
-   */
-  readonly skipHashCheck: boolean;
+  /** Describes the backup. It is recorded, so that a repeated command recognizes its own result. */
+  readonly origin?: string;
+  /** Accepts a directory that a finished restore with the same origin has created. */
+  readonly skipsIfRestored?: boolean | undefined;
   /** Amount to add to the revision. If it is not 0, all history is also marked as compacted. */
   readonly bumpRevision: number;
 }
 
-export interface RestoreDependencies {
-  readonly disk: Disk;
+export interface RestoreDependencies extends StagingDependencies {
   readonly databases: DatabaseFiles;
   readonly clock: Clock;
   /** Resolves a host name to one address. Rejects if the name cannot be resolved. */
   readonly lookUpHost: (name: string) => Promise<string>;
+  /** Creates a symbolic link at `path`. */
+  readonly linkFolder: (target: string, path: string) => Promise<void>;
+  /** Receives the approximate number of bytes that have been imported from an etcd snapshot. */
+  readonly onProgress?: (bytes: number) => void;
 }
 
 export interface RestoredMember {
@@ -67,6 +73,7 @@ export interface RestoredMember {
 
 /** Term of the entries that add a new cluster's initial members. */
 const firstTerm = 1;
+const originFile = join("member", "restored");
 
 /**
  * Restores a snapshot into a new data directory. On failure, removes what it created and rejects
@@ -78,65 +85,116 @@ export async function restoreMember(
   dependencies: RestoreDependencies,
 ): Promise<RestoredMember> {
   const { disk } = dependencies;
-  const { dataDir, walDir } = options;
+  const { dataDir, origin = "" } = options;
   const bootstrap = await newClusterState(options, dependencies.lookUpHost);
-  const hadPlaceholder = await hasOnlyPlaceholder(disk, dataDir);
-  if (hadPlaceholder) {
-    // Check the lock, because a running member with a separate --wal-dir looks the same until its
-    // first flush.
-    await (await lockMemberFolders(dataDir, undefined, dependencies)).release();
-  } else if ((await disk.list(dataDir)).length > 0) {
-    throw refusal(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);
-  }
-  if (walDir !== undefined && (await disk.exists(walDir))) {
-    throw refusal(`wal-dir ${JSON.stringify(walDir)} exists`);
-  }
-  if (typeof source === "string") {
-    // This goes first because a file that is not a snapshot at all would otherwise be reported as lacking its hash.
-    await snapshotFormatOf(disk, source);
-    await verifyFileHash(disk, source, options.skipHashCheck);
-  }
-  const memberFolder = join(dataDir, "member");
-  const walFolder = walDir ?? join(memberFolder, "wal");
-  const scratchFolder = join(memberFolder, "restore.tmp");
-  const created = (await disk.exists(dataDir)) ? memberFolder : dataDir;
-  await makeDurableFolder(disk, memberFolder);
-  try {
-    // With the placeholder and no log, an interrupted restore cannot be mistaken for a new member.
-    await ensurePlaceholder(disk, memberFolder);
-    await disk.makeFolder(scratchFolder);
-    const path = typeof source === "string" ? source : await source(scratchFolder);
-    await restoreDatabase(path, options, dependencies, bootstrap);
-    await disk.remove(scratchFolder);
-    await writeLog(disk, walFolder, bootstrap);
-    await disk.syncFolder(memberFolder);
-  } catch (error) {
-    await disk.remove(created);
-    await disk.remove(walFolder);
-    if (hadPlaceholder) await ensurePlaceholder(disk, memberFolder).catch(() => {});
-    throw error;
-  }
+  await requireUnused(options, dependencies);
+  const exists = await disk.exists(dataDir);
+  const staging = exists ? join(dataDir, stagingName) : stagingBeside(dataDir);
+  await withStaging(staging, dependencies, async (folder) => {
+    for (const other of await findStaging(disk, dataDir))
+      if (other !== staging) await withStaging(other, dependencies, async () => {});
+    const staged = join(folder, "data");
+    const log = stagedLogOf(options, staged);
+    try {
+      const path = await source(folder);
+      await ensurePlaceholder(disk, join(staged, "member"));
+      await restoreDatabase(path, { ...options, dataDir: staged }, dependencies, bootstrap);
+      await disk.remove(log);
+      await writeLog(disk, log, bootstrap);
+      // The link lets the server find the WAL without --wal-dir.
+      const walDir = separateWalDir(options);
+      if (walDir) await dependencies.linkFolder(walDir, join(staged, "member", "wal"));
+      await writeTextFile(disk, join(staged, originFile), origin, { durable: true });
+      await disk.syncFolder(staged);
+      // The directory may have been put to use during the restore.
+      await requireUnused(options, dependencies);
+      await disk.remove(join(dataDir, "member"));
+      const part = exists ? "member" : "";
+      await disk.rename(join(staged, part), resolve(dataDir, part));
+    } catch (error) {
+      await disk.remove(log);
+      throw error;
+    }
+    await finishRenames(disk, options);
+  });
   return { memberId: bootstrap.memberId, clusterId: bootstrap.clusterId };
 }
 
 /**
- * Returns true if the directory contains only the placeholder. An attempt to restore a copy of
- * member/snap/db, by hand or with etcdutl, leaves it in that state.
+ * Finishes a restore of the same origin that was killed after its rename, and resolves to true if
+ * nothing is left to do. Rejects with a StatusError if the directory holds any other data.
  */
-async function hasOnlyPlaceholder(disk: Disk, dataDir: string): Promise<boolean> {
+export async function finishEarlierRestore(
+  options: RestoreOptions,
+  dependencies: StagingDependencies,
+): Promise<boolean> {
+  const { disk } = dependencies;
+  const { dataDir, origin } = options;
+  if (origin && origin === (await readTextFile(disk, join(dataDir, originFile)))) {
+    const [staging] = await findStaging(disk, dataDir);
+    if (staging) await withStaging(staging, dependencies, () => finishRenames(disk, options));
+    if (staging || options.skipsIfRestored) return true;
+  }
+  await requireUnused(options, dependencies);
+  return false;
+}
+
+/** Makes the renamed data directory durable, and then renames a separate WAL into place. */
+async function finishRenames(disk: Disk, options: RestoreOptions): Promise<void> {
+  await makeDurableFolder(disk, options.dataDir);
+  const walDir = separateWalDir(options);
+  if (walDir === undefined) return;
+  await disk.makeFolder(dirname(walDir));
+  const log = stagedLogOf(options, options.dataDir);
+  if (await disk.exists(log)) await disk.rename(log, walDir);
+  await makeDurableFolder(disk, walDir);
+}
+
+function separateWalDir({ dataDir, walDir }: RestoreOptions): string | undefined {
+  const path = walDir && resolve(walDir);
+  return path === resolve(dataDir, "member", "wal") ? undefined : path;
+}
+
+/** Returns where the WAL is built while the data directory is at `root`. That is on its final disk. */
+function stagedLogOf(options: RestoreOptions, root: string): string {
+  const walDir = separateWalDir(options);
+  if (walDir === undefined) return join(root, "member", "wal");
+  const isInside = walDir.startsWith(resolve(options.dataDir) + sep);
+  return stagingBeside(isInside ? join(root, "member", "wal") : walDir);
+}
+
+async function requireUnused(
+  { dataDir, walDir }: RestoreOptions,
+  { disk, lockFolder = lockDirectory }: StagingDependencies,
+): Promise<void> {
+  if (await hasData(disk, dataDir))
+    throw refusal(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);
+  // A running member with a separate --wal-dir has no data here until its first flush.
+  const memberFolder = join(dataDir, "member");
+  if (await disk.exists(memberFolder)) await (await lockFolder(dataDir, memberFolder)).release();
+  if (walDir !== undefined && (await disk.exists(walDir)))
+    throw refusal(`wal-dir ${JSON.stringify(walDir)} exists`);
+}
+
+/**
+ * The placeholder is not data. An attempt to restore a copy of member/snap/db, by hand or with
+ * etcdutl, leaves only that file. Portal 0.2.0 downloaded its backups into member/restore.tmp.
+ */
+async function hasData(disk: Disk, dataDir: string): Promise<boolean> {
+  const ignored = [stagingName, "lost+found", "restore.tmp"];
   let path = dataDir;
   for (const name of ["member", "snap", "db"]) {
-    const names = await disk.list(path).catch(() => []);
-    if (names.length !== 1 || names[0] !== name) return false;
+    const names = (await disk.list(path)).filter((each) => !ignored.includes(each));
+    if (names.length !== 1 || names[0] !== name) return names.length > 0;
     path = join(path, name);
   }
-  return isPlaceholder(disk, path);
+  return !(await isPlaceholder(disk, path));
 }
 
 async function restoreDatabase(
   path: string,
   { dataDir, bumpRevision }: RestoreOptions,
-  { disk, databases, clock }: RestoreDependencies,
+  { disk, databases, clock, onProgress }: RestoreDependencies,
   { founders, members }: BootstrapState,
 ): Promise<void> {
   const memberFolder = join(dataDir, "member");
@@ -148,7 +206,7 @@ async function restoreDatabase(
   await buildNextDatabase(databases, memberFolder, async (backend) => {
     if ((await snapshotFormatOf(disk, path)) === "archive")
       await restoreArchive(backend, { disk, path }, edit);
-    else await buildDatabase({ disk, path, backend, clock, edit });
+    else await buildDatabase({ disk, path, backend, clock, edit, onProgress });
   });
   await installNextDatabase(databases, memberFolder);
 }
