@@ -1,10 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { copyFile, cp, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { copyFile, cp, mkdir, mkdtemp, readdir, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import { incrementName } from "../../operations/backup/backup-names.ts";
+import { mergedBytes } from "../../operations/backup/merge-backups.ts";
 import {
   findTarget,
   restoreChain,
@@ -141,6 +142,19 @@ test("a chain that does not fit is refused before it is downloaded", async () =>
   await restoreChain(storages, target, options, { skipSpaceCheck: true, onProgress });
   expect([...steps]).toEqual(["downloading", "merging", "building"]);
   await storages.close();
+});
+
+test("the space estimate includes the pages that rows of 2 kB leave half empty", async () => {
+  await using portal = await Portal.start({ dataDir, flags });
+  const backUp = () => ok("backup", folder, `--endpoints=${portal.endpoints}`);
+  await backUp();
+  await Promise.all(
+    Array.from({ length: 200 }, () => portal.client.put("key", randomBytes(2_100))),
+  );
+  await backUp();
+  const { chain } = await findTarget(new Storages({}), [folder], {}, () => {});
+  await ok("restore", folder, "--snapshot", join(folder, "merged"));
+  expect(mergedBytes(chain) / (await stat(join(folder, "merged"))).size).toBeCloseTo(1, 1);
 });
 
 test("an increment with damaged rows is replaced by an intact copy, or else reported", async () => {

@@ -9,6 +9,7 @@ import { appendHash, verifyFileHash } from "../../store/member/snapshot/file-has
 import { Bucket } from "../../store/member/snapshot/schema.ts";
 import type { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
 import { type BboltBucket, BboltWriter } from "../../store/storage/bbolt/bbolt-writer.ts";
+import { elementBytes, pageHeaderBytes, pageSizeBytes } from "../../store/storage/bbolt/format.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { BackupError } from "./backup-errors.ts";
@@ -45,7 +46,7 @@ export interface MergeRequest {
   readonly path: string;
   /** The time to record in the file. */
   readonly time?: string;
-  /** Receives the size of the rows that have been copied. */
+  /** Receives the number of bytes that have been read from the backups. */
   readonly onProgress?: (bytes: number) => void;
 }
 
@@ -75,6 +76,15 @@ export async function mergeBackups(disk: Disk, request: MergeRequest): Promise<M
   });
 }
 
+/** Estimates the merged file's size. Partly filled pages can double the size of an increment's rows. */
+export function mergedBytes({ full, increments }: Chain): number {
+  return increments.reduce((sum, { sizeBytes, end }) => {
+    const rowBytes = sizeBytes / end.changes + elementBytes;
+    const leafBytes = Math.ceil((rowBytes + pageHeaderBytes) / pageSizeBytes) * pageSizeBytes;
+    return sum + (end.changes * leafBytes) / Math.floor((leafBytes - pageHeaderBytes) / rowBytes);
+  }, full.sizeBytes);
+}
+
 class Merge {
   readonly #disk: Disk;
   readonly #request: MergeRequest;
@@ -84,12 +94,13 @@ class Merge {
   /** The lease of each leased key, as of the last row copied. */
   readonly #leaseOfKey = new Map<string, bigint>();
   #changes = 0;
-  #copiedBytes = 0;
+  #copiedBytes: number;
 
   constructor(disk: Disk, request: MergeRequest, file: BboltFile, writer: BboltWriter) {
     this.#disk = disk;
     this.#request = request;
     this.#file = file;
+    this.#copiedBytes = request.chain.full.sizeBytes;
     this.#writer = writer;
   }
 
@@ -115,7 +126,11 @@ class Merge {
 
   async #copyHistory(bucket: BboltBucket): Promise<void> {
     const { revision, onProgress } = this.#request;
-    for await (const { bytes, bounds, count } of this.#file.scan(Bucket.key)) {
+    for await (const { bytes, bounds, count } of this.#file.scan(
+      Bucket.key,
+      undefined,
+      onProgress,
+    )) {
       for (let i = 0; i < 3 * count; i += 3) {
         const [start, keyEnd, end] = [bounds[i], bounds[i + 1], bounds[i + 2]] as [
           number,
@@ -127,11 +142,9 @@ class Merge {
         if (at.main > revision) return;
         this.#trackLease(bytes, keyEnd, end, at.isTombstone);
         this.#changes += 1;
-        this.#copiedBytes += end - start;
         if (!bucket.addRange(bytes, start, keyEnd, bytes, keyEnd, end))
           await this.#writer.drained();
       }
-      onProgress?.(this.#copiedBytes);
     }
   }
 

@@ -9,7 +9,7 @@ import { stagingBeside, withStaging } from "../../store/member/snapshot/restore-
 import { BackupError } from "./backup-errors.ts";
 import { BackupFinder } from "./backup-finder.ts";
 import { storedHash } from "./full-backup.ts";
-import type { MergedBackup } from "./merge-backups.ts";
+import { type MergedBackup, mergedBytes } from "./merge-backups.ts";
 import {
   type RestoreControls,
   requireSpace,
@@ -73,7 +73,11 @@ export async function restoreChain(
   let merged: MergedBackup | undefined;
   const merge = async (folder: string) => {
     // The merged file shares the disk first with the downloads, and then with the database.
-    await requireSpace(folder, 2 * sizesOf(target.chain).totalBytes, controls);
+    await requireSpace(
+      folder,
+      mergedBytes(target.chain) + sizesOf(target.chain).totalBytes,
+      controls,
+    );
     const path = join(folder, "snapshot");
     merged = await mergeInto(path, storages, target, controls);
     return path;
@@ -115,10 +119,14 @@ async function mergeInto(
   target: RestoreTarget,
   controls: ChainControls,
 ): Promise<MergedBackup> {
-  const { totalBytes, remoteBytes } = sizesOf(target.chain);
+  const { remoteBytes } = sizesOf(target.chain);
   const isApart = controls.usesScratch && remoteBytes > 0;
   const downloads = isApart ? await storages.scratch.newPath() : path;
-  await requireSpace(dirname(path), totalBytes + (isApart ? 0 : remoteBytes), controls);
+  await requireSpace(
+    dirname(path),
+    mergedBytes(target.chain) + (isApart ? 0 : remoteBytes),
+    controls,
+  );
   await requireSpace(dirname(downloads), remoteBytes, controls);
   let copies = 0;
   const request = { ...target, path, time: timeOfTarget(target) };

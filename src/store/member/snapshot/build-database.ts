@@ -52,7 +52,7 @@ export interface BuildDatabaseDependencies {
    */
   readonly edit?: DatabaseEdit;
   readonly signal?: AbortSignal;
-  /** Receives the size of the history rows that have been imported. */
+  /** Receives the number of bytes that have been read from the file. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
@@ -172,16 +172,12 @@ async function importHistory(
   pace: TimeSlicer,
   onProgress: BuildDatabaseDependencies["onProgress"],
 ): Promise<void> {
-  let doneBytes = 0;
-  for await (const { bytes, bounds, count } of file.scan(Bucket.key)) {
+  for await (const { bytes, bounds, count } of file.scan(Bucket.key, undefined, onProgress)) {
     for (let i = 0; i < 3 * count; i += 3) {
       const keyEnd = bounds[i + 1] as number;
       const key = bytes.subarray(bounds[i], keyEnd);
-      const end = bounds[i + 2] as number;
-      doneBytes += key.length + end - keyEnd;
-      if (importer.add(key, bytes, keyEnd, end)) await importer.write();
+      if (importer.add(key, bytes, keyEnd, bounds[i + 2] as number)) await importer.write();
     }
-    onProgress?.(doneBytes);
     await pace.rest();
   }
 }

@@ -108,10 +108,18 @@ export class BboltFile {
   /**
    * Yields the bucket's records in batches, in key order, beginning at `start` if it is given. A
    * missing bucket yields nothing. A batch is never empty, and is valid until the next one is
-   * requested.
+   * requested. `onProgress` receives the total size of the pages that have been read.
    */
-  async *scan(bucket: string | Uint8Array, start?: Uint8Array): AsyncGenerator<Entries, void> {
-    yield* this.#scan(this.#bucket(bucket), start);
+  async *scan(
+    bucket: string | Uint8Array,
+    start?: Uint8Array,
+    onProgress?: (bytes: number) => void,
+  ): AsyncGenerator<Entries, void> {
+    let pages = 0;
+    yield* this.#scan(this.#bucket(bucket), start, (_, count) => {
+      pages += count;
+      onProgress?.(pages * this.#meta.pageSizeBytes);
+    });
   }
 
   /**
