@@ -1,7 +1,9 @@
 // Tests that a member rejects a snapshot, in either format, that would use the space that its WAL
 // needs.
 
+import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { Random } from "../../../base/random.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
@@ -44,5 +46,31 @@ test.each(["etcd", "archive"] as const)(
     freeBytes.mockResolvedValueOnce(50 * mebibyte).mockResolvedValue(mebibyte);
     await expect(snapshots.open(signal, format)).rejects.toThrow("less than 2 MiB for the log");
     expect(await disk.list("/m/snap")).toEqual([]);
+  },
+);
+
+test.each(["etcd", "archive"] as const)(
+  "snapshots for a client and a peer do not count the same free space: %s",
+  async (format) => {
+    const { disk, store, freeBytes, snapshots } = await openMember();
+    const txn = store.begin();
+    txn.put(Buffer.from("large"), Buffer.from(new Random(1).bytes(0.75 * mebibyte)), 0n, false);
+    txn.end();
+    await store.flush(1);
+    const available = () => disk.availableBytes(Number.POSITIVE_INFINITY);
+    disk.capacityBytes = 100 * mebibyte;
+    disk.capacityBytes -= available() - 3 * mebibyte;
+    // Both estimates are accepted. Later answers take a while, as those of a real disk do.
+    freeBytes.mockResolvedValueOnce(50 * mebibyte).mockResolvedValueOnce(50 * mebibyte);
+    freeBytes.mockImplementation(() => setImmediate(available()));
+    await disk.makeFolder("/m/snap");
+    const results = await Promise.allSettled([
+      snapshots.open(signal, format),
+      snapshots.write("/m/snap/for-peer", signal, format),
+    ]);
+    expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
+    const seen = freeBytes.mock.settledResults.map(({ value }) => value as number);
+    expect(Math.min(available(), ...seen)).toBeGreaterThanOrEqual(2 * mebibyte);
+    expect(await disk.list("/m/snap")).toHaveLength(1);
   },
 );

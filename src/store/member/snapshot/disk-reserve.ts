@@ -1,6 +1,7 @@
 // Keeps a snapshot that is being written from using up the disk space that the WAL and the database
 // need.
 
+import type { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 
@@ -16,6 +17,8 @@ export interface ReserveOptions {
   readonly folder: string;
   readonly estimatedBytes: number;
   readonly freeBytes: () => Promise<number>;
+  /** Orders the writes of all snapshots, so that two of them never count the same free space. */
+  readonly queue: SerialQueue;
 }
 
 /**
@@ -26,7 +29,7 @@ export interface ReserveOptions {
  * prefixes and has no partly filled pages, and another snapshot may be using the same free space.
  */
 export async function diskWithReserve(disk: Disk, options: ReserveOptions): Promise<Disk> {
-  const { folder, estimatedBytes, freeBytes } = options;
+  const { folder, estimatedBytes, freeBytes, queue } = options;
   const reservedBytes = Math.min(Math.max(estimatedBytes, minReservedBytes), maxReservedBytes);
   const tooFull = (state: string) =>
     new StatusError(
@@ -41,6 +44,7 @@ export async function diskWithReserve(disk: Disk, options: ReserveOptions): Prom
     );
   }
   const keptBytes = reservedBytes / 2;
+  const shortage = `The snapshot would leave less than ${Math.ceil(keptBytes / mebibyte)} MiB for the log`;
   const guarded = (file: DiskFile): DiskFile => ({
     read: (buffer, position) => file.read(buffer, position),
     readNow: (buffer, length, position) => file.readNow(buffer, length, position),
@@ -48,14 +52,11 @@ export async function diskWithReserve(disk: Disk, options: ReserveOptions): Prom
     truncate: (sizeBytes) => file.truncate(sizeBytes),
     size: () => file.size(),
     close: () => file.close(),
-    async write(source, start, end, position) {
-      if ((await freeBytes()) - (end - start) < keptBytes) {
-        throw tooFull(
-          `The snapshot would leave less than ${Math.ceil(keptBytes / mebibyte)} MiB for the log`,
-        );
-      }
-      await file.write(source, start, end, position);
-    },
+    write: (source, start, end, position) =>
+      queue.run(async () => {
+        if ((await freeBytes()) - (end - start) < keptBytes) throw tooFull(shortage);
+        await file.write(source, start, end, position);
+      }),
   });
   return {
     open: async (path, mode) => guarded(await disk.open(path, mode)),

@@ -7,6 +7,7 @@
 
 import { join } from "node:path";
 import { anySignal, orAborted } from "../../../base/async/abort.ts";
+import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import type { Histogram } from "../../../base/metrics/instruments.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
@@ -47,6 +48,7 @@ export interface MemberSnapshotsDependencies
 export class MemberSnapshots implements SnapshotFiles {
   readonly #dependencies: MemberSnapshotsDependencies;
   readonly #installer: DatabaseInstaller;
+  readonly #diskWrites = new SerialQueue();
   #writes = 0;
   readonly #waiting: { start(): void; fail(error: StatusError): void }[] = [];
   readonly #writing = new Map<Promise<unknown>, Backend>();
@@ -172,8 +174,9 @@ export class MemberSnapshots implements SnapshotFiles {
     // An archive copies whole files, including the rows that a merge has yet to drop.
     const estimatedBytes = store.size()[format === "archive" ? "totalBytes" : "inUseBytes"];
     const freeBytes = () => databases.freeBytes(folder);
+    const queue = this.#diskWrites;
     // The file is useless after a crash, and syncing all of it would delay the log's writes.
-    return diskWithReserve(diskWithoutSync(disk), { folder, estimatedBytes, freeBytes });
+    return diskWithReserve(diskWithoutSync(disk), { folder, estimatedBytes, freeBytes, queue });
   }
 
   #closeUnused(backend: Backend): void {
