@@ -375,6 +375,14 @@ test("a compaction fails before it fills the disk", async () => {
   expect(countRows(backend)).toBe(2000);
 });
 
+test.each([300, 1000])("a compaction of %i rows counts its pending write", async (rows) => {
+  const { backend, databases } = await inMemory();
+  await write(backend, 0, rows, 2048);
+  await write(backend, 100, 101, 2048);
+  vi.spyOn(databases, "freeBytes").mockResolvedValue(rows * 1000);
+  await expect(backend.defragment()).rejects.toThrow("LSM compaction would fill the disk");
+});
+
 test("yields to the event loop while writing a large unsorted batch", async () => {
   const { backend } = await inMemory();
   const batch = new WriteBatch();

@@ -165,7 +165,8 @@ export class Merge {
   async #requireFreeSpace(): Promise<void> {
     const freeBytes = await this.#freeBytes(this.#job.folder);
     this.#spareBytes ??= Math.min(maxSpareBytes, freeBytes / 4);
-    if (freeBytes >= this.#spareBytes) return;
+    // Root can still write when no space is reported, so a job that began that way continues.
+    if (Math.max(0, freeBytes - this.#file.bufferedBytes) >= this.#spareBytes) return;
     throw Object.assign(new Error("LSM compaction would fill the disk"), { code: "ENOSPC" });
   }
 
@@ -194,6 +195,7 @@ export class Merge {
   async #endFile(output: SSTable[]): Promise<void> {
     if (this.#writer.rows === 0) return;
     output.push(sstableOf(this.#writer.finish(), this.#file.offset));
+    await this.#requireFreeSpace();
     await (await this.#file.finish()).close();
     this.#file.begin(`${this.#job.number}-${++this.#filesWritten}`);
   }

@@ -41,6 +41,10 @@ export class FileWriter {
     return this.#written + this.#buffered;
   }
 
+  get bufferedBytes(): number {
+    return this.#buffered;
+  }
+
   get isFull(): boolean {
     return this.#buffered >= minWriteBytes;
   }
