@@ -5,15 +5,16 @@
 // The test mounts a small tmpfs, which requires root. The WAL and storage unit tests cover the same
 // cases on a simulated disk.
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, statfsSync, unlinkSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statfsSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { connect, type EtcdClient } from "../support/etcd-client.mjs";
 import { portalScript, startPortal } from "../support/servers.mjs";
 
-const diskBytes = 320 * 1024 * 1024;
-const leftBytes = 24 * 1024 * 1024;
+const mebibyte = 1024 * 1024;
+const diskBytes = 320 * mebibyte;
+const leftBytes = 24 * mebibyte;
 const valueBytes = 500_000;
 const resourceExhausted = 8;
 
@@ -64,17 +65,53 @@ test.skipIf(!canMount)(
   },
 );
 
+test.skipIf(!canMount)("concurrent snapshots and a growing log do not fill the disk", async () => {
+  const dataDir = join(root, "snapshots");
+  const filler = join(root, "filler");
+  const server = await startPortal({ dataDir });
+  const client = connect(server.endpoint);
+  onTestFinished(async () => {
+    client.close();
+    await server.kill();
+    rmSync(filler, { force: true });
+  });
+  const putSmall = (key: string) =>
+    client.call("put", { key: Buffer.from(key), value: Buffer.alloc(16_384, key) });
+  // The log stays just below 2 MiB, at which it would preallocate 12 MiB more.
+  for (let index = 0; index < 120; index += 1) await putSmall(`before-${index}`);
+  fillDisk(filler, 9 * mebibyte);
+
+  let minFreeBytes = freeBytes();
+  const sampler = setInterval(() => {
+    minFreeBytes = Math.min(minFreeBytes, freeBytes());
+  }, 1);
+  onTestFinished(() => clearInterval(sampler));
+  const snapshots = Promise.allSettled([1, 2, 3, 4].map(() => client.collect("snapshot")));
+  for (let index = 0; index < 20; index += 1) await putSmall(`during-${index}`);
+  for (const result of await snapshots) {
+    if (result.status === "rejected") expect(result.reason.details).toContain("disk is too full");
+  }
+  const files = () => readdirSync(join(dataDir, "member/snap"));
+  await expect.poll(() => files().filter((name) => name.endsWith(".tmp"))).toEqual([]);
+  expect(minFreeBytes).toBeGreaterThan(mebibyte / 4);
+  await expect.poll(freeBytes).toBeGreaterThan(5 * mebibyte);
+});
+
+function freeBytes(): number {
+  const { bavail, bsize } = statfsSync(root);
+  return bavail * bsize;
+}
+
 function mountSmallDisk(folder: string): boolean {
   const size = `size=${diskBytes}`;
   return spawnSync("mount", ["-t", "tmpfs", "-o", size, "tmpfs", folder]).status === 0;
 }
 
-/** Fills the disk until only `leftBytes` are free. */
-function fillDisk(file: string) {
-  const { bavail, bsize } = statfsSync(root);
-  const free = bavail * bsize;
+/** Fills the disk until only `keptBytes` are free. */
+function fillDisk(file: string, keptBytes = leftBytes) {
+  const free = freeBytes();
   expect(free).toBeLessThan(diskBytes);
-  writeFileSync(file, Buffer.alloc(Math.max(0, free - leftBytes), 1));
+  writeFileSync(file, Buffer.alloc(Math.max(0, free - keptBytes), 1));
 }
 
 async function putUntilRefused(client: EtcdClient) {

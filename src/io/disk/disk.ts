@@ -8,6 +8,7 @@ import { resolve as absolutePath, dirname } from "node:path";
 import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
 import { GradualRemover } from "./gradual-remover.ts";
+import { freeBytesIn } from "./no-space.ts";
 import { withSharingRetries } from "./sharing-retries.ts";
 import { UncachedReads } from "./uncached-reads.ts";
 
@@ -83,6 +84,8 @@ export interface Disk {
   removeGently?(path: string): Promise<void>;
   /** Syncs a directory, which makes the creation, renaming and removal of its entries durable. */
   syncFolder(folder: string): Promise<void>;
+  /** Returns the free space on a directory's file system, or Infinity if it is unknown. */
+  readonly freeBytes?: ((folder: string) => Promise<number>) | undefined;
   /** Returns when a file was last written, in milliseconds since the Unix epoch, if it exists. */
   modifiedAt?(path: string): Promise<number | undefined>;
   /**
@@ -129,6 +132,7 @@ const plainDisk: Disk = {
       await mkdir(folder, { mode: 0o700 });
     }
   },
+  freeBytes: freeBytesIn,
   modifiedAt: (path) => stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(undefined)),
   createdAt,
   watchOnce,

@@ -12,6 +12,7 @@ const removalAllowanceMs = 5000;
 export function monitoredDisk(disk: Disk, monitor: DiskMonitor): Disk {
   const removal = (path: string, result: Promise<void>) =>
     monitor.track("a removal", path, result, removalAllowanceMs);
+  const { freeBytes } = disk;
   return {
     ...disk,
     async open(path, mode) {
@@ -24,6 +25,7 @@ export function monitoredDisk(disk: Disk, monitor: DiskMonitor): Disk {
     rename: (from, to) => monitor.track("a rename", to, disk.rename(from, to)),
     remove: (path) => removal(path, disk.remove(path)),
     removeGently: (path) => removal(path, disk.removeGently?.(path) ?? disk.remove(path)),
+    freeBytes: freeBytes && ((at) => monitor.track("a check of free space", at, freeBytes(at))),
     syncFolder: (folder) => monitor.track("a directory sync", folder, disk.syncFolder(folder)),
     createdAt: async (path) =>
       disk.createdAt && monitor.track("a file lookup", path, disk.createdAt(path)),

@@ -11,6 +11,7 @@
 // Invariant: the file is durably at least `zeroedTo` bytes long, and holds only zeros from the end
 // of the log to `zeroedTo`.
 
+import { dirname } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { closeAndThrow } from "../../base/async/close-all.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
@@ -22,13 +23,17 @@ const firstFillBytes = 256 * 1024;
 const pageBytes = 4096;
 /** A hole is kept short, because small appends that follow large ones have to fill the rest of it. */
 export const maxHoleBytes = 8 * 1024 * 1024;
+/** With less free space, zeros stay just ahead of the log, or they would fill a snapshot's reserve. */
+const minFreeBytes = 256 * 1024 * 1024;
 const zeros = Buffer.alloc(chunkBytes);
 
 export class SegmentFile {
   path: string;
   /** Whether further space is added as a hole instead of as written zeros. */
   isSparse = false;
+  readonly #disk: Disk;
   readonly #file: DiskFile;
+  #neededTo = 0;
   #zeroedTo: number;
   #target: number;
   /**
@@ -39,7 +44,8 @@ export class SegmentFile {
   #fillError: unknown;
   #closed = false;
 
-  private constructor(path: string, file: DiskFile, zeroedTo: number) {
+  private constructor(disk: Disk, path: string, file: DiskFile, zeroedTo: number) {
+    this.#disk = disk;
     this.path = path;
     this.#file = file;
     this.#zeroedTo = zeroedTo;
@@ -48,7 +54,8 @@ export class SegmentFile {
 
   /** Creates a file that holds `sizeBytes` zeros. */
   static async create(disk: Disk, path: string, sizeBytes = firstFillBytes): Promise<SegmentFile> {
-    const segment = new SegmentFile(path, await disk.open(path, "create-exclusive-durable"), 0);
+    const file = await disk.open(path, "create-exclusive-durable");
+    const segment = new SegmentFile(disk, path, file, 0);
     try {
       await segment.ensure(sizeBytes);
     } catch (error) {
@@ -66,7 +73,7 @@ export class SegmentFile {
   static async open(disk: Disk, path: string): Promise<SegmentFile> {
     const file = await disk.open(path, "read-write-durable");
     const sizeBytes = await file.size().catch((error) => closeAndThrow(error, () => file.close()));
-    return new SegmentFile(path, file, sizeBytes);
+    return new SegmentFile(disk, path, file, sizeBytes);
   }
 
   get zeroedTo(): number {
@@ -85,9 +92,10 @@ export class SegmentFile {
 
   /**
    * Resolves when the file is preallocated up to `end`. Rejects with the disk's error if that
-   * fails.
+   * fails. A nearly full disk also refuses space that is far beyond `neededTo`.
    */
-  async ensure(end: number): Promise<void> {
+  async ensure(end: number, neededTo: number = end): Promise<void> {
+    this.#neededTo = neededTo;
     while (this.#zeroedTo < end && this.#fill !== undefined) await this.#step;
     if (this.#zeroedTo >= end) return;
     assert(!this.#closed, "cannot write to a closed segment");
@@ -104,6 +112,7 @@ export class SegmentFile {
    */
   write(source: Uint8Array, length: number, position: number): Promise<void> {
     assert(position + length <= this.#zeroedTo, "records must be written to preallocated space");
+    this.#neededTo = position + length;
     return this.#file.write(source, 0, length, position);
   }
 
@@ -155,7 +164,11 @@ export class SegmentFile {
   }
 
   async #extend(end: number): Promise<void> {
+    const { freeBytes } = this.#disk;
+    const isOptional = !this.isSparse && this.#zeroedTo >= this.#neededTo + firstFillBytes;
     try {
+      if (isOptional && freeBytes && (await freeBytes(dirname(this.path))) < minFreeBytes)
+        throw new Error("the disk is too full to preallocate the log");
       if (this.isSparse) await this.#resize(end);
       else await this.#file.write(zeros, 0, end - this.#zeroedTo, this.#zeroedTo);
       this.#zeroedTo = end;

@@ -30,7 +30,7 @@ export class SpareSegment {
     void prepared.then((file) => {
       if (file === undefined) return;
       file.isSparse = isSparse;
-      file.ensure(isSparse ? Math.min(segmentBytes, maxHoleBytes) : segmentBytes).catch(() => {
+      file.ensure(isSparse ? Math.min(segmentBytes, maxHoleBytes) : segmentBytes, 0).catch(() => {
         // Free the space, because the database needs it more. If removal fails, the next `#create`
         // removes the file.
         if (this.#prepared === prepared) this.#prepared = this.#remove(file).catch(() => undefined);

@@ -12,7 +12,6 @@ import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import { diskWithoutSync } from "../../../io/disk/disk-without-sync.ts";
 import { monitoredDisk } from "../../../io/disk/monitored-disk.ts";
-import { freeBytesIn } from "../../../io/disk/no-space.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { systemDiskReadCounters } from "../../../io/runtime/process-stats.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
@@ -153,9 +152,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
   }
 
   async freeBytes(folder: string): Promise<number> {
-    if (!this.#isSystemDisk) return Number.POSITIVE_INFINITY;
-    const result = freeBytesIn(folder);
-    return this.#diskMonitor?.track("a check of free space", folder, result) ?? result;
+    return this.#disk.freeBytes?.(folder) ?? Number.POSITIVE_INFINITY;
   }
 
   /**

@@ -1,0 +1,51 @@
+// Tests that the WAL's preallocation leaves the last free space of a disk to the writes that need it.
+
+import { setImmediate } from "node:timers/promises";
+import { expect, test } from "vitest";
+import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
+import { MemoryDisk } from "../../io/testing/memory-disk.ts";
+import { Wal } from "./wal.ts";
+
+const mebibyte = 1024 * 1024;
+const options = { folder: "/wal", segmentBytes: 4 * mebibyte };
+const data = Buffer.alloc(mebibyte / 40, 1);
+
+async function start(capacityBytes: number) {
+  const memory = Object.assign(new MemoryDisk(1), { capacityBytes });
+  const freeBytes = async () => memory.availableBytes(Number.POSITIVE_INFINITY);
+  const disk = diskWithoutSync(Object.assign(memory, { freeBytes }));
+  const wal = await Wal.create({ ...options, nodeId: 1n, clusterId: 2n }, { disk });
+  let index = 0;
+  /** Appends entries, and returns the preallocated bytes after each. */
+  const append = async (count: number) => {
+    const ahead: number[] = [];
+    while (ahead.length < count) {
+      await wal.append([{ term: 1, index: ++index, type: 0, data }], undefined, true);
+      await setImmediate();
+      ahead.push(memory.capacityBytes - (await freeBytes()) - index * data.length);
+    }
+    return ahead;
+  };
+  return { memory, disk, wal, append };
+}
+
+test("preallocates little on a nearly full disk, also across segments", async () => {
+  const { disk, wal, append } = await start(16 * mebibyte);
+  const ahead = await append(170);
+  expect(Math.max(...ahead)).toBeLessThan(1.3 * mebibyte);
+  // Some space stays preallocated, so that an append does not wait for zeros.
+  expect(Math.min(...ahead.slice(0, 150))).toBeGreaterThan(data.length);
+  expect(wal.lastSegment.sequence).toBe(1);
+  await wal.close();
+  const opened = await Wal.open(options, { disk });
+  expect(opened.recovered.lastIndex).toBe(170);
+  await opened.wal.close();
+});
+
+test("preallocates the whole segment and the next one again once space is freed", async () => {
+  const { memory, wal, append } = await start(16 * mebibyte);
+  await append(60);
+  memory.capacityBytes = 1024 * mebibyte;
+  expect((await append(30)).at(-1)).toBe(2 * options.segmentBytes - 90 * data.length);
+  await wal.close();
+});
