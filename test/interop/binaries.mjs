@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { fail, formatDuration, say } from "../../tools/support.mjs";
 import { goModulesOf, listSuites } from "./runner/suites.mjs";
-import { goBuild, goDownload, goSources } from "./support/go.mjs";
+import { goBuild, goDownload, goOverlaidCopy, goSources } from "./support/go.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const cacheFolder = join(here, ".cache/bin");
@@ -45,7 +45,16 @@ const modules = {
     connectconformance: "connectrpc.com/conformance/cmd/connectconformance",
     grpcurl: "github.com/fullstorydev/grpcurl/cmd/grpcurl",
   },
+  kubernetes: {
+    "kubernetes-cacher.test": "./pkg/storage/cacher",
+    "kubernetes-etcd3.test": "./pkg/storage/etcd3",
+    "kubernetes-factory.test": "./pkg/storage/storagebackend/factory",
+    "kubernetes-registry.test": "./pkg/registry/generic/registry",
+  },
 };
+
+/** Modules whose binaries are built in a modified copy of a third-party module. */
+const overlaidModules = { kubernetes: "k8s.io/apiserver" };
 
 /** Modules that only `npm run bench` needs. */
 const benchModules = {
@@ -57,12 +66,13 @@ const benchModules = {
   },
 };
 
+const withoutInlining = ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"];
 /**
- * Extra compiler flags by module. The conformance tools in `judges` are large and run only for
- * seconds, so inlining costs more build time than it saves. They share only the standard library's
+ * Extra compiler flags by module. The programs in these modules are large and use little CPU
+ * time, so inlining costs more build time than it saves. They share only the standard library's
  * build cache with etcd. Do not add a program that a benchmark runs.
  */
-const extraBuildFlags = { judges: ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"] };
+const extraBuildFlags = { judges: withoutInlining, kubernetes: withoutInlining };
 
 /**
  * Builds the missing binaries of these suites and returns their directory. Exits if a build fails.
@@ -92,10 +102,12 @@ function buildModule(module, binaries) {
   const isBuilt = Object.keys(binaries).every((name) => existsSync(join(cacheFolder, name)));
   if (isBuilt && existsSync(stamp) && readFileSync(stamp, "utf8") === inputs) return;
   mkdirSync(cacheFolder, { recursive: true });
-  timed(`fetched the sources of go/${module}`, () => goDownload(module));
+  const foreign = overlaidModules[module];
+  const sources = foreign === undefined ? module : goOverlaidCopy(foreign, module);
+  timed(`fetched the sources of go/${module}`, () => goDownload(sources));
   for (const [name, target] of Object.entries(binaries)) {
     timed(`built ${name}`, () =>
-      goBuild(module, target, join(cacheFolder, name), extraBuildFlags[module]),
+      goBuild(sources, target, join(cacheFolder, name), extraBuildFlags[module]),
     );
   }
   writeFileSync(stamp, inputs);

@@ -47,6 +47,7 @@ const suiteSettings = {
     go: "etcd-tests",
     alone: "^Test(CtlV3Elect|CtlV3Lock|TLSClusterOf5.*|CurlV3_MaxStreams.*(Large|_TLS_Medium))$",
   },
+  kubernetes: { cores: 0.4, go: "kubernetes" },
   mixed: { cores: 0.3 },
   cli: { cores: 0.7 },
   soak: { cores: 0.7, long: ["--minutes=20"] },
@@ -84,6 +85,8 @@ const suiteSettings = {
 const releaseSuites = [
   // These check etcd's flags and API, and the growth of memory over minutes.
   ...["common", "e2e", "soak"],
+  // This checks what the Kubernetes API server expects of its storage.
+  "kubernetes",
   // These check repairs over minutes, and beside etcd and an earlier release, which must be built.
   ...["disk-soak", "repair"],
   // These check the gRPC library and the native protocol against other implementations.

@@ -1,7 +1,7 @@
 // Runs one of etcd's test programs (common, e2e, robustness) against bin/etcd or the real etcd, and
 // parses its verdicts. The programs use fixed ports and start servers in separate sessions. Where
 // permitted, they run in their own network and PID namespaces, which prevents port conflicts and
-// leaked processes.
+// leaked processes. Kubernetes' test programs are run in the same way.
 import { execFileSync } from "node:child_process";
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -84,11 +84,11 @@ export function patternOf(names) {
 export async function runTests(program, args, options) {
   const { prepared, env = {}, limitMs, testLimitMs = limitMs, endsOnFailure, onLine } = options;
   const [command, ...before] = [...namespacePrefix(), binary(program)];
-  const child = spawnTogether(
-    command,
-    [...before, "-test.v", ...args, `-bin-dir=${prepared.programs}`],
-    { cwd: prepared.work, env: { ...process.env, ...env } },
-  );
+  const programs = prepared.programs === undefined ? [] : [`-bin-dir=${prepared.programs}`];
+  const child = spawnTogether(command, [...before, "-test.v", ...args, ...programs], {
+    cwd: prepared.work,
+    env: { ...process.env, ...env },
+  });
   const log = createWriteStream(prepared.log, { flags: "a" });
   const verdicts = new Verdicts();
   const reportOnExit = () => {

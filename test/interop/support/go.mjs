@@ -1,6 +1,9 @@
 // Runs the Go toolchain for the modules in ../go. All builds use the same settings, so that shared
 // packages such as the standard library are compiled only once.
 import { spawnSync } from "node:child_process";
+import { chmodSync, cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { fail } from "../../../tools/support.mjs";
 
@@ -12,9 +15,9 @@ const buildFlags = ["-mod=readonly", "-trimpath", "-gcflags=all=-dwarf=false", "
  */
 const settings = { CGO_ENABLED: "0", GOWORK: "off", GOGC: "800", GOMEMLIMIT: "1500MiB" };
 
-/** Returns the directory of a module in ../go. */
+/** Returns the directory of a module in ../go. An absolute path is returned unchanged. */
 export function goSources(module) {
-  return fileURLToPath(new URL(`../go/${module}`, import.meta.url));
+  return resolve(fileURLToPath(new URL("../go", import.meta.url)), module);
 }
 
 /**
@@ -41,6 +44,22 @@ export function goDownload(module) {
  */
 export function goModuleFolder(foreign, pinnedIn) {
   return JSON.parse(go(pinnedIn, ["mod", "download", "-json", foreign])).Dir;
+}
+
+/**
+ * Copies a third-party module, and overwrites it with the files in the `_overlay` directory of
+ * `pinnedIn`. Returns the copy's path, which is removed when the process exits. Go's own -overlay
+ * flag cannot replace files in the module cache.
+ */
+export function goOverlaidCopy(foreign, pinnedIn) {
+  const source = goModuleFolder(foreign, pinnedIn);
+  const copy = mkdtempSync(join(tmpdir(), `portal-go-${pinnedIn}-`));
+  process.on("exit", () => rmSync(copy, { recursive: true, force: true }));
+  cpSync(source, copy, { recursive: true });
+  // The copy inherits the read-only modes of the module cache.
+  for (const name of readdirSync(copy, { recursive: true })) chmodSync(join(copy, name), 0o700);
+  cpSync(join(goSources(pinnedIn), "_overlay"), copy, { recursive: true });
+  return copy;
 }
 
 /** Runs Go in a module's directory and returns its stdout. Exits if Go fails. */
