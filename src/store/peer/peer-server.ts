@@ -21,6 +21,7 @@ export class PeerServer {
   readonly #context: PeerContext;
   readonly #reader = new MessageReader();
   readonly #snapshots: SnapshotReceiver;
+  #unknownPeer: { readonly sinceMs: number; readonly lastMs: number } | undefined;
 
   constructor(transport: PeerTransport) {
     this.#transport = transport;
@@ -70,7 +71,7 @@ export class PeerServer {
     }
     if (!this.#transport.hasPeer(from)) {
       this.#learnRemote(from, request);
-      this.#logRejection("failed to find remote peer in cluster", from);
+      this.#logUnknownPeer(from);
       return replyError(response, 404, "error sender not found");
     }
     if (header(request.headers, "x-raft-to") !== formatId(identity.memberId)) {
@@ -170,8 +171,19 @@ export class PeerServer {
     request.once("close", () => timer.cancel());
   }
 
-  #logRejection(message: string, id: bigint): void {
-    this.#context.log.warn(message, { "remote-peer-id": formatId(id) });
+  /** A peer may connect before this member has applied its addition, so only repeats are warnings. */
+  #logUnknownPeer(id: bigint): void {
+    const lastMs = this.#context.clock.now();
+    const graceMs = this.#context.limits.probeIntervalMs;
+    const earlier = this.#unknownPeer;
+    const sinceMs = earlier && lastMs - earlier.lastMs < graceMs ? earlier.sinceMs : lastMs;
+    this.#unknownPeer = { sinceMs, lastMs };
+    const level = lastMs - sinceMs < graceMs ? "info" : "warn";
+    this.#logRejection("failed to find remote peer in cluster", id, level);
+  }
+
+  #logRejection(message: string, id: bigint, level: "info" | "warn" = "warn"): void {
+    this.#context.log[level](message, { "remote-peer-id": formatId(id) });
   }
 }
 

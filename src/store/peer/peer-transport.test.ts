@@ -2,6 +2,7 @@ import http, { type IncomingMessage, type ServerResponse } from "node:http";
 import net from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { createLogger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
@@ -99,6 +100,30 @@ test("measures round-trip time and clock drift", async () => {
   expect(healthOf(one, 2n)?.roundTripMs).toBeLessThan(1000);
   expect(Math.abs(healthOf(one, 2n)?.clockDriftMs ?? 9999)).toBeLessThan(1000);
   expect(one.transport.metrics.of(2n).roundTripSeconds.count).toBeGreaterThan(0);
+});
+
+/** Starts a member that probes often, and collects the levels at which it logs `message`. */
+async function startLogging(message: string): Promise<[TestMember, string[]]> {
+  const levels: string[] = [];
+  const write = (line: string) => line.includes(message) && levels.push(JSON.parse(line).level);
+  const log = createLogger({ level: "info", format: "json", write, now: () => 0 });
+  return [await startOne(1n, { limits: { ...fastLimits, probeIntervalMs: 100 }, log }), levels];
+}
+
+test("gives a new peer time to start before it warns of failed probes", async () => {
+  const [one, levels] = await startLogging("prober detected unhealthy status");
+  const url = await fakePeer((_, response) => response.writeHead(503).end());
+  const addedMs = systemClock.now();
+  one.transport.addPeer(2n, [url]);
+  await until(() => levels.includes("warn"));
+  expect(systemClock.now() - addedMs).toBeGreaterThan(400);
+});
+
+test("warns of an unknown peer only if it keeps connecting", async () => {
+  const [one, levels] = await startLogging("failed to find remote peer");
+  (await startOne(2n, { limits: fastLimits })).transport.addPeer(1n, [one.url]);
+  await until(() => levels.includes("warn"));
+  expect(levels[0]).toBe("info");
 });
 
 test("posts messages while no stream is connected", async () => {

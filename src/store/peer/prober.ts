@@ -15,6 +15,8 @@ const warnIntervalMs = 30_000;
 
 export class Prober {
   readonly #link: PeerLink;
+  /** Until this time, a peer that has never replied is assumed to be starting. */
+  readonly #startDeadlineMs: number;
   #request: ClientRequest | undefined = undefined;
   #nextMs: number;
   #warnedMs = Number.NEGATIVE_INFINITY;
@@ -26,6 +28,7 @@ export class Prober {
     this.#link = link;
     // The first probe is sent early, so that a new member has measurements to report.
     this.#nextMs = link.context.clock.now() + link.context.limits.probeIntervalMs / 32;
+    this.#startDeadlineMs = this.#nextMs + 4 * link.context.limits.probeIntervalMs;
   }
 
   get roundTripMs(): number | undefined {
@@ -64,6 +67,7 @@ export class Prober {
       if (failure === undefined) return;
       // Retry early, so that there are measurements soon after the peer is back.
       this.#nextMs = startMs + limits.probeIntervalMs / 4;
+      if (this.#roundTripMs === undefined && startMs < this.#startDeadlineMs) return;
       this.#warn("prober detected unhealthy status", { error: failure });
     };
     request.on("error", (error) => settle(error.message));

@@ -28,6 +28,8 @@ export interface HealthSource {
 type Check = (source: HealthSource) => Promise<void> | void;
 
 const stillStarting = "the member is still starting";
+/** Every starting or joining member fails some readiness probes, so this many are not errors. */
+const maxEarlyFailures = 20;
 
 const serializableRead: Check = (source) => source.read(true);
 
@@ -72,6 +74,7 @@ export class HealthEndpoints {
    * Counts of successes and failures, and the latest result, for each check, keyed by "type/name".
    */
   readonly #results = new Map<string, { success: number; error: number; last: number }>();
+  #earlyFailures = 0;
 
   constructor(source: HealthSource, log: Logger) {
     this.#source = source;
@@ -173,6 +176,7 @@ export class HealthEndpoints {
     names: readonly string[],
     query: URLSearchParams,
   ): Promise<EndpointReply> {
+    const isEarly = type === "readyz" && (this.#source.isStarting?.() || this.#source.isLearner());
     let details = "";
     let isHealthy = true;
     for (const name of names) {
@@ -184,7 +188,8 @@ export class HealthEndpoints {
     }
     if (!isHealthy) {
       const path = `/${type}`;
-      this.#log.error("Health check error", { path, reason: details, "status-code": 503 });
+      const level = isEarly && this.#earlyFailures++ < maxEarlyFailures ? "info" : "error";
+      this.#log[level]("Health check error", { path, reason: details, "status-code": 503 });
       return textReply(503, details);
     }
     return textReply(200, query.has("verbose") ? `${details}ok` : "ok");

@@ -1,6 +1,6 @@
 // Starts real transports on loopback for tests, with a handler that records what they deliver.
 
-import { silentLogger } from "../../../base/log/logger.ts";
+import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { Random } from "../../../base/random.ts";
 import { patienceMs } from "../../../base/testing/patience.ts";
 import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
@@ -78,11 +78,12 @@ export async function startMember(
       listenTls?: PeerListenOptions["tls"];
       clusterId?: bigint;
       disk?: Disk;
+      readonly log?: Logger;
       serverVersion?: string;
     } = {},
 ): Promise<TestMember> {
   const scheme = options.listenTls === undefined ? "http" : "https";
-  const log = silentLogger;
+  const log = options.log ?? silentLogger;
   const listener = await PeerListener.open({
     host: "127.0.0.1",
     port: options.port ?? 0,
