@@ -33,6 +33,7 @@ export const commonProxyFlags = {
 export function parseProxyFlags<const Table extends FlagTable>(
   table: Table,
   argv: readonly string[],
+  command = "start",
 ): SettingsOf<Table> | "help" {
   const texts = new Map<string, string>();
   const words: string[] = [];
@@ -58,10 +59,10 @@ export function parseProxyFlags<const Table extends FlagTable>(
   }
   // The default address is not a fallback for a failed discovery.
   if (texts.get("discovery-srv") && !texts.has("endpoints")) texts.set("endpoints", "");
-  if (words.join(" ") === "start") return readSettings(table, texts);
+  if (words.join(" ") === command) return readSettings(table, texts);
   if (words.length === 0 || words[0] === "help") return "help";
   throw new ConfigError(`unknown command "${words.join(" ")}"`, {
-    hint: "The only subcommand is `start`.",
+    hint: `Did you mean \`${command}\`?`,
   });
 }
 

@@ -25,6 +25,11 @@ describe("portal statefulset", () => {
   });
 
   it.each([
+    ["replace-pods --cluster-record=r", "needs the StatefulSet's name"],
+    [
+      "replace-pods --cluster-record=r --service-account-dir=missing -- db",
+      "Cannot read statefulsets/db",
+    ],
     ["start", "--cluster-record is required"],
     ["start --cluster-recrod=r", "Did you mean --cluster-record?"],
     ["start --cluster-record=r -- --name=db", "is not the name of a StatefulSet's pod"],

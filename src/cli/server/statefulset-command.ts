@@ -1,10 +1,13 @@
 // `statefulset start`: runs a member like `portal server`, and lets the pods of a Kubernetes
-// StatefulSet manage the cluster's membership themselves.
+// StatefulSet manage the cluster's membership themselves. `statefulset replace-pods` unblocks the
+// update of a StatefulSet whose cluster has not formed.
 
+import { StatusError } from "../../base/status.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { KubernetesApi } from "../../operations/statefulset/kubernetes-api.ts";
 import { podNamesOf } from "../../operations/statefulset/pod-names.ts";
+import { replacePods } from "../../operations/statefulset/replace-pods.ts";
 import { startPod } from "../../operations/statefulset/start-pod.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import { duration, type SettingsOf, text } from "../../store/config/flags/flag.ts";
@@ -48,35 +51,48 @@ StatefulSet's replicas, and replace a member that has lost its volume.
 
 Usage:
   portal statefulset start [flags] -- [flags of portal server]
+  portal statefulset replace-pods [flags] -- STATEFULSET
 
 Flags:
 ${describeFlags(statefulSetFlags)}
 
 --name must be the pod's name, and --initial-advertise-peer-urls its URL in the headless service.
+replace-pods deletes the pods that are outdated and not ready, unless the cluster has formed.
 `;
 
 export async function runStatefulSet(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
   const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
   let start: StartServer;
   try {
-    const flags = parseProxyFlags(statefulSetFlags, argv.slice(0, end));
+    const command = argv[0] === "replace-pods" ? argv[0] : "start";
+    const flags = parseProxyFlags(statefulSetFlags, argv.slice(0, end), command);
     if (flags === "help") {
       io.stdout.write(help);
       return { exitCode: 0 };
     }
-    start = podStarter(flags, io.environment);
+    const apiOf = apiFactory(flags, io.environment);
+    if (command === "replace-pods") {
+      const name = argv[end + 1];
+      if (!name) throw new ConfigError("replace-pods needs the StatefulSet's name after --");
+      for await (const pod of replacePods(apiOf(name))) io.stdout.write(`Deleted the pod ${pod}\n`);
+      return { exitCode: 0 };
+    }
+    start = podStarter(flags, apiOf);
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    io.stderr.write(`portal statefulset: ${error.message}\n${error.hint && `${error.hint}\n`}`);
+    if (!(error instanceof ConfigError || error instanceof StatusError)) throw error;
+    const hint = error instanceof ConfigError && error.hint ? `${error.hint}\n` : "";
+    io.stderr.write(`portal statefulset: ${error.message}\n${hint}`);
     return { exitCode: 1 };
   }
   return runServer("portal", argv.slice(end + 1), start, io);
 }
 
-function podStarter(
+type ApiFactory = (statefulSet: string) => KubernetesApi;
+
+function apiFactory(
   flags: SettingsOf<typeof statefulSetFlags>,
   { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port }: ServerIo["environment"],
-): StartServer {
+): ApiFactory {
   if (flags.configMap === "") {
     throw new ConfigError("--cluster-record is required", {
       hint: "Create an empty ConfigMap that the pods may get and patch, and pass its name.",
@@ -87,21 +103,18 @@ function podStarter(
       hint: "Outside Kubernetes, use `portal server`.",
     });
   }
+  const options = { ...flags, host, port: Number(port || 443), timeoutMs: apiTimeoutMs };
+  return (statefulSet) => new KubernetesApi({ ...options, statefulSet });
+}
+
+function podStarter(flags: SettingsOf<typeof statefulSetFlags>, apiOf: ApiFactory): StartServer {
   return async (config, log, { signal, onDiskMonitor }) => {
     refuseBootstrapSettings(config);
     const names = podNamesOf(config.member.name, config.member.peerUrls);
-    const { statefulSet } = names;
-    const api = { ...flags, host, port: Number(port || 443), statefulSet, timeoutMs: apiTimeoutMs };
+    const controlPlane = apiOf(names.statefulSet);
     return startPod(
       { ...flags, config, names, intervalMs },
-      {
-        controlPlane: new KubernetesApi(api),
-        disk: systemDisk,
-        clock: systemClock,
-        log,
-        signal,
-        onDiskMonitor,
-      },
+      { controlPlane, disk: systemDisk, clock: systemClock, log, signal, onDiskMonitor },
     );
   };
 }

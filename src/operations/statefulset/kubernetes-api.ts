@@ -1,5 +1,5 @@
-// Reads the StatefulSet's size and claims, and keeps the cluster record, through the Kubernetes API
-// with the pod's service account. Four requests do not justify the official client's dependencies.
+// Reads a StatefulSet with its pods and claims, and keeps the cluster record, through the Kubernetes
+// API with the pod's service account. A few requests do not justify the official client.
 
 import { readFile } from "node:fs/promises";
 import { request } from "node:https";
@@ -11,6 +11,8 @@ import { type HttpReply, httpExchange } from "../../io/net/http-exchange.ts";
 /** The ConfigMap that outlives the volumes and names the StatefulSet's only cluster. */
 export interface ClusterRecord {
   readonly clusterId: bigint | undefined;
+  /** True from the founding until every pod has been a voter for the first time. */
+  readonly isForming?: boolean;
   /** The pod that an operator has chosen to continue the cluster alone at its next start. */
   readonly recoverFrom: string | undefined;
   /** Changes with every write. */
@@ -37,9 +39,26 @@ export interface KubernetesApiOptions {
   readonly timeoutMs: number;
 }
 
+export interface Pod {
+  readonly name: string;
+  readonly uid: string;
+  readonly revision: string | undefined;
+  readonly isReady: boolean;
+}
+
 interface ApiObject {
   readonly message?: string;
-  readonly metadata: { readonly resourceVersion: string };
+  readonly metadata: {
+    readonly resourceVersion: string;
+    readonly uid: string;
+    readonly generation?: number;
+    readonly labels?: Readonly<Record<string, string>>;
+  };
+  readonly status: {
+    readonly observedGeneration?: number;
+    readonly updateRevision: string;
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+  };
   readonly spec: { readonly replicas?: number; readonly volumeName?: string };
   readonly data?: Readonly<Record<string, string | undefined>>;
 }
@@ -63,12 +82,31 @@ export class KubernetesApi implements ControlPlane {
 
   async hasVolume(claim: string): Promise<boolean> {
     const resource = `persistentvolumeclaims/${encodeURIComponent(claim)}`;
-    try {
-      return Boolean((await this.#call("api/v1", resource)).spec.volumeName);
-    } catch (error) {
-      if ((error as Error).cause instanceof NotFoundError) return false;
-      throw error;
-    }
+    return Boolean((await this.#call("api/v1", resource).catch(ignoreGone))?.spec.volumeName);
+  }
+
+  /** Resolves to the revision of the current pod template. Rejects if it has none yet. */
+  async updateRevision(): Promise<string> {
+    const resource = `statefulsets/${encodeURIComponent(this.#options.statefulSet)}`;
+    const { metadata, status } = await this.#call("apis/apps/v1", resource);
+    if (status.observedGeneration === metadata.generation) return status.updateRevision;
+    const text = `Cannot find the outdated pods: Kubernetes has not processed the change to ${resource} yet. Try again.`;
+    throw new StatusError(Status.UNAVAILABLE, text);
+  }
+
+  async readPod(ordinal: number): Promise<Pod | undefined> {
+    const name = `${encodeURIComponent(this.#options.statefulSet)}-${ordinal}`;
+    const pod = await this.#call("api/v1", `pods/${name}`).catch(ignoreGone);
+    if (pod === undefined) return undefined;
+    const { uid, labels } = pod.metadata;
+    const isReady = pod.status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
+    return { name, uid, revision: labels?.["controller-revision-hash"], isReady };
+  }
+
+  /** Does nothing if the pod is gone or another one has taken its name. */
+  async deletePod({ name, uid }: Pod): Promise<void> {
+    const options = { preconditions: { uid } };
+    await this.#call("api/v1", `pods/${name}`, "DELETE", options).catch(ignoreGone);
   }
 
   async readRecord(): Promise<ClusterRecord> {
@@ -80,16 +118,22 @@ export class KubernetesApi implements ControlPlane {
     }
     return {
       clusterId: id === undefined ? undefined : BigInt(`0x${id}`),
+      isForming: data.forming === "true",
       recoverFrom: data.recoverFrom?.trim() || undefined,
       version: metadata.resourceVersion,
     };
   }
 
-  async writeRecord({ clusterId, recoverFrom, version }: ClusterRecord): Promise<void> {
+  async writeRecord({ clusterId, isForming, recoverFrom, version }: ClusterRecord): Promise<void> {
     // In a merge patch, null deletes a key, and the resource version is a precondition.
-    await this.#call("api/v1", this.#recordResource, {
+    const forming = isForming ? "true" : null;
+    await this.#call("api/v1", this.#recordResource, "PATCH", {
       metadata: { resourceVersion: version },
-      data: { clusterId: clusterId?.toString(16) ?? null, recoverFrom: recoverFrom ?? null },
+      data: {
+        clusterId: clusterId?.toString(16) ?? null,
+        forming,
+        recoverFrom: recoverFrom ?? null,
+      },
     });
   }
 
@@ -97,7 +141,7 @@ export class KubernetesApi implements ControlPlane {
     return `configmaps/${encodeURIComponent(this.#options.configMap)}`;
   }
 
-  async #call(group: string, resource: string, patch?: object): Promise<ApiObject> {
+  async #call(group: string, resource: string, method = "GET", json?: object): Promise<ApiObject> {
     const { host, port, accountDir, timeoutMs } = this.#options;
     const signal = AbortSignal.timeout(timeoutMs);
     try {
@@ -105,29 +149,34 @@ export class KubernetesApi implements ControlPlane {
       const read = async (name: string) => (await readFile(join(accountDir, name), "utf8")).trim();
       const [token, ca, namespace] = await Promise.all(["token", "ca.crt", "namespace"].map(read));
       const path = `/${group}/namespaces/${namespace}/${resource}`;
+      const body = json && JSON.stringify(json);
       const headers = {
         authorization: `Bearer ${token}`,
         accept: "application/json",
-        ...(patch && { "content-type": "application/merge-patch+json" }),
+        "content-type": method === "PATCH" ? "application/merge-patch+json" : "application/json",
+        "content-length": Buffer.byteLength(body ?? ""),
       };
-      const method = patch ? "PATCH" : "GET";
       const opened = request({ host, port, path, method, headers, ca, signal });
-      const body = patch && JSON.stringify(patch);
       return parseReply(await httpExchange(opened, { body, maxReplyBytes, tooLargeText }));
     } catch (error) {
       const cause = signal.aborted ? `no reply from ${host} in ${timeoutMs} ms` : errorText(error);
-      const text = `Cannot ${patch ? "update" : "read"} ${resource} in the Kubernetes API: ${cause}`;
+      const text = `Cannot ${json ? "update" : "read"} ${resource} in the Kubernetes API: ${cause}`;
       throw new StatusError(Status.UNAVAILABLE, text, { cause: error });
     }
   }
 }
 
-class NotFoundError extends Error {}
+/** The object does not exist, or is no longer the one that a precondition names. */
+class GoneError extends Error {}
+
+function ignoreGone(error: Error): undefined {
+  if (!(error.cause instanceof GoneError)) throw error;
+}
 
 function parseReply({ status, body }: HttpReply): ApiObject {
   const text = body.toString();
   if (status === 200) return JSON.parse(text) as ApiObject;
   const message = text.startsWith("{") ? (JSON.parse(text) as ApiObject).message : undefined;
   const cause = `status ${status}: ${message ?? text.slice(0, 200).trim()}`;
-  throw status === 404 ? new NotFoundError(cause) : new Error(cause);
+  throw status === 404 || status === 409 ? new GoneError(cause) : new Error(cause);
 }

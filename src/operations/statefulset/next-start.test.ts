@@ -49,7 +49,8 @@ describe("founding", () => {
     expect(decide([]).kind).toBe("found");
     expect(decide([], { recordedId: 7n })).toEqual({
       kind: "wait",
-      reason: expect.stringContaining("restore a backup"),
+      reason: expect.stringMatching(/no pod leads it \(there is no other pod\)$/),
+      advice: expect.stringContaining("restore a backup"),
     });
   });
 

@@ -31,7 +31,7 @@ export type Start =
       readonly memberId: bigint;
       readonly roster: readonly RosterEntry[];
     }
-  | { readonly kind: "wait"; readonly reason: string };
+  | { readonly kind: "wait"; readonly reason: string; readonly advice?: string | undefined };
 
 export function nextStart(view: StartView): Start {
   const { names, volume, replicas, recordedId, pendingId, pods } = view;
@@ -61,8 +61,8 @@ function join({ names, replicas, pods }: StartView, clusterId: bigint): Start {
     .filter(([ordinal]) => ordinal < replicas)
     .map(([ordinal, pod]) => `${names.nameOf(ordinal)} ${describe(pod)}`);
   return wait(
-    `cluster ${clusterId.toString(16)} exists, but no pod leads it (${others.join(", ") || "there is no other pod"}). ` +
-      "If a majority of its volumes is lost, recover from a survivor or restore a backup",
+    `cluster ${clusterId.toString(16)} exists, but no pod leads it (${others.join(", ") || "there is no other pod"})`,
+    "If a majority of its volumes is lost, recover from a survivor or restore a backup",
   );
 }
 
@@ -72,6 +72,6 @@ function describe(pod: PodState | undefined): string {
   return pod.kind === "empty" || pod.kind === "starting" ? `is ${pod.kind}` : "has data";
 }
 
-function wait(reason: string): Start {
-  return { kind: "wait", reason };
+function wait(reason: string, advice?: string): Start {
+  return { kind: "wait", reason, advice };
 }

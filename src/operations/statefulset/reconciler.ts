@@ -58,8 +58,9 @@ export class Reconciler {
   constructor(options: ReconcilerOptions, dependencies: ReconcilerDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#membershipStatus = new StatusLog("the membership has to wait", dependencies.log);
-    this.#rootStatus = new StatusLog("cannot set up the user root", dependencies.log);
+    const { log, clock } = dependencies;
+    this.#membershipStatus = new StatusLog("the membership has to wait", log, clock);
+    this.#rootStatus = new StatusLog("cannot set up the user root", log, clock);
     this.failure = this.#run().then(() => new Promise<never>(() => {}));
     markHandled(this.failure);
   }
@@ -73,7 +74,7 @@ export class Reconciler {
     const { names, intervalMs, leaveTimeoutMs } = this.#options;
     const { replica, controlPlane, clock, log } = this.#dependencies;
     const deadline = clock.now() + leaveTimeoutMs;
-    const status = new StatusLog("delaying the shutdown", log);
+    const status = new StatusLog("delaying the shutdown", log, clock);
     let replicas = 0;
     while (!hasStopped.aborted) {
       replicas = await controlPlane.replicas().catch(() => replicas);
@@ -114,6 +115,7 @@ export class Reconciler {
     const { names } = this.#options;
     if (!this.#isLeader()) {
       if (!this.#isRecorded) await this.#checkRecord();
+      this.#membershipStatus.report(undefined);
       return false;
     }
     await replica().readIndexAsync();
@@ -121,10 +123,13 @@ export class Reconciler {
       () => this.#rootStatus.report(undefined),
       (error: unknown) => this.#rootStatus.report(errorText(error)),
     );
-    await this.#cancelRecovery(await this.#checkRecord());
+    const record = await this.#checkRecord();
+    await this.#cancelRecovery(record);
     const replicas = await controlPlane.replicas();
     const term = replica().raftTerm;
     const members = this.#members();
+    if (record.isForming && members.filter((one) => !one.isLearner).length >= replicas)
+      await controlPlane.writeRecord({ ...record, isForming: false });
     const ordinals = [...ordinalsOf(replicas), ...members.flatMap((one) => one.ordinal ?? [])];
     const pods = await probePods(ordinals, names, network);
     const isCurrent = this.#isLeader() && replica().raftTerm === term;

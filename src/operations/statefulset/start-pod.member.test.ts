@@ -1,5 +1,5 @@
 import { rmSync } from "node:fs";
-import { rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -192,6 +192,37 @@ describe("the pods of a StatefulSet", () => {
     await rename(set.volumeOf(1), set.volumeOf(0));
     await set.start(0);
     await hasKey(0);
+  });
+
+  it("change the peer URL of the only member, but not of one among several", async () => {
+    const voters = await install(1);
+    await set.stop(0);
+    set.peerHost = "localhost";
+    set.api.count = 2;
+    await set.start(0, 1);
+    expect(await settled(2)).toMatchObject(voters);
+    await set.stop(0);
+    set.peerHost = "127.0.0.1";
+    await expect(set.start(0)).rejects.toThrow("has the peer URL http://localhost");
+  });
+
+  it("record that the cluster is forming until all of them vote, without a warning", async () => {
+    const whenJoining: unknown[] = [];
+    set.onLog = (line) => {
+      if (line.includes("joining as a learner")) whenJoining.push(set.api.record.isForming);
+    };
+    await install(3);
+    expect(whenJoining).toEqual([true, true]);
+    await expect.poll(() => set.api.record.isForming).toBe(false);
+    for (const ordinal of range(3))
+      expect(set.logOf(ordinal)).not.toMatch(/"warn".*"cli\/statefulset"|restore a backup/);
+  });
+
+  it("do not found over an interrupted restore", async () => {
+    set.api.count = 1;
+    await mkdir(join(set.folder, ".db-0.restoring"));
+    await expect(set.start(0)).rejects.toThrow("Repeat the restore");
+    expect(set.api.record.clusterId).toBeUndefined();
   });
 
   it("do not found over the volumes of an uninstalled release", async () => {

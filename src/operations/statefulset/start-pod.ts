@@ -12,6 +12,7 @@ import { delay } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { ServerConfig } from "../../store/config/server-config.ts";
 import { ServerTls } from "../../store/config/tls/server-tls.ts";
+import { requireNoRestore } from "../../store/member/member-folders.ts";
 import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
 import { NotVoterError } from "../../store/member/membership/force-new-cluster.ts";
 import { clusterIdOf, memberIdOf } from "../../store/member/membership/identity.ts";
@@ -93,7 +94,9 @@ class PodStart {
   }
 
   async run(): Promise<RunningServer> {
-    const { clock, signal } = this.#dependencies;
+    const { disk, clock, signal } = this.#dependencies;
+    // A volume with an interrupted restore is not empty, so it must not found a cluster.
+    await requireNoRestore(disk, this.#options.config.dataDir);
     let launch = (await this.#volume.hasMemberFolder())
       ? await this.#restart()
       : await this.#awaitAdmission("empty");
@@ -144,7 +147,7 @@ class PodStart {
   async #awaitAdmission(volume: VacantVolume): Promise<Launch> {
     const { config, intervalMs } = this.#options;
     const { disk, clock, log, signal } = this.#dependencies;
-    const status = new StatusLog("waiting to become a member", this.#log);
+    const status = new StatusLog("waiting to become a member", this.#log, clock);
     const extension = this.#reporting(() => ({ kind: volume }));
     // The pod has no member yet, but it must already pass its liveness probe.
     const listeners = new ClientListeners(
@@ -192,7 +195,7 @@ class PodStart {
     const start = nextStart(view);
     if (start.kind === "join") return this.#join(start);
     if (start.kind === "wait") {
-      status.report(start.reason);
+      status.report(start.reason, start.advice);
       return undefined;
     }
     // A cluster that is meant to have users must not come up without them.
@@ -201,7 +204,7 @@ class PodStart {
     if (!isResuming) await this.#checkSpareClaims(replicas);
     const clusterToken = isResuming ? pendingToken : await this.#volume.beginFounding();
     const clusterId = this.#clusterIdOf(clusterToken);
-    await controlPlane.writeRecord({ ...record, clusterId });
+    await controlPlane.writeRecord({ ...record, clusterId, isForming: true });
     this.#log.info("founding the cluster", { "cluster-id": clusterId.toString(16) });
     return { member: { clusterState: "new", clusterToken } };
   }
@@ -247,7 +250,7 @@ class PodStart {
       ...this.#reporting(() => (opened ? stateOf(opened.replica) : { kind: "starting" })),
       checkIdentity,
       onOpened: async (replica, network) => {
-        this.#checkPeerUrl(replica);
+        await this.#checkPeerUrl(replica);
         opened = { replica, network };
         await this.#awaitAuthentication(replica);
       },
@@ -272,14 +275,19 @@ class PodStart {
   /**
    * Throws if the other members know this one under another URL. It could still become ready over
    * its outgoing connections, so a rolling update would continue until no member can be reached.
+   * The only member of a cluster has no peer to lose, and adopts the new URL.
    */
-  #checkPeerUrl(replica: Replica): void {
+  async #checkPeerUrl(replica: Replica): Promise<void> {
     const { names } = this.#options;
     const url = names.peerUrlOf(names.own);
-    const known = replica.members().find(({ ID }) => ID === replica.memberId)?.peerURLs;
-    if (known === undefined || known.includes(url)) return;
-    throw new ConfigError(`the volume's member has the peer URL ${known.join()}, not ${url}`, {
-      hint: "Peer TLS and the cluster domain cannot change, so roll back the release. If the volume is another pod's, delete its claim and then this pod.",
+    const own = replica.members().find(({ ID }) => ID === replica.memberId);
+    if (own === undefined || own.peerURLs.includes(url)) return;
+    const isAlone = () => replica.members().length === 1 && own.name === names.nameOf(names.own);
+    // The rest of the log may add members.
+    if (isAlone()) await replica.readIndexAsync();
+    if (isAlone()) return replica.reconfigurer.updateMember(own.ID, [url]);
+    throw new ConfigError(`the volume's member has the peer URL ${own.peerURLs}, not ${url}`, {
+      hint: "Peer TLS and the cluster domain can change only with one replica, so roll back the release. If the volume is another pod's, delete its claim and then this pod.",
     });
   }
 
@@ -290,7 +298,8 @@ class PodStart {
   async #awaitAuthentication(replica: Replica): Promise<void> {
     const rootUser = this.#rootUserOf(() => replica);
     if (rootUser === undefined) return;
-    const status = new StatusLog("refusing clients until authentication is enabled", this.#log);
+    const waiting = "refusing clients until authentication is enabled";
+    const status = new StatusLog(waiting, this.#log, this.#dependencies.clock);
     try {
       do {
         try {

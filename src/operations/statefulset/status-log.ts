@@ -1,20 +1,31 @@
-// Logs the status of a polling loop without repeating it in every round.
+// Logs why a polling loop is waiting, without repeating it in every round. Waiting is normal while
+// pods start and their names reach DNS, so it becomes a warning only if it persists.
 
 import type { Logger } from "../../base/log/logger.ts";
+import type { Clock } from "../../io/time/clock.ts";
+
+const warnAfterMs = 90_000;
 
 export class StatusLog {
   readonly #log: Logger;
+  readonly #clock: Clock;
   readonly #message: string;
-  #reason: string | undefined;
+  #wait: { readonly sinceMs: number; readonly advice: string; logged?: string } | undefined;
 
-  constructor(message: string, log: Logger) {
+  constructor(message: string, log: Logger, clock: Clock) {
     this.#message = message;
     this.#log = log;
+    this.#clock = clock;
   }
 
-  /** Logs the reason if it differs from the previous one. Undefined means that all is well. */
-  report(reason: string | undefined): void {
-    if (reason !== undefined && reason !== this.#reason) this.#log.warn(this.#message, { reason });
-    this.#reason = reason;
+  /** An undefined reason ends the wait. Advice is added once its own condition has persisted. */
+  report(reason: string | undefined, advice = ""): void {
+    if (reason === undefined || advice !== this.#wait?.advice) this.#wait = undefined;
+    if (reason === undefined) return;
+    this.#wait ??= { sinceMs: this.#clock.now(), advice };
+    const level = this.#clock.now() - this.#wait.sinceMs < warnAfterMs ? "info" : "warn";
+    const text = level === "warn" && advice ? `${reason}. ${advice}` : reason;
+    if (this.#wait.logged !== level + text) this.#log[level](this.#message, { reason: text });
+    this.#wait.logged = level + text;
   }
 }

@@ -27,6 +27,7 @@ export class TestSet {
   readonly api = new FakeControlPlane();
   readonly folder: string;
   rootPasswordFile = "";
+  peerHost = "127.0.0.1";
   leaveTimeoutMs = Number.POSITIVE_INFINITY;
   /** Called synchronously with each line that any pod logs. */
   onLog: (line: string) => void = () => {};
@@ -43,7 +44,7 @@ export class TestSet {
   }
 
   peerUrlOf(ordinal: number): string {
-    return `http://127.0.0.1:${this.#ports[ordinal]}`;
+    return `http://${this.peerHost}:${this.#ports[ordinal]}`;
   }
 
   clientUrlOf(ordinal: number): string {
