@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request as httpRequest } from "node:http";
 import { createServer } from "node:https";
 import { join } from "node:path";
@@ -119,6 +119,35 @@ const checks = {
     const left = await names();
     assert.deepEqual(left.slice(1_000), ["full-000000000021.db", "notes.db"]);
     assert.deepEqual(await names(`${prefix}-2`), ["full-000000000001.db"]);
+  },
+
+  async "the server encrypts single and multipart uploads on request"() {
+    const trust = { AWS_CA_BUNDLE: "", NODE_EXTRA_CA_CERTS: env.AWS_CA_BUNDLE };
+    for (const value of ["full", "increment"]) {
+      await client.put("key", value);
+      const { code, output } = await portal(["backup", `${url}-sse`], {
+        ...trust,
+        PORTAL_S3_SSE: "AES256",
+      }).done;
+      assert.equal(code, 0, output);
+    }
+    for (const name of await names(`${prefix}-sse`)) {
+      const head = await s3.send(
+        new sdk.HeadObjectCommand({ Bucket, Key: `${prefix}-sse/${name}` }),
+      );
+      assert.equal(head.ServerSideEncryption, "AES256");
+    }
+    assert.match(await inContainer("backup", "verify", `${url}-sse`), /from 1 to 23\n$/);
+  },
+
+  async "a salvage takes a member's lost tables from the bucket"() {
+    const [dataDir, file] = [join(volume, "restored"), join(volume, "salvaged.db")];
+    rmSync(join(dataDir, "member/tables"), { recursive: true });
+    const words = ["snapshot", "salvage", file, "--data-dir", dataDir, "--backup", url];
+    const { code, output } = await portal(words).done;
+    assert.match(output, /Snapshot saved at .*, with 19 keys/);
+    // The restored member's log does not continue the backup, so the result counts as incomplete.
+    assert.equal(code, 8, output);
   },
 };
 

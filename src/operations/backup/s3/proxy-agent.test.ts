@@ -110,6 +110,14 @@ test("the certificate behind a proxy must match the server's name", async () => 
   await expect(bucket.remove("key")).rejects.toThrow("does not match");
 });
 
+test("a CA bundle that was replaced is read again after a failure", async () => {
+  await requireProxy();
+  await writeFile(join(folder, "ca.pem"), (await makeCertificate("other")).cert);
+  await expect(bucket.remove("key")).rejects.toThrow("certificate");
+  await writeFile(join(folder, "ca.pem"), pair.cert);
+  await bucket.remove("key");
+});
+
 test("a server in NO_PROXY is reached directly", async () => {
   vi.stubEnv("AWS_ENDPOINT_URL", `https://127.0.0.1:${tlsPort}`);
   vi.stubEnv("NO_PROXY", "example.invalid, 127.0.0.0/8");

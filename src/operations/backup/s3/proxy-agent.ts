@@ -10,7 +10,7 @@ import { type Environment, ProxyChoice } from "../../../rpc/grpc/client/proxy-ch
 export interface ProxyAgentOptions {
   /** The trusted CAs in PEM, in place of those of Node.js. */
   readonly ca: string | undefined;
-  /** Longest time to open a tunnel, including the TLS handshake. */
+  /** Longest time to open a tunnel, including the TLS handshake, and to keep an idle connection. */
   readonly timeoutMs: number;
 }
 
@@ -19,8 +19,8 @@ export class ProxyAgent extends Agent {
   readonly #choice: ProxyChoice;
 
   constructor(options: ProxyAgentOptions, environment: Environment) {
-    const { ca } = options;
-    super({ keepAlive: true, maxSockets: 50, ...(ca && normalizeTlsOptions({ ca })) });
+    const { ca, timeoutMs: timeout } = options;
+    super({ keepAlive: true, maxSockets: 50, timeout, ...(ca && normalizeTlsOptions({ ca })) });
     this.#options = options;
     const { https_proxy, HTTPS_PROXY, no_proxy, NO_PROXY } = environment;
     this.#choice = new ProxyChoice(undefined, { https_proxy, HTTPS_PROXY, no_proxy, NO_PROXY });
@@ -30,11 +30,8 @@ export class ProxyAgent extends Agent {
     request: RequestOptions,
     callback?: (error: Error | null, socket: Duplex) => void,
   ): Duplex | null | undefined {
-    const [host, port, servername] = [
-      String(request.host),
-      Number(request.port),
-      request.servername,
-    ];
+    const [host, port] = [String(request.host), Number(request.port)];
+    const { servername } = request;
     const endpoint = {
       host,
       port,

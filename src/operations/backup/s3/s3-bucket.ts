@@ -3,28 +3,17 @@
 
 import { createHash } from "node:crypto";
 import type { Readable } from "node:stream";
-import {
-  type _Object,
-  AbortMultipartUploadCommand,
-  CompleteMultipartUploadCommand,
-  CreateMultipartUploadCommand,
-  DeleteObjectCommand,
-  GetObjectCommand,
-  ListMultipartUploadsCommand,
-  ListObjectsV2Command,
-  PutObjectCommand,
-  type S3Client,
-  UploadPartCommand,
-} from "@aws-sdk/client-s3";
+import * as sdk from "@aws-sdk/client-s3";
+import { orAborted } from "../../../base/async/abort.ts";
 import { type BackoffRule, backoffDelayMs } from "../../../base/async/backoff.ts";
 import { OperationError } from "../../../base/operation-error.ts";
 import { systemClock } from "../../../io/time/clock.ts";
-import { delay } from "../../../io/time/delay.ts";
+import { delay, waitAtMost } from "../../../io/time/delay.ts";
 import { UnreadableBackupError } from "../backup-errors.ts";
-import { connectS3, type S3Connection } from "./s3-client.ts";
+import { connectS3, type S3Connection, type S3Settings } from "./s3-client.ts";
 import { credentialsError, isTransient, regionIn, S3Error, type SdkError } from "./s3-failure.ts";
 
-export interface BucketOptions {
+export interface BucketOptions extends S3Settings {
   readonly stallTimeoutMs?: number;
   readonly backoff?: BackoffRule;
 }
@@ -48,12 +37,16 @@ export interface Upload {
   readonly startedMs?: number | undefined;
 }
 
-type Send<Result> = (client: S3Client, options: { abortSignal: AbortSignal }) => Promise<Result>;
+type Send<Result> = (
+  client: sdk.S3Client,
+  options: { abortSignal: AbortSignal },
+) => Promise<Result>;
 
-const maxAttempts = 6;
+export const maxAttempts = 6;
 /** A stall costs a whole timeout, so it counts as several attempts. */
 const attemptsPerStall = 2;
-const defaultBackoff: BackoffRule = { initialMs: 250, maxMs: 4_000, jitter: "half" };
+export const defaultBackoff: BackoffRule = { initialMs: 250, maxMs: 4_000, jitter: "half" };
+const maxRetryDelayMs = 20_000;
 const defaultStallTimeoutMs = 20_000;
 /** Limit on the time to abort an upload, which may delay the exit after a signal. */
 const abortTimeoutMs = 5_000;
@@ -82,12 +75,12 @@ export class S3Bucket {
   }
 
   /** Yields the objects whose keys start with `prefix` and have no further slash. */
-  async *list(prefix: string): AsyncGenerator<_Object> {
+  async *list(prefix: string): AsyncGenerator<sdk._Object> {
     const input = { Bucket: this.#name, Prefix: prefix, Delimiter: "/" };
     const pages = new PageTokens(this.#url(prefix));
     for (let token: string | undefined; ; ) {
       const page = await this.#send("list", prefix, (client, options) =>
-        client.send(new ListObjectsV2Command({ ...input, ContinuationToken: token }), options),
+        client.send(new sdk.ListObjectsV2Command({ ...input, ContinuationToken: token }), options),
       );
       // Any other server that answers 200 would otherwise look like an empty bucket.
       if (page.IsTruncated === undefined && page.Name === undefined) throw pages.invalid();
@@ -124,16 +117,16 @@ export class S3Bucket {
     const input = { Bucket: this.#name, Key: key, Range: `bytes=${start}-${start + length - 1}` };
     try {
       return await this.#send("read", key, async (client, options) => {
-        const response = await client.send(new GetObjectCommand(input), options);
+        const response = await client.send(new sdk.GetObjectCommand(input), options);
         const { ContentRange, ContentLength, LastModified, ETag } = response;
         const sizeBytes = Number(ContentRange?.split("/")[1] ?? ContentLength);
-        if (!Number.isSafeInteger(sizeBytes)) {
-          (response.Body as Readable).destroy();
-          const message = `cannot read ${this.#url(key)}: the server does not report its size`;
-          throw new OperationError(message);
-        }
         // HTTP allows a server to ignore the range and send the whole object.
-        const skip = ContentRange === undefined ? start : 0;
+        const skip = start - Number(ContentRange?.match(/\d+/)?.[0] ?? 0);
+        if (!Number.isSafeInteger(sizeBytes) || skip < 0) {
+          (response.Body as Readable).destroy();
+          const cause = skip < 0 ? "sent the wrong range" : "does not report its size";
+          throw new OperationError(`cannot read ${this.#url(key)}: the server ${cause}`);
+        }
         const wanted = Math.max(0, Math.min(length, sizeBytes - start));
         const bytes = await readBody(response.Body as Readable, skip, wanted);
         return { start, bytes, sizeBytes, modifiedMs: LastModified?.getTime(), tag: ETag };
@@ -149,30 +142,34 @@ export class S3Bucket {
 
   /** Resolves to false if the object exists and `replaces` is false. */
   put(key: string, bytes: Buffer, replaces: boolean): Promise<boolean> {
-    const input = { Bucket: this.#name, Key: key, Body: bytes, ContentMD5: md5(bytes) };
+    const input = { ...this.#newObject(key), Body: bytes, ContentMD5: md5(bytes) };
     return this.#create(key, replaces, (IfNoneMatch) => (client, options) => {
-      return client.send(new PutObjectCommand({ ...input, IfNoneMatch }), options);
+      return client.send(new sdk.PutObjectCommand({ ...input, IfNoneMatch }), options);
     });
   }
 
   async remove(key: string): Promise<void> {
     await this.#send("delete", key, (client, options) =>
-      client.send(new DeleteObjectCommand({ Bucket: this.#name, Key: key }), options),
-    );
+      client.send(new sdk.DeleteObjectCommand({ Bucket: this.#name, Key: key }), options),
+    ).catch((error) => {
+      // Unlike Amazon S3, some servers refuse to delete an object that is already gone.
+      if (!(error instanceof S3Error && error.reason === "NoSuchKey")) throw error;
+    });
   }
 
   async startUpload(key: string): Promise<Upload> {
     const { UploadId } = await this.#send("write", key, (client, options) =>
-      client.send(new CreateMultipartUploadCommand({ Bucket: this.#name, Key: key }), options),
+      client.send(new sdk.CreateMultipartUploadCommand(this.#newObject(key)), options),
     );
-    return { key, id: UploadId as string };
+    if (UploadId) return { key, id: UploadId };
+    throw new OperationError(`cannot write ${this.#url(key)}: the server sent no upload ID`);
   }
 
   /** Resolves to the part's ETag. Parts are numbered from 1. */
   async putPart(upload: Upload, number: number, bytes: Buffer): Promise<string> {
     const input = { ...this.#about(upload), PartNumber: number, ContentMD5: md5(bytes) };
     const { ETag } = await this.#send("write", upload.key, (client, options) =>
-      client.send(new UploadPartCommand({ ...input, Body: bytes }), options),
+      client.send(new sdk.UploadPartCommand({ ...input, Body: bytes }), options),
     );
     return ETag as string;
   }
@@ -182,13 +179,16 @@ export class S3Bucket {
     const Parts = tags.map((ETag, index) => ({ ETag, PartNumber: index + 1 }));
     const input = { ...this.#about(upload), MultipartUpload: { Parts } };
     return this.#create(upload.key, replaces, (IfNoneMatch) => (client, options) => {
-      return client.send(new CompleteMultipartUploadCommand({ ...input, IfNoneMatch }), options);
+      return client.send(
+        new sdk.CompleteMultipartUploadCommand({ ...input, IfNoneMatch }),
+        options,
+      );
     });
   }
 
   async abortUpload(upload: Upload): Promise<void> {
     const send: Send<unknown> = (client, options) =>
-      client.send(new AbortMultipartUploadCommand(this.#about(upload)), options);
+      client.send(new sdk.AbortMultipartUploadCommand(this.#about(upload)), options);
     const signal = AbortSignal.timeout(abortTimeoutMs);
     await this.#send("abort the upload of", upload.key, send, signal).catch((error) => {
       if (!(error instanceof S3Error && error.status === 404)) throw error;
@@ -201,7 +201,7 @@ export class S3Bucket {
     for (let markers = {}; ; ) {
       const input = { Bucket: this.#name, Prefix: prefix, ...markers };
       const page = await this.#send("list the uploads in", prefix, (client, options) =>
-        client.send(new ListMultipartUploadsCommand(input), options),
+        client.send(new sdk.ListMultipartUploadsCommand(input), options),
       );
       for (const { Key, UploadId, Initiated } of page.Uploads ?? []) {
         if (Key?.startsWith(prefix) && UploadId)
@@ -229,10 +229,12 @@ export class S3Bucket {
       return true;
     } catch (error) {
       if (!isConditional || !(error instanceof S3Error)) throw error;
-      if (error.status === 412) return false;
+      if (error.status === 412 || error.reason === "PreconditionFailed") return false;
       if (error.status !== 501 && error.reason !== "NotImplemented") throw error;
+      await this.#send("write", key, request(undefined));
+      // Only this success shows that the server lacks conditions, and not encryption, for example.
       this.#hasConditionalWrites = false;
-      return this.#create(key, replaces, request);
+      return true;
     }
   }
 
@@ -243,9 +245,9 @@ export class S3Bucket {
     signal = this.#signal,
   ): Promise<Result> {
     const { backoff = defaultBackoff } = this.#options;
-    for (let attempt = 1; ; attempt++) {
+    for (let attempt = 1, hasRenewed = false; ; attempt++) {
       signal.throwIfAborted();
-      const { client, region, server, secrets } = await this.#connect();
+      const { client, region, server, secrets } = await orAborted(this.#connect(), signal);
       const signedOffsetMs = client.config.systemClockOffset;
       try {
         return await send(client, { abortSignal: signal });
@@ -257,15 +259,18 @@ export class S3Bucket {
         if (hasMoved) this.#region = regionIn(error);
         // The SDK adopts the server's time from every response, including a refusal.
         const clockStepMs = Math.abs(client.config.systemClockOffset - signedOffsetMs);
-        const isCorrected = hasMoved || clockStepMs > minClockOffsetMs;
+        const renews: boolean = !hasRenewed && /^(ExpiredToken|TokenRefresh)/.test(error.name);
+        hasRenewed ||= renews;
+        const isCorrected = hasMoved || renews || clockStepMs > minClockOffsetMs;
         if (error.name === "TimeoutError" && !error.code) attempt += attemptsPerStall - 1;
         const isFinal = attempt >= maxAttempts || !(isCorrected || isTransient(error));
         const failure = new S3Error(`${verb} ${this.#url(key)}`, error, server, secrets);
-        // A new client rereads the shared files, in which the credentials may have been replaced.
-        const isRefused = isFinal && [400, 401, 403].includes(failure.status ?? 0);
-        if (hasMoved || isRefused) this.#connection = undefined;
+        // A new client gets new credentials and rereads the files, which may have been replaced.
+        if (hasMoved || renews || (isFinal && failure.mayBeStale)) this.#connection = undefined;
         if (isFinal) throw failure;
-        if (!isCorrected) await delay(systemClock, backoffDelayMs(backoff, attempt - 1), signal);
+        const askedMs = 1_000 * Number(error.$response?.headers?.["retry-after"]) || 0;
+        const waitMs = Math.max(backoffDelayMs(backoff, attempt - 1), askedMs);
+        if (!isCorrected) await delay(systemClock, Math.min(waitMs, maxRetryDelayMs), signal);
       } finally {
         this.#clockOffsetMs = client.config.systemClockOffset;
       }
@@ -274,18 +279,33 @@ export class S3Bucket {
 
   /** Resolves to a connection that has credentials, and to the strings that must never be shown. */
   async #connect(): Promise<S3Connection & { readonly secrets: readonly string[] }> {
-    const { stallTimeoutMs = defaultStallTimeoutMs } = this.#options;
-    this.#connection ??= connectS3({ stallTimeoutMs, region: this.#region });
+    const { stallTimeoutMs = defaultStallTimeoutMs, addressingStyle } = this.#options;
+    const credentialsTimeoutMs = (stallTimeoutMs * maxAttempts) / attemptsPerStall;
+    const known = { region: this.#region, clockOffsetMs: this.#clockOffsetMs };
+    this.#connection ??= connectS3({
+      ...known,
+      addressingStyle,
+      stallTimeoutMs,
+      credentialsTimeoutMs,
+    });
     try {
       const connection = await this.#connection;
-      const { accessKeyId, secretAccessKey, sessionToken } =
-        await connection.client.config.credentials();
+      const asking = connection.client.config.credentials();
+      const keys = await waitAtMost(systemClock, credentialsTimeoutMs, asking);
+      if (!keys)
+        throw new Error(`their source did not answer in ${credentialsTimeoutMs / 1_000} s`);
+      const { accessKeyId, secretAccessKey, sessionToken } = keys;
       const secrets = [sessionToken, secretAccessKey, accessKeyId].flatMap((one) => one || []);
       return { ...connection, secrets };
     } catch (error) {
       this.#connection = undefined;
       throw error instanceof OperationError ? error : credentialsError(error as SdkError);
     }
+  }
+
+  /** S3 refuses the encryption headers on parts and on reads. */
+  #newObject(key: string): sdk.CreateMultipartUploadRequest {
+    return { Bucket: this.#name, Key: key, ...this.#options.encryption };
   }
 
   #about({ key, id }: Upload) {
@@ -315,7 +335,7 @@ class PageTokens {
   invalid(): OperationError {
     return new OperationError(
       `cannot list ${this.#url}: the response is not a valid S3 listing`,
-      "check that AWS_ENDPOINT_URL names the server's S3 API",
+      "check that AWS_ENDPOINT_URL names the server's S3 API, and check PORTAL_S3_ADDRESSING_STYLE",
     );
   }
 }

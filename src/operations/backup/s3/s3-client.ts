@@ -6,13 +6,16 @@
 // The SDK reads `process.env`, so this module does too, instead of the command's `io.env`.
 
 import { join } from "node:path";
-import { S3Client } from "@aws-sdk/client-s3";
+import type { Readable } from "node:stream";
+import { text as readText } from "node:stream/consumers";
+import { type PutObjectRequest, S3Client } from "@aws-sdk/client-s3";
 import { externalDataInterceptor, getHomeDir, parseKnownFiles } from "@smithy/core/config";
 import { errorText } from "../../../base/error-text.ts";
 import { OperationError } from "../../../base/operation-error.ts";
 import { decodeTextFile, parseTextFile } from "../../../base/text/decode-text-file.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { readSmallFile } from "../../../io/disk/text-file.ts";
+import { execWithTimeout } from "../../../io/process/exec-with-timeout.ts";
 import { ProxyAgent } from "./proxy-agent.ts";
 
 export interface S3Connection {
@@ -22,39 +25,54 @@ export interface S3Connection {
   readonly server: string;
 }
 
-export interface S3ClientOptions {
+/** The settings for which AWS defines no variable. */
+export interface S3Settings {
+  readonly addressingStyle?: string | undefined;
+  readonly encryption?: Pick<PutObjectRequest, "ServerSideEncryption" | "SSEKMSKeyId">;
+}
+
+export interface S3ClientOptions extends S3Settings {
   /** Longest time without progress while connecting, sending or receiving. */
   readonly stallTimeoutMs: number;
   /** The bucket's region as the server reported it. It overrides the configuration. */
   readonly region: string | undefined;
+  readonly clockOffsetMs: number;
+  readonly credentialsTimeoutMs: number;
 }
 
 type Profile = Readonly<Record<string, string | undefined>>;
+
+const addressingStyles = ["auto", "path", "virtual"];
 
 /** Rejects with an OperationError if the configuration is invalid. It sends no request. */
 export async function connectS3(options: S3ClientOptions): Promise<S3Connection> {
   const credentials = keysInEnvironment();
   const { profile, services } = await readProfile(credentials !== undefined);
   const endpoint = endpointOf(profile, services);
-  const region =
-    options.region ??
-    variable("AWS_REGION") ??
-    variable("AWS_DEFAULT_REGION") ??
-    profile.region ??
-    "us-east-1";
+  const ownRegion =
+    variable("AWS_REGION") ?? variable("AWS_DEFAULT_REGION") ?? profile.region ?? "us-east-1";
+  const region = options.region ?? ownRegion;
+  const style =
+    options.addressingStyle ??
+    oneOf("the profile's addressing_style", addressingStyles, profile["s3.addressing_style"]);
   // An instance's role is valid only at AWS, and asking for it elsewhere delays the error about
   // missing credentials. Users of a VPC endpoint can set the variable to "false".
   if (endpoint !== undefined) process.env.AWS_EC2_METADATA_DISABLED ||= "true";
   // Users cannot act on the SDK's notice about its future releases, because it is bundled.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = "true";
   const ca = await readCaBundle(variable("AWS_CA_BUNDLE") ?? profile.ca_bundle);
+  // The SDK would never stop a credential_process that hangs.
+  externalDataInterceptor.interceptToken("exec", execWithTimeout(options.credentialsTimeoutMs));
   const client = new S3Client({
     region,
     ...(credentials && { credentials }),
-    ...(endpoint && {
-      endpoint: endpoint.href,
-      forcePathStyle: profile["s3.addressing_style"] !== "virtual",
-    }),
+    // STS stays in the configured region, which may be the only one that the network reaches.
+    ...(region !== ownRegion && { clientConfig: { region: ownRegion } }),
+    ...(endpoint && { endpoint: endpoint.href }),
+    forcePathStyle: endpoint ? style !== "virtual" : style === "path",
+    systemClockOffset: options.clockOffsetMs,
+    // Without a logger, the SDK prints the cause of a failed refresh, which may contain secrets.
+    logger: { debug() {}, info() {}, warn() {}, error() {} },
     defaultsMode: "standard",
     // S3Bucket retries, because the SDK's retries do not cover the body of a download.
     maxAttempts: 1,
@@ -65,11 +83,54 @@ export async function connectS3(options: S3ClientOptions): Promise<S3Connection>
     requestHandler: {
       connectionTimeout: options.stallTimeoutMs,
       socketTimeout: options.stallTimeoutMs,
+      // An agent's timeout closes idle connections, also those of a client that was replaced.
+      httpAgent: { timeout: options.stallTimeoutMs },
       // The SDK's own timeout fires first, so that a silent proxy counts as a stall.
       httpsAgent: new ProxyAgent({ ca, timeoutMs: options.stallTimeoutMs + 500 }, process.env),
     },
   });
+  trimResponses(client);
   return { client, region, server: endpoint?.origin ?? `Amazon S3 in ${region}` };
+}
+
+/** Throws an OperationError if a variable is invalid. */
+export function readS3Settings(): S3Settings {
+  const SSEKMSKeyId = variable("PORTAL_S3_SSE_KMS_KEY_ID");
+  const method = oneOf("PORTAL_S3_SSE", ["AES256", "aws:kms", "aws:kms:dsse"] as const);
+  if (SSEKMSKeyId && (method === "AES256" || /[^!-~]/.test(SSEKMSKeyId))) {
+    const hint = "give the ID, ARN or alias of a key, and set PORTAL_S3_SSE to aws:kms";
+    throw invalid("PORTAL_S3_SSE_KMS_KEY_ID is malformed, or is combined with AES256", hint);
+  }
+  const ServerSideEncryption = method ?? (SSEKMSKeyId ? "aws:kms" : undefined);
+  const addressingStyle = oneOf("PORTAL_S3_ADDRESSING_STYLE", addressingStyles);
+  return { addressingStyle, encryption: { ServerSideEncryption, SSEKMSKeyId } };
+}
+
+/**
+ * S3 can send status 200 and then fail. The SDK notices that only if the body is empty or ends
+ * exactly in "</Error>", so one newline would make a failed upload look like a stored backup.
+ */
+function trimResponses(client: S3Client): void {
+  client.middlewareStack.add(
+    (next, context) => async (input) => {
+      const result = await next(input);
+      if (context.commandName === "GetObjectCommand") return result;
+      const response = result.response as { body: Readable | Buffer };
+      const xml = await readText(response.body as Readable);
+      response.body = Buffer.from(xml.replace(/^\s*<\?xml.*?\?>/, "").trim());
+      return result;
+    },
+    { step: "deserialize", priority: "low" },
+  );
+}
+
+function oneOf<Value extends string>(
+  name: string,
+  choices: readonly Value[],
+  value = variable(name),
+): Value | undefined {
+  if (value === undefined || choices.includes(value as Value)) return value as Value | undefined;
+  throw invalid(`${name} has an unknown value`, `set it to one of ${choices.join(", ")}`);
 }
 
 /** Trims the value, because a Kubernetes secret that was made from a file ends in a newline. */

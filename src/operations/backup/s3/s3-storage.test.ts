@@ -213,8 +213,8 @@ describe("a request", () => {
     mock.clockOffsetMs = -5 * 3_600_000;
     await upload();
     expect(Math.round((storage.nowMs() - Date.now()) / 3_600_000)).toBe(-5);
-    // Two requests learn the region and the time, and the third finds that the name is free.
-    expect(mock.count("get")).toBe(3);
+    // One request learns the region and the time, and the second finds that the name is free.
+    expect(mock.count("get")).toBe(2);
   });
 
   test("that fails does not make a backup look damaged", async () => {

@@ -6,15 +6,19 @@
 // predecessor by hash. Two commands that write at once can therefore only fork a chain, and both
 // branches are valid.
 
+import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { mapConcurrently } from "../../../base/async/concurrently.ts";
 import { type Disk, type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
+import { systemClock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
 import { type BackupName, hasBackupSuffix, parseBackupName } from "../backup-names.ts";
 import type { Scratch } from "../scratch.ts";
 import type { Storage, StoredFile } from "../storage.ts";
 import { withObjectDisk } from "./object-disk.ts";
-import { type BucketOptions, S3Bucket } from "./s3-bucket.ts";
+import { type BucketOptions, defaultBackoff, maxAttempts, S3Bucket } from "./s3-bucket.ts";
+import { readS3Settings } from "./s3-client.ts";
 import { S3Error } from "./s3-failure.ts";
 import { hasControlCharacter, parseS3Url } from "./s3-url.ts";
 
@@ -26,6 +30,11 @@ export interface S3StorageOptions extends BucketOptions {
 const defaultPartBytes = 8 * 1024 * 1024;
 const maxParts = 10_000;
 const maxPartsInFlight = 3;
+/**
+ * After these errors an upload must start again with a new ID. NoSuchUpload means that another
+ * command aborted the upload, or that it completed and the response was lost.
+ */
+const restartReasons = ["ConditionalRequestConflict", "NoSuchUpload"];
 const abandonedAfterMs = 24 * 60 * 60 * 1_000;
 
 export class S3Storage implements Storage {
@@ -36,7 +45,7 @@ export class S3Storage implements Storage {
   readonly #uploads = new Set<Promise<unknown>>();
 
   constructor(options: S3StorageOptions, dependencies: { readonly scratch: Scratch }) {
-    this.#options = options;
+    this.#options = { ...readS3Settings(), ...options };
     this.#scratch = dependencies.scratch;
   }
 
@@ -100,12 +109,17 @@ export class S3Storage implements Storage {
   }
 
   async publish(staged: string, path: string, replaces: boolean): Promise<boolean> {
-    const upload = () =>
-      withFile(systemDisk, staged, "read", (file) => this.#upload(file, path, replaces));
-    const uploading = upload().catch((error) => {
-      // Either the upload completed and the response was lost, or another command aborted it.
-      if (error instanceof S3Error && error.reason === "NoSuchUpload") return upload();
-      throw error;
+    const { backoff = defaultBackoff } = this.#options;
+    const uploading = withFile(systemDisk, staged, "read", async (file) => {
+      for (let attempt = 1; ; attempt++) {
+        try {
+          return await this.#upload(file, path, replaces);
+        } catch (error) {
+          const restarts = error instanceof S3Error && restartReasons.includes(error.reason);
+          if (!restarts || attempt === maxAttempts) throw error;
+          await delay(systemClock, backoffDelayMs(backoff, attempt - 1), this.#closing.signal);
+        }
+      }
     });
     this.#uploads.add(uploading);
     return uploading.finally(() => this.#uploads.delete(uploading));
@@ -120,14 +134,20 @@ export class S3Storage implements Storage {
     return { release: async () => {} };
   }
 
-  async abortUploads(folder: string, isObsolete: (name: BackupName) => boolean): Promise<void> {
+  /** Also aborts all uploads of `storedKey`, whatever its name is. */
+  async abortUploads(
+    folder: string,
+    isObsolete: (name: BackupName) => boolean,
+    storedKey?: string,
+  ): Promise<void> {
     const { bucket, key } = this.#locate(folder);
     const prefix = prefixOf(key);
     for await (const upload of bucket.uploads(prefix)) {
       const name = upload.key.slice(prefix.length);
       const parsed = /[/\\]/.test(name) ? undefined : parseBackupName(name);
       const isOld = this.nowMs() - (upload.startedMs ?? Number.NaN) > abandonedAfterMs;
-      if (parsed !== undefined && (isOld || isObsolete(parsed))) await bucket.abortUpload(upload);
+      const isAbandoned = parsed !== undefined && (isOld || isObsolete(parsed));
+      if (isAbandoned || upload.key === storedKey) await bucket.abortUpload(upload);
     }
   }
 
@@ -164,6 +184,9 @@ export class S3Storage implements Storage {
         spare.push(buffer);
       });
       isFinished = await bucket.finishUpload(upload, tags, replaces);
+      // A killed run of this command may have left parts. Removing them is optional.
+      const folder = path.slice(0, path.lastIndexOf("/"));
+      await this.abortUploads(folder, () => false, key).catch(() => {});
       return isFinished;
     } finally {
       // If this fails too, `abortUploads` removes the parts after a later backup.

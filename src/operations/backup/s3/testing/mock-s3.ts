@@ -53,6 +53,7 @@ export class MockS3 {
   accessKeyId = testKeys.id;
   clockOffsetMs = 0;
   pageSize = 2;
+  roleLifetimeMs = 3_600_000;
   #hasStubs = false;
   readonly #server: Server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     this.#serve(request, response).catch(() => response.destroy());
@@ -78,7 +79,9 @@ export class MockS3 {
    * files are looked up in `home`.
    */
   variables(home: string): Record<string, string | undefined> {
-    const inherited = Object.keys(process.env).filter((name) => /^AWS_|_PROXY$/i.test(name));
+    const inherited = Object.keys(process.env).filter((name) =>
+      /^AWS_|^PORTAL_S3_|_PROXY$/i.test(name),
+    );
     return {
       ...Object.fromEntries(inherited.map((name) => [name, undefined])),
       AWS_ENDPOINT_URL: this.url,
@@ -94,6 +97,10 @@ export class MockS3 {
 
   get url(): string {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  connections(): Promise<number> {
+    return new Promise((resolve) => this.#server.getConnections((_, count) => resolve(count)));
   }
 
   keys(): string[] {
@@ -121,7 +128,8 @@ export class MockS3 {
 
   async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
     const { pathname, searchParams: query } = new URL(incoming.url as string, this.url);
-    const [, bucket, ...rest] = pathname.split("/");
+    const hosted = incoming.headers.host?.startsWith("bucket.") ? "/bucket" : "";
+    const [, bucket, ...rest] = (hosted + pathname).split("/");
     const key = decodeURIComponent(rest.join("/"));
     const operation = bucket ? operationOf(incoming.method, key, query) : "assumeRole";
     const { headers } = incoming;
@@ -142,7 +150,7 @@ export class MockS3 {
   }
 
   #answer(bucket: string | undefined, request: MockRequest): Reply {
-    if (request.operation === "assumeRole") return this.#assumeRole();
+    if (request.operation === "assumeRole") return this.#assumeRole(request);
     const { authorization = "", "x-amz-date": date = "" } = request.headers;
     const [, id, region] = /Credential=([^/]*)\/\d+\/([^/]*)/.exec(authorization) ?? [];
     if (id !== this.accessKeyId) return refusal(403, "InvalidAccessKeyId", `unknown key ${id}`);
@@ -239,14 +247,15 @@ export class MockS3 {
     return { status: 200, body: tag("ListMultipartUploadsResult", more + items.join("")) };
   }
 
-  #assumeRole(): Reply {
+  #assumeRole({ body }: MockRequest): Reply {
+    const action = new URLSearchParams(String(body)).get("Action");
     const fields =
       text("AccessKeyId", this.accessKeyId) +
       text("SecretAccessKey", testKeys.secret) +
       text("SessionToken", "role-session") +
-      text("Expiration", new Date(Date.now() + 3_600_000).toISOString());
-    const result = tag("AssumeRoleWithWebIdentityResult", tag("Credentials", fields));
-    return { status: 200, body: tag("AssumeRoleWithWebIdentityResponse", result) };
+      text("Expiration", new Date(Date.now() + this.roleLifetimeMs).toISOString());
+    const result = tag(`${action}Result`, tag("Credentials", fields));
+    return { status: 200, body: tag(`${action}Response`, result) };
   }
 
   #nowMs(): number {
