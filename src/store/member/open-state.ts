@@ -117,6 +117,12 @@ export async function openState(
   }
   try {
     // etcd could not start from a rebuilt log.
+    if (files.hasLog && (options.rejoin || options.acceptsLogLoss)) {
+      throw new StatusError(
+        Status.FAILED_PRECONDITION,
+        `Cannot take over ${dataDir}: --rejoin and --accept-log-loss could rewrite etcd's log. Start without them. If the log is damaged or outdated, start a cluster member with --rejoin in an empty directory, or save a single member's data with \`portal snapshot save FILE --data-dir DIR --skip-wal\`.`,
+      );
+    }
     const state = await openFiles(files, { ...options, autoRepair: false }, dependencies);
     return { ...state, takeover, log: new TakeoverLog(state.log, takeover) };
   } catch (error) {

@@ -1,6 +1,5 @@
 // Tests the takeover of a data directory from etcd 3.4, which stores less metadata than later
-// versions. Also tests that etcd's data stays usable if the member never serves. The tests build
-// the directory in etcd's format themselves.
+// versions. Also tests that etcd's data stays usable if the member never serves.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -15,34 +14,23 @@ import {
   rename,
   rm,
   truncate,
+  writeFile,
 } from "node:fs/promises";
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { encodeUint64 } from "../../../base/bytes.ts";
-import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
-import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { prefix } from "../../../client/kv/key-range.ts";
 import { type Disk, systemDisk as disk } from "../../../io/disk/disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Portal } from "../../../portal.ts";
-import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
-import { PutRequest } from "../../../wire/generated/rpc.ts";
-import { memberJson } from "../../../wire/member-json.ts";
-import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
-import { Wal } from "../../wal/wal.ts";
-import { encodeCommand } from "../apply/command.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { openState } from "../open-state.ts";
-import { CommandField } from "../replica-types.ts";
 import { adoptEtcdData } from "./adopt-etcd-data.ts";
 import { databasePath, indexOf } from "./database-swap.ts";
 import { isPlaceholder } from "./db-placeholder.ts";
-
-const term = 2;
-const member = { ID: 7n, name: "n1", peerURLs: ["http://127.0.0.1:2380"], clientURLs: [] };
+import { term, writeDatabase, writeLog } from "./testing/etcd-directory.ts";
 
 let dataDir: string;
 let memberFolder: string;
@@ -51,92 +39,10 @@ beforeEach(async () => {
   dataDir = await mkdtemp(join(tmpdir(), "adopt-"));
   memberFolder = join(dataDir, "member");
   segment = join(memberFolder, "wal/0000000000000000-0000000000000000.wal");
-  await writeLog();
-  await writeDatabase(3);
+  await writeLog(segment);
+  await writeDatabase(memberFolder, 3);
 });
 afterEach(() => rm(dataDir, { recursive: true, force: true }));
-
-/** Writes an etcd database without keys that has applied the log up to `index`. */
-async function writeDatabase(index: number): Promise<void> {
-  const path = join(memberFolder, "snap/db");
-  await rm(path, { force: true });
-  await mkdir(dirname(path), { recursive: true });
-  const writer = await BboltWriter.create({ disk, path });
-  writer.bucket("members").add(Buffer.from("7"), Buffer.from(memberJson(member)));
-  writer.bucket("meta").add(Buffer.from("consistent_index"), encodeUint64(index));
-  await writer.finish();
-}
-
-async function writeLog(): Promise<void> {
-  const folder = dirname(segment);
-  const wal = await Wal.create({ folder, nodeId: 7n, clusterId: 8n }, { disk });
-  const context = Buffer.from(memberJson(member));
-  const put = PutRequest.encode(
-    PutRequest.fromPartial({ key: Buffer.from("a"), value: Buffer.from("b") }),
-  ).finish();
-  const entries = [
-    // Entry type 1 is a configuration change.
-    { type: 1, data: encodeConfChange({ type: ConfChangeKind.addNode, nodeId: 7n, context }) },
-    { type: 0, data: Buffer.alloc(0) },
-    { type: 0, data: v2Request("PUT", "/0/version", "3.4.0") },
-    { type: 0, data: v2Request("QGET", "", "") },
-    { type: 0, data: v2Request("PUT", "/0/members/7/attributes", '{"name":"n1"}') },
-    {
-      type: 0,
-      data: encodeCommand(CommandField.put, 1, 1, put, 0, put.length, new SlabAllocator()),
-    },
-  ].map((entry, i) => ({ ...entry, index: i + 1, term: i === 0 ? 1 : term }));
-  await wal.append(entries, { term, vote: 7n, commit: entries.length }, true);
-  await wal.close();
-  await noteSnapshot(3);
-}
-
-/** Encodes { ID: 5, Method, Path, Val, Dir: false } as etcd 3.4 logs it, without a wrapper. */
-function v2Request(method: string, path: string, value: string): Buffer {
-  const field = (number: number, text: string) =>
-    Buffer.concat([Buffer.from([number * 8 + 2, text.length]), Buffer.from(text)]);
-  const head = Buffer.from([8, 5]);
-  const texts = [field(2, method), field(3, path), field(4, value)];
-  return Buffer.concat([head, ...texts, Buffer.from([0x28, 0])]);
-}
-
-/**
- * Appends a snapshot record { index, term } to the WAL, without the ConfState that etcd 3.5 and
- * later include.
- */
-async function noteSnapshot(index: number): Promise<void> {
-  const log = await readFile(segment);
-  let end = 0;
-  let crc = 0;
-  for (let size = log.readUInt32LE(0); size > 0; size = log.readUInt32LE(end)) {
-    // The checksum follows the two bytes of the record type and its own tag.
-    crc = readVarint(log, end + 8 + 3);
-    end += 8 + Math.ceil(size / 8) * 8;
-  }
-  const data = Buffer.from([8, index, 16, term]);
-  crc = updateCrc32c(crc, data, 0, data.length);
-  const record = Buffer.from([8, 5, 16, ...varint(crc), 0x1a, data.length, ...data]);
-  const padding = (8 - (record.length % 8)) % 8;
-  const head = Buffer.alloc(8);
-  head[0] = record.length;
-  if (padding > 0) head[7] = 0x80 | padding;
-  const file = await open(segment, "r+");
-  await file.write(Buffer.concat([head, record]), 0, head.length + record.length, end);
-  await file.close();
-}
-
-function readVarint(bytes: Buffer, start: number): number {
-  let value = 0;
-  for (let at = start, unit = 1; ; at++, unit *= 128) {
-    const byte = bytes[at] as number;
-    value += (byte & 127) * unit;
-    if (byte < 128) return value;
-  }
-}
-
-function varint(value: number): number[] {
-  return value < 128 ? [value] : [128 + (value % 128), ...varint(Math.floor(value / 128))];
-}
 
 async function expectServing(): Promise<void> {
   for (let start = 0; start < 2; start++) {
@@ -190,6 +96,18 @@ test("leaves etcd's data unchanged if the member fails before it serves", async 
   await expectServing();
 });
 
+test.each(["rejoin", "accept-log-loss"])("--%s does not rewrite etcd's log", async (flag) => {
+  const log = await readFile(segment);
+  log.write("X", log.indexOf("attributes"));
+  await writeFile(segment, log);
+  const names = await readdir(memberFolder, { recursive: true });
+  await expect(Portal.start({ dataDir, flags: { [flag]: "true" } })).rejects.toThrow(
+    "could rewrite etcd's log",
+  );
+  expect(await readdir(memberFolder, { recursive: true })).toEqual(names);
+  expect(await readFile(segment)).toEqual(log);
+});
+
 test("leaves everything unchanged if etcd's database cannot be moved aside", async () => {
   const aside = join(memberFolder, "snap/db.adopted");
   await mkdir(aside); // A directory at this path makes the rename fail.
@@ -203,7 +121,7 @@ test("leaves everything unchanged if etcd's database cannot be moved aside", asy
 test("starts in a directory where etcd's first start failed", async () => {
   await rm(dirname(segment), { recursive: true });
   await expect(Portal.start({ dataDir })).rejects.toThrow("but no log");
-  await writeDatabase(0);
+  await writeDatabase(memberFolder, 0);
   for (let start = 0; start < 2; start++) {
     await using portal = await Portal.start({ dataDir });
     await portal.client.put("a", "b");
@@ -238,7 +156,7 @@ test("names the file when etcd's database is damaged", async () => {
   const path = join(memberFolder, "snap/db");
   await truncate(path, 5000);
   await expect(Portal.start({ dataDir })).rejects.toThrow(`${path}: not an intact database file`);
-  await writeDatabase(3);
+  await writeDatabase(memberFolder, 3);
   await adopt();
   await truncate(path, 5000);
   await expect(adopt()).rejects.toThrow(path);
@@ -280,10 +198,10 @@ test("uses the newer of the two databases after a killed takeover", async () => 
   const own = databasePath(memberFolder);
   await adopt();
   expect(await indexOf(new LsmDatabaseFiles(), own)).toBe(3);
-  await writeDatabase(5); // etcd ran again and applied more entries.
+  await writeDatabase(memberFolder, 5); // etcd ran again and applied more entries.
   await adopt();
   expect(await indexOf(new LsmDatabaseFiles(), own)).toBe(5);
-  await writeDatabase(4);
+  await writeDatabase(memberFolder, 4);
   // Undo keeps a database from an earlier start, because the WAL may depend on it.
   await (await adopt())?.undo();
   expect(await indexOf(new LsmDatabaseFiles(), own)).toBe(5);
