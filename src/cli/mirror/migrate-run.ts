@@ -4,6 +4,7 @@ import { InterruptedError, OperationError, UsageError } from "../../base/operati
 import { allKeys } from "../../client/kv/key-range.ts";
 import { awaitCutover } from "../../operations/mirror/cutover.ts";
 import { Migration } from "../../operations/mirror/migration.ts";
+import { canResume } from "../../operations/mirror/resume.ts";
 import { SideError } from "../../operations/mirror/retry-transient.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -68,7 +69,7 @@ export async function migrate(
       if (interruption.signal.aborted) {
         throw new InterruptedError(
           "interrupted before the cutover: keep the clients on the source",
-          "rerun the command with --replace to resume",
+          "rerun the command to resume, with --replace if it refuses the destination",
         );
       }
     }),
@@ -77,7 +78,7 @@ export async function migrate(
 
 /**
  * Checks that both clusters respond, that they are distinct, and that the destination is empty
- * unless --replace is set.
+ * unless --replace is set or an interrupted migration can be resumed.
  */
 async function checkBoth(
   from: CommandRun,
@@ -102,7 +103,8 @@ async function checkBoth(
   if (isSame && from.globals.endpoints.join() === to.globals.endpoints.join()) {
     throw new UsageError("--from and --to are the same cluster");
   }
-  if (destination.count > 0 && !flags.replace) {
+  const resumes = () => to.withClient((copy) => from.withClient((all) => canResume(all, copy)));
+  if (destination.count > 0 && !flags.replace && !(await resumes())) {
     throw new OperationError(
       `the destination is not empty: it has ${destination.count} keys`,
       "pass --replace to overwrite it, which deletes the keys that the source does not have",

@@ -9,6 +9,7 @@ import { mapConcurrently } from "../../base/async/concurrently.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import type { Lease } from "../../client/lease/lease.ts";
+import { markerLease } from "./resume.ts";
 import { onSide } from "./retry-transient.ts";
 
 const concurrency = 32;
@@ -34,13 +35,29 @@ export class LeaseMirror {
   }
 
   /**
+   * Marks the destination as unfinished. If an earlier run has done so, revokes the leases that have
+   * ended at the source since.
+   */
+  async begin(): Promise<void> {
+    const { leases } = this.#destination;
+    const { ids } = await onSide("destination", () => leases.list());
+    if (!ids.includes(markerLease.id)) {
+      await onSide("destination", () => leases.grant(markerLease));
+      return;
+    }
+    const alive = new Set((await onSide("source", () => this.#source.leases.list())).ids);
+    const ended = ids.filter((id) => id !== markerLease.id && !alive.has(id));
+    await mapConcurrently(ended, concurrency, (id) => this.#revoke(id));
+  }
+
+  /**
    * Grants the source's new leases at the destination, and revokes those that the source no longer
    * has.
    */
   async synchronise(): Promise<void> {
     const { ids } = await onSide("source", () => this.#source.leases.list());
     const sourceIds = new Set(ids);
-    const fresh = ids.filter((id) => !this.#held.has(id));
+    const fresh = ids.filter((id) => id !== markerLease.id && !this.#held.has(id));
     await mapConcurrently(fresh, concurrency, (id) => this.ensure(id));
     for (const [id, lease] of this.#held) {
       if (sourceIds.has(id)) continue;
@@ -71,7 +88,7 @@ export class LeaseMirror {
 
   /**
    * Renews every lease once more, so that its holder has a full TTL to reconnect, and stops keeping
-   * it alive.
+   * it alive. Then marks the migration as finished.
    */
   async handOver(): Promise<void> {
     const leases = [...this.#held.values()];
@@ -79,6 +96,13 @@ export class LeaseMirror {
     await mapConcurrently(leases, concurrency, async (lease) => {
       await onSide("destination", () => lease.renew());
       lease.release();
+    });
+    await this.#revoke(markerLease.id);
+  }
+
+  async #revoke(id: bigint): Promise<void> {
+    await onSide("destination", () => this.#destination.leases.revoke(id)).catch((error: Error) => {
+      if (!hasReason(error.cause, "leaseNotFound")) throw error;
     });
   }
 

@@ -122,6 +122,7 @@ export class Migration {
 
   async #copyBase(why: string | undefined): Promise<number> {
     return this.#retry(async () => {
+      if (why === undefined) await this.#leases.begin();
       await this.#synchroniseLeases();
       let revision = 0;
       let keys = 0;
