@@ -12,6 +12,7 @@ import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.
 const namePrefix = "portal-s3-scratch-";
 /** This subdirectory is created once the lock is held. Without it, the owner may still be starting. */
 const filesName = "files";
+const maxStartMs = 10 * 60_000;
 
 export class Scratch {
   readonly #parent: string | undefined;
@@ -67,7 +68,8 @@ async function removeAbandoned(parent: string): Promise<void> {
     const folder = join(parent, name);
     const stats = await lstat(folder);
     const isOwn = stats.isDirectory() && stats.uid === (process.getuid?.() ?? stats.uid);
-    if (!isOwn || !(await systemDisk.exists(join(folder, filesName)))) continue;
+    const isOld = Date.now() - stats.mtimeMs > maxStartMs;
+    if (!isOwn || !(isOld || (await systemDisk.exists(join(folder, filesName))))) continue;
     const lock = await lockDirectory(folder).catch(() => undefined);
     if (lock === undefined) continue;
     await lock.release();
