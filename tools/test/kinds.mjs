@@ -36,15 +36,15 @@ export function kindOf(path) {
  * Returns how a test file must be isolated:
  *
  * - "shared" reuses a process and its loaded modules.
- * - "alone" gets a new process, because the test starts programs, measures its process or plants
- *   bugs.
+ * - "alone" gets a new process, because the test starts programs, measures its process, plants
+ *   bugs or replaces the functions of node:fs.
  * - "source" also has Vitest load every module, because the test mocks modules.
  */
 export function isolationOf(path, text) {
   if (/\bvi\.(?:mock|doMock|resetModules)\(/.test(text)) return "source";
   // A single AsyncLocalStorage permanently slows every promise in its process.
   const needsProcess = /memoryUsage|getActiveResourcesInfo|node:v8|node:async_hooks/.test(text);
-  return kindOf(path) === "process" || needsProcess || path.startsWith("sim/planted/")
+  return kindOf(path) === "process" || needsProcess || /^(?:sim\/planted|test\/kills)\//.test(path)
     ? "alone"
     : "shared";
 }
