@@ -1,7 +1,7 @@
 // Exposes metrics in the Prometheus text format. The registry stores only names and callbacks, and
 // reads the values at scrape time.
 
-import type { Histogram } from "./instruments.ts";
+import type { Counter, Histogram } from "./instruments.ts";
 
 export const metricsContentType = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
@@ -30,7 +30,8 @@ const noLabels: Labels = {};
 export class MetricRegistry {
   readonly #families = new Map<string, Family>();
 
-  counter(name: string, help: string, read: () => number): void {
+  counter(name: string, help: string, source: Counter | (() => number)): void {
+    const read = typeof source === "function" ? source : () => source.value;
     this.#add({ name, help, type: "counter", read: () => [[noLabels, read()]] });
   }
 

@@ -17,28 +17,30 @@ export function registerClusterMetrics(registry: MetricRegistry, metrics: Member
 }
 
 function registerLeadership(registry: MetricRegistry, metrics: MemberMetrics): void {
-  const counter = (name: string, help: string, read: () => number) =>
-    registry.counter(`etcd_server_${name}`, help, read);
-  counter("leader_changes_seen_total", "Leader changes seen.", () => metrics.leaderChanges.value);
-  counter(
-    "heartbeat_send_failures_total",
+  registry.counter(
+    "etcd_server_leader_changes_seen_total",
+    "Leader changes seen.",
+    metrics.leaderChanges,
+  );
+  registry.counter(
+    "etcd_server_heartbeat_send_failures_total",
     "Heartbeats that this leader sent more than one interval late.",
-    () => metrics.lateHeartbeats.value,
+    metrics.lateHeartbeats,
   );
-  counter(
-    "slow_read_indexes_total",
+  registry.counter(
+    "etcd_server_slow_read_indexes_total",
     "Read index requests that were retried because no response arrived.",
-    () => metrics.repeatedReadRounds.value,
+    metrics.repeatedReadRounds,
   );
-  counter(
-    "read_indexes_failed_total",
+  registry.counter(
+    "etcd_server_read_indexes_failed_total",
     "Read index requests that failed.",
-    () => metrics.failedReadRounds.value,
+    metrics.failedReadRounds,
   );
-  counter(
-    "learner_promote_successes",
+  registry.counter(
+    "etcd_server_learner_promote_successes",
     "Learners promoted while this member was the leader.",
-    () => metrics.learnersPromoted.value,
+    metrics.learnersPromoted,
   );
   registry.labelled(
     "counter",
@@ -56,7 +58,7 @@ function registerApplying(registry: MetricRegistry, { applyTimes }: MemberMetric
   registry.counter(
     "etcd_server_slow_apply_total",
     "Commands that took more than 100 ms to apply.",
-    () => applyTimes.slow.value,
+    applyTimes.slow,
   );
 }
 

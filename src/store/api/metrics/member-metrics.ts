@@ -57,7 +57,7 @@ function registerServer(registry: MetricRegistry, replica: Replica): void {
   registry.counter(
     "etcd_server_proposals_failed_total",
     "Proposals that failed.",
-    () => replica.metrics.proposalsFailed.value,
+    replica.metrics.proposalsFailed,
   );
   registry.gauge(
     "etcd_server_quota_backend_bytes",
@@ -126,10 +126,10 @@ function registerStorage(registry: MetricRegistry, replica: Replica): void {
     "Time of one flush to the database.",
     metrics.backendCommitSeconds,
   );
-  registry.counter("etcd_mvcc_put_total", "Puts applied.", () => metrics.puts.value);
-  registry.counter("etcd_mvcc_delete_total", "Deletes applied.", () => metrics.deletes.value);
-  registry.counter("etcd_mvcc_txn_total", "Transactions applied.", () => metrics.txns.value);
-  registry.counter("etcd_mvcc_range_total", "Ranges served.", () => metrics.ranges.value);
+  registry.counter("etcd_mvcc_put_total", "Puts applied.", metrics.puts);
+  registry.counter("etcd_mvcc_delete_total", "Deletes applied.", metrics.deletes);
+  registry.counter("etcd_mvcc_txn_total", "Transactions applied.", metrics.txns);
+  registry.counter("etcd_mvcc_range_total", "Ranges served.", metrics.ranges);
   registry.gauge(
     "etcd_debugging_mvcc_current_revision",
     "Current revision of the store.",
@@ -193,25 +193,13 @@ function registerLeasesAndWatch(
     "TTLs of granted leases, in seconds.",
     metrics.leaseTtls,
   );
-  registry.counter(
-    "etcd_debugging_lease_granted_total",
-    "Leases granted.",
-    () => metrics.leasesGranted.value,
-  );
-  registry.counter(
-    "etcd_debugging_lease_revoked_total",
-    "Leases revoked.",
-    () => metrics.leasesRevoked.value,
-  );
-  registry.counter(
-    "etcd_debugging_lease_renewed_total",
-    "Leases renewed.",
-    () => metrics.leasesRenewed.value,
-  );
+  registry.counter("etcd_debugging_lease_granted_total", "Leases granted.", metrics.leasesGranted);
+  registry.counter("etcd_debugging_lease_revoked_total", "Leases revoked.", metrics.leasesRevoked);
+  registry.counter("etcd_debugging_lease_renewed_total", "Leases renewed.", metrics.leasesRenewed);
   registry.counter(
     "etcd_debugging_server_lease_expired_total",
     "Leases expired.",
-    () => metrics.leasesExpired.value,
+    metrics.leasesExpired,
   );
   registry.gauge(
     "etcd_debugging_mvcc_watch_stream_total",
