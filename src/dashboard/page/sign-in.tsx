@@ -1,30 +1,24 @@
 // The sign-in form, shown when the store has authentication enabled. It accepts the store's own
 // users.
 
-import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";
 import { Logo } from "./components/icon.tsx";
 import { FailureNotice } from "./components/notice.tsx";
-import { RequestFailure, request, session } from "./lib/request.ts";
+import { request, session } from "./lib/request.ts";
+import { useAction } from "./lib/use-action.ts";
 import { userKey } from "./lib/use-permissions.ts";
 
 export function SignIn() {
-  const [failure, setFailure] = useState<RequestFailure>();
-  const [isBusy, setBusy] = useState(false);
+  const { failure, isBusy, run } = useAction();
   const signIn = async (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
     const [name, password] = [String(form.get("name")), String(form.get("password"))];
-    setBusy(true);
-    try {
+    await run(async () => {
       const view = await request<SessionView>("POST", "/api/session", { name, password });
       localStorage.setItem(userKey, name);
       session.set(view);
-    } catch (error) {
-      if (!(error instanceof RequestFailure)) throw error;
-      setFailure(error);
-      setBusy(false);
-    }
+    });
   };
   return (
     <main class="sign-in">

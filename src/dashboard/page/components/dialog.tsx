@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { RequestFailure } from "../lib/request.ts";
+import { useAction } from "../lib/use-action.ts";
 import { FailureNotice } from "./notice.tsx";
 
 /** A dialog or form calls `onChanged` after a change and `onClose` when it is done. */
@@ -110,21 +110,14 @@ interface FormDialogProps extends Omit<DialogProps, "isWide"> {
 /** A dialog with a form. If the action fails, the dialog stays open and shows the error. */
 export function FormDialog(props: FormDialogProps) {
   const { title, action, isDestructive, isDisabled, children, onSubmit, onClose } = props;
-  const [failure, setFailure] = useState<RequestFailure>();
-  const [isBusy, setBusy] = useState(false);
+  const { failure, isBusy, run } = useAction();
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
-    setBusy(true);
-    try {
+    await run(async () => {
       await onSubmit((name) => String(form.get(name) ?? ""));
       onClose();
-    } catch (error) {
-      if (!(error instanceof RequestFailure)) throw error;
-      setFailure(error);
-    } finally {
-      setBusy(false);
-    }
+    });
   };
   return (
     <Dialog title={title} onClose={onClose}>

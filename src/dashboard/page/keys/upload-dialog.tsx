@@ -11,6 +11,7 @@ import { FailureNotice, Notice } from "../components/notice.tsx";
 import { formatBytes } from "../lib/format.ts";
 import { RequestFailure } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
+import { useAction } from "../lib/use-action.ts";
 import { canonicalKey } from "./key-listing.ts";
 import { uploadWarning } from "./syntax.ts";
 import { putKey } from "./undoable-changes.ts";
@@ -82,22 +83,10 @@ function useUpload({ target, onChanged, onClose }: UploadDialogProps) {
   const [seen] = useState("key" in target ? target.current : undefined);
   const [bytes, setBytes] = useState<Uint8Array>();
   const [warning, setWarning] = useState<string>();
-  const [failure, setFailure] = useState<RequestFailure>();
-  const [isBusy, setBusy] = useState(false);
-  const guarded = async (work: () => Promise<void>) => {
-    setBusy(true);
-    setFailure(undefined);
-    try {
-      await work();
-    } catch (error) {
-      if (!(error instanceof RequestFailure)) throw error;
-      setFailure(error);
-    } finally {
-      setBusy(false);
-    }
-  };
+  const { failure, isBusy, run, clearFailure } = useAction();
   const choose = (file: File | undefined) =>
-    guarded(async () => {
+    run(async () => {
+      clearFailure();
       setBytes(undefined);
       setWarning(undefined);
       if (!file) return;
@@ -110,7 +99,8 @@ function useUpload({ target, onChanged, onClose }: UploadDialogProps) {
     });
   const upload = (event: Event) => {
     event.preventDefault();
-    return guarded(async () => {
+    return run(async () => {
+      clearFailure();
       if (!bytes) return;
       const name = canonicalKey(key);
       const view = viewOfValue(bytes, toBase64, maxCheckedBytes);

@@ -7,6 +7,7 @@ import { Choice } from "../components/controls.tsx";
 import { DialogButtons, type DialogEvents } from "../components/dialog.tsx";
 import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { RequestFailure } from "../lib/request.ts";
+import { useAction } from "../lib/use-action.ts";
 import { useModule } from "../lib/use-module.ts";
 import type { Editor, EditorOptions } from "./code-mirror.ts";
 import { detectSyntax, type Syntax, syntaxLabels, syntaxWarning } from "./syntax.ts";
@@ -103,9 +104,8 @@ function useSaving(
   // The version that a save may replace. It does not follow `current`, so a concurrent write causes a
   // conflict instead of being overwritten.
   const [seen, setSeen] = useState(base);
-  const [failure, setFailure] = useState<RequestFailure>();
+  const { failure, isBusy, run, clearFailure } = useAction();
   const [warning, setWarning] = useState<string>();
-  const [isBusy, setBusy] = useState(false);
   const isSaving = useRef(false);
   const write = async (ignoreSyntax: boolean) => {
     const saved = draft.current;
@@ -130,22 +130,15 @@ function useSaving(
     clearWarning: () => setWarning(undefined),
     acceptCurrent() {
       setSeen(current);
-      setFailure(undefined);
+      clearFailure();
     },
     async save(ignoreSyntax: boolean) {
       if (isSaving.current) return;
       isSaving.current = true;
-      setBusy(true);
-      setFailure(undefined);
-      try {
-        await write(ignoreSyntax);
-      } catch (error) {
-        if (!(error instanceof RequestFailure)) throw error;
-        setFailure(error);
-      } finally {
+      clearFailure();
+      await run(() => write(ignoreSyntax)).finally(() => {
         isSaving.current = false;
-        setBusy(false);
-      }
+      });
     },
   };
 }

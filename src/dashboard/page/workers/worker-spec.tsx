@@ -6,6 +6,7 @@ import { DialogButtons } from "../components/dialog.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { JsonText } from "../keys/json-text.tsx";
 import { RequestFailure } from "../lib/request.ts";
+import { useAction } from "../lib/use-action.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { changeWorker } from "./change-worker.ts";
 
@@ -39,17 +40,14 @@ function SpecEditor(props: {
   // The revision at which editing began. If the worker changes in the meantime, the save fails
   // instead of overwriting that change.
   const [expectedRevision] = useState(worker.revision);
-  const [failure, setFailure] = useState<RequestFailure>();
+  const { failure, run } = useAction();
   const save = async (event: Event) => {
     event.preventDefault();
-    try {
+    await run(async () => {
       const spec = { ...parsed(text), expectedRevision };
       await changeWorker(worker, "replace", `Saved ${worker.name}`, spec);
       onClose();
-    } catch (error) {
-      if (!(error instanceof RequestFailure)) throw error;
-      setFailure(error);
-    }
+    });
   };
   return (
     <form class="editor spec" onSubmit={save}>
