@@ -4,6 +4,7 @@
 import { callAbortController } from "../../base/async/call-signal.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { LeaseKeepAliveResponse } from "../../wire/generated/rpc.ts";
 import type { CallOptions } from "../call-options.ts";
 import { hasReason, LeaseLostError } from "../errors.ts";
@@ -71,7 +72,7 @@ export class Lease implements AsyncDisposable {
 
   readonly #dependencies: LeaseDependencies;
   readonly #abort = callAbortController();
-  #resolveLost!: (error: LeaseLostError) => void;
+  readonly #whenLost = withResolvers<LeaseLostError>();
   #held = true;
   #gates: ContenderGates | undefined;
   #expiresAtMs: number;
@@ -93,9 +94,7 @@ export class Lease implements AsyncDisposable {
     this.#expiresAtMs = grant.expiresAtMs;
     this.#dependencies = dependencies;
     this.#gates = dependencies.gates;
-    this.lost = new Promise((resolve) => {
-      this.#resolveLost = resolve;
-    });
+    this.lost = this.#whenLost.promise;
   }
 
   /**
@@ -180,7 +179,7 @@ export class Lease implements AsyncDisposable {
     if (!this.#held) return;
     this.#held = false;
     const error = new LeaseLostError(this.id, why, { cause });
-    this.#resolveLost(error);
+    this.#whenLost.resolve(error);
     this.#abort.abort(error);
   }
 }

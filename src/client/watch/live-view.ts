@@ -6,6 +6,7 @@
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -67,7 +68,7 @@ export class LiveView implements AsyncDisposable {
   #revision = 0;
   #failure: unknown;
   #wasRolledBack = false;
-  #settleReady!: () => void;
+  readonly #readiness = withResolvers();
 
   constructor(rawOptions: LiveViewOptions, dependencies: LiveViewDependencies) {
     const options = rules.read(rawOptions);
@@ -81,9 +82,7 @@ export class LiveView implements AsyncDisposable {
     this.#clock = dependencies.clock ?? systemClock;
     this.#log = (dependencies.log ?? warningLog(this.#clock)).named("live-view");
     for (const prefix of options.prefixes) this.#byPrefix.set(prefix, new Map());
-    this.ready = new Promise((resolve) => {
-      this.#settleReady = resolve;
-    });
+    this.ready = this.#readiness.promise;
     this.#running = this.#run();
   }
 
@@ -134,7 +133,7 @@ export class LiveView implements AsyncDisposable {
   async close(): Promise<void> {
     this.#abort.abort();
     this.#wakeup.wake();
-    this.#settleReady();
+    this.#readiness.resolve();
     await this.#running;
   }
 
@@ -151,7 +150,7 @@ export class LiveView implements AsyncDisposable {
         if (signal.aborted) return;
         this.#replace(snapshot);
         this.#failure = undefined;
-        this.#settleReady();
+        this.#readiness.resolve();
         const prefix = commonPrefix(this.#options.prefixes);
         for await (const events of this.#store.watch(prefix, snapshot.revision, signal)) {
           backoff.reset();

@@ -9,6 +9,7 @@ import { listenForAbort } from "../../base/async/abort.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { hint, insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status } from "../../base/status.ts";
 import {
@@ -97,7 +98,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   #failure: unknown;
   readonly #updated = new Wakeup();
   #isBeingRead = false;
-  #settleReady: { resolve: () => void; reject: (error: unknown) => void };
+  readonly #readiness = withResolvers();
 
   /** @internal */
   constructor(
@@ -114,9 +115,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#keyspace = dependencies.keyspace;
     this.#cursor = new WatchCursor(Number(options.startRevision ?? 0));
     this.#request = createRequest(dependencies.keyspace.range(toWireRange(selector)), options);
-    const { promise, resolve, reject } = withResolvers();
-    this.ready = markHandled(promise);
-    this.#settleReady = { resolve, reject };
+    this.ready = markHandled(this.#readiness.promise);
     const { after } = options;
     const kv = after?.kv && { ...after.kv, key: this.#keyspace.key(after.kv.key) };
     this.#subscription = {
@@ -189,7 +188,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
 
   #created(response: WatchResponse): void {
     this.#cursor.created(headerOf(response).revision);
-    this.#settleReady.resolve();
+    this.#readiness.resolve();
   }
 
   #received(response: WatchResponse): void {
@@ -234,7 +233,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#failure = failure;
     this.#options.signal?.removeEventListener("abort", this.#onAbort);
     this.#multiplexer.remove(this.#subscription);
-    this.#settleReady.reject(failure ?? new ClosedError("Watcher"));
+    this.#readiness.reject(failure ?? new ClosedError("Watcher"));
     this.#updated.wake();
   }
 }
@@ -255,14 +254,4 @@ function createRequest(
     fragment: true,
     filters,
   };
-}
-
-function withResolvers() {
-  let resolve!: () => void;
-  let reject!: (error: unknown) => void;
-  const promise = new Promise<void>((onResolve, onReject) => {
-    resolve = onResolve;
-    reject = onReject;
-  });
-  return { promise, resolve, reject };
 }

@@ -7,6 +7,7 @@
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { PortalError } from "../../client/index.ts";
@@ -111,7 +112,7 @@ export class Agent {
   readonly #refusals: Reminder;
   #shutdownMode: ShutdownMode | undefined;
   #isDeregistered = false;
-  #resolveRegistered!: () => void;
+  readonly #firstRegistration = withResolvers();
 
   constructor(options: AgentOptions, dependencies: AgentDependencies) {
     this.#options = options;
@@ -138,9 +139,7 @@ export class Agent {
         onFinished: (assignment) => this.#onFinished(assignment),
       },
     );
-    this.registered = new Promise((resolve) => {
-      this.#resolveRegistered = resolve;
-    });
+    this.registered = this.#firstRegistration.promise;
     this.ended = this.#run();
   }
 
@@ -272,7 +271,7 @@ export class Agent {
     const machine = this.#reportMachine(registration, access);
     lease.lost.addEventListener("abort", () => this.#wakeup.set(), { once: true });
     log.info(isResumed ? `registered again as ${name}` : `registered as ${name}`);
-    this.#resolveRegistered();
+    this.#firstRegistration.resolve();
     this.#dependencies.planner?.start();
     // `ready` also resolves if the view is closed before it has loaded.
     void orders.ready.then(async () => {

@@ -3,6 +3,7 @@
 // never starts before the previous one is gone, in whatever order the methods are called.
 
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status } from "../../base/status.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
@@ -91,7 +92,7 @@ export class ProcessInstance implements Instance {
   /** Resolves when the supervision loop exits. Undefined while the loop is not running. */
   #loop: Promise<void> | undefined;
   #pause: AutoResetEvent | undefined;
-  #resolveEnded!: (outcome: InstanceOutcome) => void;
+  readonly #completion = withResolvers<InstanceOutcome>();
 
   constructor(options: InstanceOptions, host: InstanceHost, dependencies: InstanceDependencies) {
     this.#options = options;
@@ -104,9 +105,7 @@ export class ProcessInstance implements Instance {
       const message = `the disk is full: discarded ${describeBytes(bytes)} of log output`;
       if (!host.detached.aborted) this.#set({ message, backoffCause: undefined });
     });
-    this.ended = new Promise((resolve) => {
-      this.#resolveEnded = resolve;
-    });
+    this.ended = this.#completion.promise;
   }
 
   get facts(): InstanceFacts {
@@ -448,7 +447,7 @@ export class ProcessInstance implements Instance {
       isDone: succeeded || undefined,
       lacksResources: outcome.lacksResources,
     });
-    this.#resolveEnded(outcome);
+    this.#completion.resolve(outcome);
   }
 
   #requestStop(graceMs: number, message: string): void {

@@ -3,6 +3,7 @@
 // released when it fails, so that no cache or stream carries the damaged state over.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { formatDuration } from "../../base/text/durations.ts";
 import type { Disk } from "../../io/disk/disk.ts";
@@ -37,11 +38,9 @@ export interface ReplicaHostDependencies extends ServiceDependencies {
 const readinessTimeoutMs = 3000;
 
 export class ReplicaHost implements RepairingMemberHandler {
-  #fail: (error: unknown) => void = () => {};
+  readonly #outcome = withResolvers<never>();
   /** Rejects if the member fails permanently or is removed. It never resolves. */
-  readonly failure = new Promise<never>((_, reject) => {
-    this.#fail = reject;
-  });
+  readonly failure = markHandled(this.#outcome.promise);
   readonly #config: ServerConfig;
   readonly #dependencies: ReplicaHostDependencies;
   #current: { readonly replica: MemberReplica; readonly ended: AbortController } | undefined;
@@ -51,7 +50,6 @@ export class ReplicaHost implements RepairingMemberHandler {
   constructor(config: ServerConfig, dependencies: ReplicaHostDependencies) {
     this.#config = config;
     this.#dependencies = dependencies;
-    markHandled(this.failure);
   }
 
   onOpened(opened: OpenedMember): void {
@@ -59,7 +57,7 @@ export class ReplicaHost implements RepairingMemberHandler {
     const ended = new AbortController();
     this.#current = { replica: opened.replica, ended };
     this.#serve(opened, ended.signal).catch((error: unknown) => {
-      if (!ended.signal.aborted) this.#fail(error);
+      if (!ended.signal.aborted) this.#outcome.reject(error);
     });
   }
 
@@ -74,11 +72,11 @@ export class ReplicaHost implements RepairingMemberHandler {
     this.#current?.ended.abort(error);
     // An embedding program may keep running, and the member must then not look alive.
     if (!this.#current) this.#dependencies.gate.onClosing();
-    this.#fail(error);
+    this.#outcome.reject(error);
   }
 
   onRemoved(): void {
-    this.#fail(new MemberRemovedError());
+    this.#outcome.reject(new MemberRemovedError());
   }
 
   /** Ends the background work, and ignores any replica that a repair still opens. */

@@ -1,6 +1,7 @@
 // Defines `portal watch`, which prints events as they happen and can run a command for each.
 
 import type { Command } from "commander";
+import { withResolvers } from "../../../base/async/with-resolvers.ts";
 import { InterruptedError, OperationError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { WatchBatch, WatchEvent } from "../../../client/watch/watch-event.ts";
@@ -66,10 +67,7 @@ async function watch(
  */
 async function watchLines(run: CommandRun, client: Client): Promise<void> {
   const { env, stdin } = run.cli.io;
-  let failed: (error: unknown) => void = () => {};
-  const failure = new Promise<never>((_, reject) => {
-    failed = reject;
-  });
+  const failure = withResolvers<never>();
   const reading = (async () => {
     for await (const line of readLines(stdin)) {
       const request = parseWatchLine(line, env);
@@ -81,13 +79,13 @@ async function watchLines(run: CommandRun, client: Client): Promise<void> {
         const watcher = open(run, client, request);
         printEvents(run, watcher, request).catch((error: Error) => {
           run.cli.note(`watch was canceled (${error.message})`);
-          if (error instanceof OperationError) failed(error);
+          if (error instanceof OperationError) failure.reject(error);
         });
       }
     }
     throw new CommandError(ExitCode.invalidInput, "error reading watch request line: EOF");
   })();
-  await Promise.race([reading, failure]);
+  await Promise.race([reading, failure.promise]);
 }
 
 function open(run: CommandRun, client: Client, call: WatchCall): Watcher {

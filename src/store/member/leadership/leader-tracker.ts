@@ -2,6 +2,8 @@
 // member gains and loses leadership, notifies listeners of leader changes, and picks the error for
 // a request that timed out.
 
+import { markHandled } from "../../../base/async/mark-handled.ts";
+import { withResolvers } from "../../../base/async/with-resolvers.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { Role, SoftState } from "../../raft/ready.ts";
@@ -38,7 +40,7 @@ export class LeaderTracker {
   #hasTimedOut = false;
   #tickedMs = Number.POSITIVE_INFINITY;
   readonly #listeners = new Set<() => void>();
-  readonly #firstLeadership = deferred();
+  readonly #firstLeadership = withResolvers();
 
   constructor(dependencies: LeaderTrackerDependencies) {
     this.#dependencies = dependencies;
@@ -135,6 +137,8 @@ export class LeaderTracker {
 
   /** Rejects `whenLeading` because the member has failed. */
   fail(error: Error): void {
+    // The promise may have no waiter.
+    markHandled(this.#firstLeadership.promise);
     this.#firstLeadership.reject(error);
   }
 
@@ -194,16 +198,4 @@ export class LeaderTracker {
 
 function isActive(peer: PeerHealth, sinceMs: number): boolean {
   return peer.activeSinceMs !== undefined && peer.activeSinceMs <= sinceMs;
-}
-
-function deferred() {
-  let resolve!: () => void;
-  let reject!: (error: Error) => void;
-  const promise = new Promise<void>((yes, no) => {
-    resolve = yes;
-    reject = no;
-  });
-  // Avoid an unhandled rejection when the promise has no waiter.
-  promise.catch(() => {});
-  return { promise, resolve, reject };
 }

@@ -1,0 +1,11 @@
+// A stand-in for Promise.withResolvers, which Node 20 lacks.
+
+export function withResolvers<Value = void>() {
+  let resolve!: (value: Value) => void;
+  let reject!: (error: unknown) => void;
+  const promise = new Promise<Value>((onResolve, onReject) => {
+    resolve = onResolve;
+    reject = onReject;
+  });
+  return { promise, resolve, reject };
+}
