@@ -14,6 +14,7 @@ import {
   type VerifyKeyObjectInput,
   verify,
 } from "node:crypto";
+import { isRecord, tryParseJson } from "./encoding/try-parse-json.ts";
 import { Status, StatusError } from "./status.ts";
 
 export interface JwtKeys {
@@ -179,13 +180,6 @@ function decodePart(part: string): Buffer | undefined {
 }
 
 function decodeJson(part: string): Record<string, unknown> | undefined {
-  const bytes = decodePart(part);
-  if (bytes === undefined) return undefined;
-  try {
-    const value: unknown = JSON.parse(bytes.toString());
-    const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
-    return isObject ? (value as Record<string, unknown>) : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(decodePart(part)?.toString());
+  return isRecord(value) ? value : undefined;
 }

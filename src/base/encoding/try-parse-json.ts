@@ -16,3 +16,8 @@ export function parseJsonObject(text: string | undefined): Record<string, unknow
     ? (value as Record<string, unknown>)
     : undefined;
 }
+
+/** Returns whether a parsed value has named fields, unlike an array, null or another primitive. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}

@@ -2,11 +2,12 @@
 // changes to other fields are preserved.
 
 import { parse } from "yaml";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import { editWorker } from "../../scheduler/control/worker-changes.ts";
-import { type Fields, isFields } from "../../scheduler/import/draft.ts";
+import type { Fields } from "../../scheduler/import/draft.ts";
 import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -140,7 +141,7 @@ function pathOf(key: string): string[] {
 function removal(key: string, spec: WorkerSpec): Edit {
   const holder = variableFields.find((field) => Object.hasOwn(spec[field], key));
   const path = holder ? [holder, key] : pathOf(key);
-  const found = path.reduce<unknown>((at, step) => (isFields(at) ? at[step] : undefined), spec);
+  const found = path.reduce<unknown>((at, step) => (isRecord(at) ? at[step] : undefined), spec);
   if (found === undefined) throw new UsageError(`--unset: ${spec.name} has no ${key}`);
   return [path, undefined];
 }
@@ -151,7 +152,7 @@ function removal(key: string, spec: WorkerSpec): Edit {
  */
 function editsOf(fields: object, above: readonly string[] = []): Edit[] {
   return Object.entries(fields).flatMap(([key, value]): Edit[] => {
-    if (isFields(value) && key !== "probe") return editsOf(value, [...above, key]);
+    if (isRecord(value) && key !== "probe") return editsOf(value, [...above, key]);
     return value === undefined ? [] : [[[...above, key], value]];
   });
 }
@@ -169,6 +170,6 @@ function withOneSource(edit: Edit): Edit[] {
 
 function edited(fields: Fields, [[key = "", ...rest], value]: Edit): Fields {
   const { [key]: before, ...others } = fields;
-  const next = rest.length === 0 ? value : edited(isFields(before) ? before : {}, [rest, value]);
+  const next = rest.length === 0 ? value : edited(isRecord(before) ? before : {}, [rest, value]);
   return next === undefined ? others : { ...fields, [key]: next };
 }

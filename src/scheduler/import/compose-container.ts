@@ -3,13 +3,13 @@
 
 import { homedir } from "node:os";
 import { resolve } from "node:path";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import type { ComposeVariables } from "./compose-variables.ts";
 import {
   type AllVariables,
   type Draft,
   type Fields,
   ImportError,
-  isFields,
   listOf,
   parseBoolean,
   type Variables,
@@ -108,9 +108,9 @@ export function containerOf(
 /** Lists the host names under which the other containers reach a service. */
 function aliasesOf(draft: Draft, service: string, project: Project): string[] {
   const { networks } = declared(project, "services", service);
-  const own = valuesOf(networks).flatMap((it) => (isFields(it) ? itemsOf(it.aliases) : []));
+  const own = valuesOf(networks).flatMap((it) => (isRecord(it) ? itemsOf(it.aliases) : []));
   const linked = valuesOf(project.top.services)
-    .flatMap((other) => (isFields(other) ? linksOf(other.links) : []))
+    .flatMap((other) => (isRecord(other) ? linksOf(other.links) : []))
     .flatMap((link) => (link.service === service ? link.alias : []));
   return [...new Set([service, ...itemsOf(draft.text("container_name")), ...own, ...linked])];
 }
@@ -153,20 +153,20 @@ function resolveEscape(all: string, letter: string, _: number, token: string): s
 
 /** Normalizes a Compose setting that may be either a list or a map to a list of NAME=value. */
 export function itemsOf(value: unknown): string[] {
-  if (!isFields(value)) return listOf(value).map(String);
+  if (!isRecord(value)) return listOf(value).map(String);
   return Object.entries(value).flatMap(([name, it]) =>
     it === null ? name : listOf(it).map((item) => `${name}=${item}`),
   );
 }
 
 function valuesOf(value: unknown): unknown[] {
-  return isFields(value) ? Object.values(value) : [];
+  return isRecord(value) ? Object.values(value) : [];
 }
 
 function buildOf(draft: Draft, image: string, { folder, variables }: Project): string[] {
   const build = draft.take("build");
   if (build === undefined) return [];
-  const settings: Fields = isFields(build) ? build : { context: build };
+  const settings: Fields = isRecord(build) ? build : { context: build };
   const { context = ".", dockerfile, target, args, ...others } = settings;
   for (const key of Object.keys(others))
     draft.noteIgnored(`build.${key}`, "the image is built without this setting");
@@ -185,13 +185,13 @@ function buildOf(draft: Draft, image: string, { folder, variables }: Project): s
 }
 
 function deviceOf(device: unknown): string {
-  if (!isFields(device)) return String(device);
+  if (!isRecord(device)) return String(device);
   const { source, target = source, permissions = "rwm" } = device;
   return `${source}:${target}:${permissions}`;
 }
 
 function portOf(port: unknown): string {
-  if (!isFields(port)) return String(port);
+  if (!isRecord(port)) return String(port);
   const { host_ip: ip, published = "", target, protocol = "tcp" } = port;
   const host = String(ip).includes(":") ? `[${ip}]` : ip;
   return `${ip ? `${host}:` : ""}${ip || published ? `${published}:` : ""}${target}/${protocol}`;
@@ -199,19 +199,19 @@ function portOf(port: unknown): string {
 
 function mountsOf(draft: Draft, project: Project): string[] {
   const volumes = listOf(draft.take("volumes")).map((volume) => {
-    if (isFields(volume) && volume.type === "tmpfs") return `--tmpfs=${volume.target}`;
-    const [source = "", ...rest] = isFields(volume)
+    if (isRecord(volume) && volume.type === "tmpfs") return `--tmpfs=${volume.target}`;
+    const [source = "", ...rest] = isRecord(volume)
       ? volumeParts(volume)
       : String(volume).split(":");
     if (rest.length === 0)
       draft.notes.push(`the anonymous volume ${source} is EMPTY after each start`);
-    const isPath = /^[./~]/.test(source) || (isFields(volume) && volume.type === "bind");
+    const isPath = /^[./~]/.test(source) || (isRecord(volume) && volume.type === "bind");
     const from = isPath ? pathOf(source, project) : volumeName(source, project, draft);
     return `--volume=${[from, ...rest].join(":")}`;
   });
   const files = Object.entries({ secrets: "/run/secrets", configs: "/" }).flatMap(([kind, under]) =>
     listOf(draft.take(kind)).map((item) => {
-      const { source, target = source }: Fields = isFields(item) ? item : { source: item };
+      const { source, target = source }: Fields = isRecord(item) ? item : { source: item };
       const { file } = declared(project, kind, String(source));
       if (typeof file !== "string") throw new ImportError(`${kind}: ${source} is not a file`);
       return `--volume=${pathOf(file, project)}:${resolve(under, String(target))}:ro`;
@@ -224,20 +224,20 @@ function mountsOf(draft: Draft, project: Project): string[] {
 function volumeParts({ source, target, read_only: readOnly, bind }: Fields): string[] {
   if (!source) return [String(target)];
   // After interpolation, `read_only` may be the string "false".
-  const options = [parseBoolean(String(readOnly)) && "ro", isFields(bind) && bind.selinux];
+  const options = [parseBoolean(String(readOnly)) && "ro", isRecord(bind) && bind.selinux];
   return [source, target, options.filter(Boolean).join(",")].filter(Boolean).map(String);
 }
 
 function volumeName(key: string, project: Project, draft: Draft): string {
   const { name, external, driver_opts: options } = declared(project, "volumes", key);
   if (options) draft.noteIgnored(`driver_opts of ${key}`, "the volume must already exist");
-  const own = name ?? (isFields(external) ? external.name : undefined);
+  const own = name ?? (isRecord(external) ? external.name : undefined);
   return String(own ?? (external ? key : `${project.name}_${key}`));
 }
 
 function declared({ top }: Project, kind: string, name: string): Fields {
   const all = top[kind];
-  return isFields(all) && isFields(all[name]) ? all[name] : {};
+  return isRecord(all) && isRecord(all[name]) ? all[name] : {};
 }
 
 function pathOf(path: string, { folder }: Project): string {

@@ -1,7 +1,8 @@
 // Interpolates variables in Compose files and their env files. Supports `$NAME`, the braced forms,
 // which may be nested, and the `$$` escape.
 
-import { ImportError, isFields, type Source, type Variables } from "./draft.ts";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
+import { ImportError, type Source, type Variables } from "./draft.ts";
 import { parseEnvFile, withoutEscapes } from "./env-file.ts";
 import { maxFileBytes, readDotEnv, readText } from "./files.ts";
 
@@ -47,7 +48,7 @@ export class ComposeVariables {
   interpolate(value: unknown): unknown {
     if (typeof value === "string") return this.#interpolateText(value);
     if (Array.isArray(value)) return value.map((item) => this.interpolate(item));
-    if (!isFields(value)) return value;
+    if (!isRecord(value)) return value;
     return Object.fromEntries(
       Object.entries(value).map(([key, it]) => [key, this.interpolate(it)]),
     );

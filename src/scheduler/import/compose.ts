@@ -3,6 +3,7 @@
 
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { parseDuration } from "../../base/text/durations.ts";
 import {
   containerName,
@@ -20,7 +21,6 @@ import {
   type Fields,
   ImportError,
   type Imported,
-  isFields,
   listOf,
   parseBytes,
   type Source,
@@ -43,7 +43,7 @@ export function importCompose(source: Source): Imported {
   const folder = dirname(source.path);
   const variables = new ComposeVariables(source.env, join(folder, ".env"));
   const top = variables.interpolate(parseData(source.text, readInteger));
-  if (!isFields(top) || !isFields(top.services))
+  if (!isRecord(top) || !isRecord(top.services))
     throw new ImportError("the file defines no services");
   const name = String(variables.get("COMPOSE_PROJECT_NAME") ?? top.name ?? basename(folder));
   const project = {
@@ -57,7 +57,7 @@ export function importCompose(source: Source): Imported {
   };
   const active = (source.profile ?? variables.get("COMPOSE_PROFILES") ?? "").split(/\s*,\s*/);
   const isEnabled = (settings: unknown) => {
-    const profiles = itemsOf(isFields(settings) ? settings.profiles : undefined);
+    const profiles = itemsOf(isRecord(settings) ? settings.profiles : undefined);
     return profiles.length === 0 || [...profiles, "*"].some((it) => active.includes(it));
   };
   const enabled = new Set(
@@ -111,7 +111,7 @@ function onHost(draft: Draft, { folder }: Project, { environment, assignments }:
     throw new ImportError("the service specifies no command to run on the host");
   }
   const build = draft.take("build");
-  const context = String((isFields(build) ? build.context : build) ?? ".");
+  const context = String((isRecord(build) ? build.context : build) ?? ".");
   // If the service has an image, working_dir is a path inside that image and does not apply to the
   // host.
   const own = draft.take("image", "build") === undefined ? draft.text("working_dir") : undefined;
@@ -132,9 +132,9 @@ function onHost(draft: Draft, { folder }: Project, { environment, assignments }:
 /** A link implies a dependency. An optional dependency applies only if its service is enabled. */
 function dependenciesOf(draft: Draft, enabled: ReadonlySet<string>): string[] {
   const needed = draft.take("depends_on");
-  const named = isFields(needed)
+  const named = isRecord(needed)
     ? Object.entries(needed).flatMap(([name, how]) =>
-        isFields(how) && how.required === false && !enabled.has(name) ? [] : name,
+        isRecord(how) && how.required === false && !enabled.has(name) ? [] : name,
       )
     : itemsOf(needed);
   const linked = linksOf(draft.take("links")).map(({ service }) => service);
@@ -184,7 +184,7 @@ function checksOf(draft: Draft, isContained: boolean) {
 function environmentOf(draft: Draft, folder: string, variables: ComposeVariables): AllVariables {
   const all: Record<string, string | undefined> = {};
   for (const file of listOf(draft.take("env_file"))) {
-    const { path, required, format }: Fields = isFields(file) ? file : { path: file };
+    const { path, required, format }: Fields = isRecord(file) ? file : { path: file };
     const read = variables.readFile(resolve(folder, String(path)), format === "raw");
     if (!read && required !== false) throw new ImportError(`the env_file ${path} does not exist`);
     Object.assign(all, read);
@@ -197,9 +197,9 @@ function environmentOf(draft: Draft, folder: string, variables: ComposeVariables
 }
 
 function completedDependencies(service: unknown): string[] {
-  if (!isFields(service) || !isFields(service.depends_on)) return [];
+  if (!isRecord(service) || !isRecord(service.depends_on)) return [];
   return Object.entries(service.depends_on)
-    .filter(([, how]) => isFields(how) && how.condition === "service_completed_successfully")
+    .filter(([, how]) => isRecord(how) && how.condition === "service_completed_successfully")
     .map(([name]) => name);
 }
 
@@ -208,8 +208,8 @@ function completedDependencies(service: unknown): string[] {
  * converted or reported as ignored.
  */
 function flattened(settings: unknown, above = ""): Fields {
-  const entries = Object.entries(isFields(settings) ? settings : {}).flatMap(([key, value]) =>
-    isFields(value) && /^(deploy|healthcheck)\b/.test(above + key)
+  const entries = Object.entries(isRecord(settings) ? settings : {}).flatMap(([key, value]) =>
+    isRecord(value) && /^(deploy|healthcheck)\b/.test(above + key)
       ? Object.entries(flattened(value, `${above}${key}.`))
       : [[above + key, value]],
   );

@@ -226,10 +226,6 @@ export function workerName(name: string): string {
   );
 }
 
-export function isFields(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 export function listOf(value: unknown): readonly unknown[] {
   return isPresent(value) ? [value].flat() : [];
 }

@@ -1,8 +1,9 @@
 // Detects which supervisor a file belongs to, from its content and name.
 
 import { basename } from "node:path";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { importCompose } from "./compose.ts";
-import { isFields, listOf, type Source } from "./draft.ts";
+import { listOf, type Source } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
 import { importPm2 } from "./pm2.ts";
 import { scriptFilePattern } from "./pm2-file.ts";
@@ -26,10 +27,10 @@ export type Format = keyof typeof importers;
  */
 export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format | undefined {
   const first = firstItem(text);
-  if (isFields(first.run)) return undefined;
+  if (isRecord(first.run)) return undefined;
   if (scriptFilePattern.test(path)) return "pm2";
   if (/^procfile\b|\.procfile$/i.test(basename(path))) return "procfile";
-  if (isFields(first.services)) return "compose";
+  if (isRecord(first.services)) return "compose";
   if (first.apps || first.pm2 || first.script) return "pm2";
   if (/^[ \t]*\[(Service|Timer)\]/im.test(text)) return "systemd";
   if (/^[ \t]*\[(program:.+|supervisord|include)\]/im.test(text)) return "supervisord";
@@ -39,7 +40,7 @@ export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format 
 function firstItem(text: string) {
   const first = text.split(/^---/m).find((document) => /^[ \t]*[^\s#%]/m.test(document));
   try {
-    return listOf(parseData(first ?? "")).find(isFields) ?? {};
+    return listOf(parseData(first ?? "")).find(isRecord) ?? {};
   } catch {
     return {};
   }

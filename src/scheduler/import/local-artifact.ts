@@ -4,6 +4,7 @@
 import { createHash } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
@@ -11,7 +12,6 @@ import { type StoredArtifact, storeArtifact } from "../artifacts/stored-artifact
 import { check } from "../control/check.ts";
 import { artifactLimits, localArtifactSchema } from "../model/artifact.ts";
 import type { Store } from "../store/store.ts";
-import { isFields } from "./draft.ts";
 
 export interface LocalArtifact {
   readonly sha256: string;
@@ -70,7 +70,7 @@ export async function resolveArtifactPaths(
   const artifacts = new Map<string, LocalArtifact>();
   const requests: unknown[] = [];
   for (const worker of workers) {
-    if (!isFields(worker) || !isFields(worker.artifact) || !("path" in worker.artifact)) {
+    if (!isRecord(worker) || !isRecord(worker.artifact) || !("path" in worker.artifact)) {
       requests.push(worker);
       continue;
     }

@@ -4,7 +4,8 @@
 import { Console } from "node:console";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
-import { ImportError, isFields, type Source } from "./draft.ts";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
+import { ImportError, type Source } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
 
 export const scriptFilePattern = /\.[cm]?js$/i;
@@ -13,7 +14,7 @@ export function readPm2File({ path, text }: Source): unknown {
   if (!scriptFilePattern.test(path)) return parseData(text);
   try {
     const exported = runScript(path, text);
-    return isFields(exported) && "default" in exported ? exported.default : exported;
+    return isRecord(exported) && "default" in exported ? exported.default : exported;
   } catch (error) {
     throw new ImportError(`executing the file failed: ${String(error).split("\n")[0]}`);
   }

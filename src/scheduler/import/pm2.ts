@@ -4,6 +4,7 @@
 import { existsSync, statSync } from "node:fs";
 import { availableParallelism, homedir } from "node:os";
 import { basename, delimiter, dirname, extname, join, parse, resolve } from "node:path";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { parseDuration } from "../../base/text/durations.ts";
 import { isProgram } from "../../io/process/spawn-checks.ts";
 import {
@@ -13,7 +14,6 @@ import {
   type Fields,
   ImportError,
   type Imported,
-  isFields,
   listOf,
   parseBytes,
   restartLimits,
@@ -63,7 +63,7 @@ const unsupportedSettings: UnsupportedSettings = [
 
 export function importPm2(source: Source): Imported {
   const content = readPm2File(source);
-  const top = isFields(content) ? content : {};
+  const top = isRecord(content) ? content : {};
   const apps = listOf(top.apps ?? top.pm2 ?? content).map(fieldsOf);
   const { profile } = source;
   const deployed = profile === undefined ? undefined : fieldsOf(top.deploy)[profile];
@@ -308,5 +308,5 @@ function withHome(path: string): string {
 }
 
 function fieldsOf(value: unknown): Fields {
-  return isFields(value) ? value : {};
+  return isRecord(value) ? value : {};
 }

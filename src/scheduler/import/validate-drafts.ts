@@ -1,13 +1,14 @@
 // Turns the importers' drafts into validated workers that have unique names and depend only on each
 // other.
 
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { check } from "../control/check.ts";
 import { ControlError } from "../control/control-error.ts";
 import { specOfRequest } from "../control/spec-of-request.ts";
 import type { RequestedSpec } from "../model/worker-spec.ts";
 import { createRequestSchema } from "../transfer/api.ts";
-import { type Draft, isFields, type Variables, workerName } from "./draft.ts";
+import { type Draft, type Variables, workerName } from "./draft.ts";
 
 export interface ImportSelection {
   readonly only?: readonly string[];
@@ -118,7 +119,7 @@ function withoutEmpty(fields: object): object {
     (value instanceof Object && Object.keys(value).length === 0);
   const entries = Object.entries(fields).map(([key, it]) => [
     key,
-    isFields(it) ? withoutEmpty(it) : it,
+    isRecord(it) ? withoutEmpty(it) : it,
   ]);
   return Object.fromEntries(entries.filter(([, value]) => !isEmpty(value)));
 }

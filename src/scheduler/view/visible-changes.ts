@@ -2,6 +2,7 @@
 // CI logs, so values that look like secrets are hidden.
 
 import { isDeepStrictEqual } from "node:util";
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { releaseId } from "../model/artifact.ts";
 import { specsDiffer } from "../model/spec-changes.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
@@ -62,16 +63,12 @@ function differences(before: unknown, after: unknown, path: string): string[] {
     const [from, to] = [before, after].map((sha256) => releaseId({ sha256: String(sha256) }));
     return [`release: ${from} -> ${to}`];
   }
-  if (!isPlain(before) || !isPlain(after))
+  if (!isRecord(before) || !isRecord(after))
     return [`${path}: ${excerpts(before, after).join(" -> ")}`];
   const names = new Set([...Object.keys(before), ...Object.keys(after)]);
   return [...names].flatMap((name) =>
     differences(before[name], after[name], path === "" ? name : `${path}.${name}`),
   );
-}
-
-function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Shortens two long values to the part where they begin to differ. */

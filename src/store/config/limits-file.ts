@@ -1,11 +1,12 @@
 // Loads the limits file, a YAML file with rate limits and quotas. An unknown key is an error,
 // because a misspelled limit would otherwise go unenforced without any notice.
 
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import type { LimitRules, QuotaRule, RateRule } from "../../base/limits/limit-rules.ts";
 import { ConfigError, nearest } from "./config-error.ts";
 import { fingerprintOf, type LoadedFiles } from "./file-reloader.ts";
 import type { readYamlFile } from "./sources/yaml-file.ts";
-import { isMapping, yamlNumber } from "./sources/yaml-values.ts";
+import { yamlNumber } from "./sources/yaml-values.ts";
 
 /** The contents of the limits file at the time it was loaded. */
 export class LimitsFile implements LoadedFiles {
@@ -91,7 +92,7 @@ function quota(value: unknown, where: string): QuotaRule {
 }
 
 function mapping(value: unknown, where: string, keys: readonly string[]): Record<string, unknown> {
-  if (!isMapping(value)) {
+  if (!isRecord(value)) {
     throw new ConfigError(`${where} is not a YAML mapping (key: value)`);
   }
   for (const key of Object.keys(value)) {

@@ -1,5 +1,6 @@
 // Resolves the logging flags: level, format, outputs and rotation.
 
+import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import type { LogRotation } from "../../io/log/rotating-file.ts";
 import { ConfigError } from "./config-error.ts";
 import type { FlagSettings } from "./flags/flag-table.ts";
@@ -56,7 +57,7 @@ function parseRotation(text: string, outputs: readonly string[]): LogRotation {
   } catch (error) {
     throw new ConfigError(`improperly formatted log rotation config: ${(error as Error).message}`);
   }
-  if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) {
+  if (!isRecord(parsed)) {
     throw new ConfigError("invalid log rotation config: it must be a JSON object");
   }
   // Go's JSON decoder matches keys case-insensitively.

@@ -2,6 +2,7 @@
 // two clocks.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { formatId, paths } from "./peer-protocol.ts";
@@ -116,11 +117,7 @@ export function probeReply(wallNowMs: number): string {
  * reports a failure.
  */
 function parseProbe(text: string): number | undefined {
-  try {
-    const { OK, Now } = JSON.parse(text) as { OK?: unknown; Now?: unknown };
-    const nowMs = typeof Now === "string" ? Date.parse(Now) : Number.NaN;
-    return OK === true && Number.isFinite(nowMs) ? nowMs : undefined;
-  } catch {
-    return undefined;
-  }
+  const { OK, Now } = parseJsonObject(text) ?? {};
+  const nowMs = typeof Now === "string" ? Date.parse(Now) : Number.NaN;
+  return OK === true && Number.isFinite(nowMs) ? nowMs : undefined;
 }

@@ -1,6 +1,8 @@
 // Indents and compacts JSON token by token. Parsing and serializing it again would round long
 // numbers and drop duplicate property names.
 
+import { tryParseJson } from "../../../base/encoding/try-parse-json.ts";
+
 const tokenPattern = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
 /** Deeper levels are not indented further, or the result would grow with the square of the depth. */
 const maxIndentedDepth = 32;
@@ -30,10 +32,5 @@ export function compactJson(json: string): string {
 }
 
 export function isValidJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return tryParseJson(text) !== undefined;
 }

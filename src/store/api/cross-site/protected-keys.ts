@@ -5,6 +5,7 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { latin1, latin1Bytes, prefixEnd } from "../../../base/bytes.ts";
+import { isRecord, tryParseJson } from "../../../base/encoding/try-parse-json.ts";
 import { KeyValue } from "../../../wire/generated/kv.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { touches } from "../limits/key-uses.ts";
@@ -126,15 +127,10 @@ function isRegistration(key: string, value: Uint8Array): boolean {
 
 /** Returns the fields of a JSON object, and no fields for any other value. */
 function parseObject(value: Uint8Array): Record<string, unknown> {
-  try {
-    // TextDecoder drops a byte order mark, as the readers of these records do.
-    return fieldsOf(JSON.parse(new TextDecoder().decode(value)));
-  } catch {
-    return {};
-  }
+  // TextDecoder drops a byte order mark, as the readers of these records do.
+  return fieldsOf(tryParseJson(new TextDecoder().decode(value)));
 }
 
 function fieldsOf(value: unknown): Record<string, unknown> {
-  const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
-  return isObject ? (value as Record<string, unknown>) : {};
+  return isRecord(value) ? value : {};
 }

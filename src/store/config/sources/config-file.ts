@@ -2,6 +2,7 @@
 // socket settings in nested sections. A duration is either nanoseconds, as etcd requires, or text
 // as on the command line. Unknown keys are ignored as in etcd, but with a warning.
 
+import { isRecord } from "../../../base/encoding/try-parse-json.ts";
 import { ConfigError, nearest } from "../config-error.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
 import { anyFlag, type FlagSyntax } from "../flags/legacy-flags.ts";
@@ -9,7 +10,7 @@ import { isUnreadOnRestart } from "../restart-settings.ts";
 import { type DeferredErrors, type RawFlagTexts, setFlagValue } from "./arguments.ts";
 import { pointsToExistingData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
-import { isMapping, yamlBoolean, yamlNumber } from "./yaml-values.ts";
+import { yamlBoolean, yamlNumber } from "./yaml-values.ts";
 
 /** Maps each key of a nested section to its flag. */
 const sections: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
@@ -96,7 +97,7 @@ export function parseConfigFile(
   const texts = new Map<string, string>();
   const warnings: string[] = [];
   const source = settings ?? {};
-  if (!isMapping(source)) {
+  if (!isRecord(source)) {
     const isEnvironment = /\bETCD_\w+=/.test(String(source));
     throw new ConfigError(`${path} is not a YAML mapping of settings (key: value)`, {
       hint: isEnvironment
@@ -120,7 +121,7 @@ export function parseConfigFile(
   };
   const setSection = (key: string, value: unknown) => {
     if (value === null) return;
-    if (!isMapping(value))
+    if (!isRecord(value))
       throw new ConfigError(`invalid ${key} in ${path}: it must be a section with nested keys`);
     const section = sections[key] ?? {};
     for (const [inner, innerValue] of Object.entries(value)) {

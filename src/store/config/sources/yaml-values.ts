@@ -11,7 +11,3 @@ export function yamlBoolean(text: string): boolean | undefined {
   if (/^(y|yes|on|true)$/i.test(text)) return true;
   return /^(n|no|off|false)$/i.test(text) ? false : undefined;
 }
-
-export function isMapping(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}

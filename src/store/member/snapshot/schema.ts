@@ -3,6 +3,7 @@
 // that of etcd 3.7.
 
 import { readUint64, writeUint64 } from "../../../base/bytes.ts";
+import { parseJsonObject } from "../../../base/encoding/try-parse-json.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { ConfState } from "../../raft/message.ts";
 
@@ -111,13 +112,9 @@ export function parseMemberKey(key: Buffer, bucket: string): bigint {
 }
 
 export function parseObject(text: string, row: string): Record<string, unknown> {
-  try {
-    const plain: unknown = JSON.parse(text);
-    if (typeof plain === "object" && plain !== null) return plain as Record<string, unknown>;
-  } catch {
-    // Reported as a damaged row below.
-  }
-  throw damagedRow(row);
+  const plain = parseJsonObject(text);
+  if (plain === undefined) throw damagedRow(row);
+  return plain;
 }
 
 export function damagedRow(row: string): StatusError {
