@@ -14,12 +14,12 @@ import {
   PutResponse,
   RangeRequest,
   RangeResponse,
-  type RequestOp,
   type ResponseHeader,
   type ResponseOp,
   TxnRequest,
   TxnResponse,
 } from "../../wire/generated/rpc.ts";
+import { writesOfTxn } from "../../wire/txn-writes.ts";
 import type { Namespace } from "./namespace.ts";
 import type { CachedRange, PendingRead, RangeCache } from "./range-cache.ts";
 import { answerWith, optionsFor } from "./relay.ts";
@@ -155,9 +155,9 @@ export class KvProxy {
     // Invalidate the compared keys too, because a comparison may reveal to the client that a cached
     // value is stale.
     const touched = request.compare.map(({ key, rangeEnd }): Touched => [key, rangeEnd]);
+    for (const { key, rangeEnd = none } of writesOfTxn(request)) touched.push([key, rangeEnd]);
     const reads: ReadInTxn[] = [];
     for (const { request: one } of [...request.success, ...request.failure]) {
-      collectWrites(one, touched);
       if (one?.$case !== "requestRange") continue;
       const read = this.#cache.beginRead(one.value.key, one.value.rangeEnd);
       reads.push({ operation: one.value, read });
@@ -227,24 +227,6 @@ type Touched = readonly [key: Uint8Array, rangeEnd: Uint8Array];
 interface ReadInTxn {
   readonly operation: RangeRequest;
   readonly read: PendingRead;
-}
-
-/** Adds the ranges that a transaction's operation may write to `into`. */
-function collectWrites(request: RequestOp["request"], into: Touched[]): void {
-  switch (request?.$case) {
-    case "requestPut":
-      into.push([request.value.key, none]);
-      break;
-    case "requestDeleteRange":
-      into.push([request.value.key, request.value.rangeEnd]);
-      break;
-    case "requestTxn":
-      for (const { request: inner } of [...request.value.success, ...request.value.failure]) {
-        collectWrites(inner, into);
-      }
-      break;
-    default:
-  }
 }
 
 /**

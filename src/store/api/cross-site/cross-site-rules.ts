@@ -17,6 +17,7 @@ import {
   PutRequest,
   TxnRequest,
 } from "../../../wire/generated/rpc.ts";
+import { writesOfTxn } from "../../../wire/txn-writes.ts";
 import type { RpcPath } from "../rpc-methods.ts";
 import type { KeyWrite } from "./protected-keys.ts";
 
@@ -43,7 +44,9 @@ export const crossSiteRules: Readonly<Record<RpcPath, CrossSiteRule>> = {
   "/etcdserverpb.KV/RangeStream": "open",
   "/etcdserverpb.KV/Put": writing(PutRequest, ({ key, value }) => [keyWrite(key, value)]),
   "/etcdserverpb.KV/DeleteRange": writing(DeleteRangeRequest, (request) => [rangeWrite(request)]),
-  "/etcdserverpb.KV/Txn": writing(TxnRequest, writesOfTxn),
+  "/etcdserverpb.KV/Txn": writing(TxnRequest, (txn) =>
+    writesOfTxn(txn).map((one) => (one.rangeEnd ? rangeWrite(one) : keyWrite(one.key, one.value))),
+  ),
   "/etcdserverpb.KV/Compact": "open",
   "/etcdserverpb.Watch/Watch": "open",
 
@@ -128,15 +131,6 @@ function writing<Request>(
   writesOf: (request: Request) => KeyWrite[],
 ): Inspector {
   return inspector(codec, (request) => ({ writes: writesOf(request) }));
-}
-
-/** Covers both branches at every depth, because the comparisons are evaluated only later. */
-function writesOfTxn({ success, failure }: TxnRequest): KeyWrite[] {
-  return [...success, ...failure].flatMap(({ request }) => {
-    if (request?.$case === "requestPut") return [keyWrite(request.value.key, request.value.value)];
-    if (request?.$case === "requestDeleteRange") return [rangeWrite(request.value)];
-    return request?.$case === "requestTxn" ? writesOfTxn(request.value) : [];
-  });
 }
 
 /** Returns the put of `KeyQueue.enter`. */
