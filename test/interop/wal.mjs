@@ -1,10 +1,12 @@
 // Checks that etcd's WAL library reads Portal's WAL, and that Portal reads etcd's. Prints "N
 // passed, N failed".
+
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
+import { openWal } from "../../dist/src/store/wal/testing/open-wal.js";
 import { Wal } from "../../dist/src/store/wal/wal.js";
 import { binary } from "./binaries.mjs";
 
@@ -40,7 +42,7 @@ async function portalWrites(name, segmentBytes) {
 async function portalReopens() {
   const { folder, log, segmentBytes } = await portalWrites("reopened", 60_000);
   for (let i = 0; i < 3; i++) {
-    const { wal, recovered } = await Wal.open({ folder, segmentBytes }, { disk });
+    const { wal, recovered } = await openWal({ folder, segmentBytes }, { disk });
     same(recovered.entries.map(lineOf), log.map(lineOf));
     await append(wal, log, 20);
     await wal.close();
@@ -50,7 +52,7 @@ async function portalReopens() {
 
 async function portalReleases() {
   const { folder, log, segmentBytes } = await portalWrites("released", 60_000);
-  const { wal } = await Wal.open({ folder, segmentBytes }, { disk });
+  const { wal } = await openWal({ folder, segmentBytes }, { disk });
   await wal.saveSnapshot({ index: 400, term: 2, confState: Buffer.from([8, 7]) });
   const before = wal.segmentCount;
   await wal.release(400);
@@ -63,7 +65,7 @@ async function portalReleases() {
 async function etcdWrites() {
   const folder = join(root, "theirs");
   const output = execFileSync(walcheck, ["write", folder, "500"], { encoding: "utf8" });
-  const { wal, recovered } = await Wal.open({ folder }, { disk });
+  const { wal, recovered } = await openWal({ folder }, { disk });
   const log = [...recovered.entries];
   same([...log.map(lineOf)], output.slice(0, -1).split("\n").slice(2));
   same([recovered.nodeId, recovered.clusterId, recovered.hardState.commit], [7n, 9n, 499]);

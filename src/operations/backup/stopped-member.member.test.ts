@@ -13,6 +13,7 @@ import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { encodeConfState } from "../../store/member/membership/conf-state.ts";
 import { isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
+import { openWal } from "../../store/wal/testing/open-wal.ts";
 import { Wal } from "../../store/wal/wal.ts";
 import { ConfChangeKind, encodeConfChange } from "../../wire/conf-change.ts";
 import { memberJson } from "../../wire/member-json.ts";
@@ -204,7 +205,7 @@ test("damage is reported under the name of the source file", async () => {
 
 test("the log of another member is refused", async () => {
   const log = newPath();
-  const { wal: own, recovered } = await Wal.open({ folder: killedLog }, { disk });
+  const { wal: own, recovered } = await openWal({ folder: killedLog }, { disk });
   await own.close();
   const other = await Wal.create({ folder: log, nodeId: 5n, clusterId: 6n }, { disk });
   await other.append(recovered.entries, recovered.hardState, true);
@@ -215,7 +216,7 @@ test("the log of another member is refused", async () => {
 test("a cluster member's entries beyond its commit index are included, with a warning", async () => {
   const log = newPath();
   await copy(killedLog, log);
-  const { wal, recovered } = await Wal.open({ folder: log }, { disk });
+  const { wal, recovered } = await openWal({ folder: log }, { disk });
   const put = recovered.entries.findLast(({ data }) => Buffer.from(data).includes("last"));
   const context = Buffer.from(memberJson({ ID: 9n, peerURLs: ["http://127.0.0.1:9"] }));
   const data = encodeConfChange({ type: ConfChangeKind.addNode, nodeId: 9n, context });
@@ -237,7 +238,7 @@ test("a snapshot installation that a crash interrupted is completed in the copy"
   await copy(stopped, dataDir);
   await rename(join(dataDir, "member/db"), join(dataDir, "member/db.next"));
   const log = join(dataDir, "member/wal");
-  const { wal: old, recovered } = await Wal.open({ folder: log }, { disk });
+  const { wal: old, recovered } = await openWal({ folder: log }, { disk });
   await old.close();
   await rm(log, { recursive: true });
   const { nodeId, clusterId, lastIndex: index } = recovered;

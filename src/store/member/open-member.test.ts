@@ -12,7 +12,7 @@ import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
 import { BboltWriter } from "../storage/bbolt/bbolt-writer.ts";
 import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
-import { Wal } from "../wal/wal.ts";
+import { openWal } from "../wal/testing/open-wal.ts";
 import { NoTransport } from "./no-peers.ts";
 import { type MemberDependencies, type MemberOptions, openMember } from "./open-member.ts";
 import { dump, putCommand, testOptions, turns } from "./testing/member-world.ts";
@@ -212,7 +212,7 @@ test.each([
 ])("a member that reports %j leaves nothing open", async (text, path) => {
   const process = new Process();
   await process.run("a");
-  const { wal } = await Wal.open({ folder }, { disk: process.memory });
+  const { wal } = await openWal({ folder }, { disk: process.memory });
   await wal.saveSnapshot({ index: 1, term: 1, confState: Buffer.alloc(0) });
   await wal.close();
   await process.memory.rename(path, "/aside");

@@ -1,7 +1,9 @@
 // Tests what must survive a power loss, on a disk that gives only the guarantees of POSIX.
+
 import { expect, test } from "vitest";
 import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
 import { segmentFileName } from "./format.ts";
+import { openWal } from "./testing/open-wal.ts";
 import { Wal, WalFailedError, WalFullError } from "./wal.ts";
 
 const options = { folder: "/data/wal", segmentBytes: 4_000, nodeId: 7n, clusterId: 8n };
@@ -22,7 +24,7 @@ async function create(disk = newDisk()) {
 
 function afterCrash(disk: MemoryDisk, index?: number) {
   disk.crash();
-  return Wal.open({ ...options, from: index === undefined ? undefined : { index } }, { disk });
+  return openWal({ ...options, from: index === undefined ? undefined : { index } }, { disk });
 }
 
 test.each([false, true])(
@@ -56,7 +58,7 @@ test("opening a log syncs the name of a segment that a killed process left unsyn
     disk.syncFolder = async () => {};
     await wal.appendAtomically([entry(1)], voted);
     disk.syncFolder = MemoryDisk.prototype.syncFolder;
-    await (await Wal.open(options, { disk })).wal.append([entry(2)], undefined, true);
+    await (await openWal(options, { disk })).wal.append([entry(2)], undefined, true);
     expect((await afterCrash(disk)).recovered.lastIndex).toBe(2);
   }
 });

@@ -10,6 +10,7 @@ import { FieldReader } from "../../base/encoding/varint.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { WalCorruptError } from "./errors.ts";
 import { RecordType, type SegmentName, segmentFileName, type WalEntry } from "./format.ts";
+import { decodeEntry } from "./record-decoder.ts";
 import { SegmentReader } from "./segment-reader.ts";
 
 /**
@@ -73,10 +74,14 @@ export class EntryReader {
       if (!(await segment.records.next())) {
         segment = await this.#advance(segment, next);
       } else if (segment.records.type === RecordType.entry) {
-        const entry = this.#decode(segment.records);
-        if (entry.index !== next || entry.term !== termOf(next)) continue;
-        entries.push(entry);
-        bytes += entry.data.length;
+        const { source, dataStart, dataEnd } = segment.records;
+        // The entry's data is a view of the reader's window, which is never overwritten.
+        const record = decodeEntry(this.#fields.reset(source, dataStart, dataEnd));
+        if (typeof record === "string") continue;
+        const { term, index, type, data } = record;
+        if (index !== next || term !== termOf(next)) continue;
+        entries.push({ term, index, type, data });
+        bytes += data.length;
         next++;
       }
     }
@@ -132,18 +137,5 @@ export class EntryReader {
   async #sizeOf(sequence: number, file: DiskFile): Promise<number> {
     const isTail = sequence === this.#source.segments.at(-1)?.sequence;
     return isTail ? this.#source.tailBytes() : file.size();
-  }
-
-  /** Decodes an entry. Its data is a view of the reader's window, which is never overwritten. */
-  #decode({ source, dataStart, dataEnd }: SegmentReader): WalEntry {
-    const fields = this.#fields.reset(source, dataStart, dataEnd);
-    let [type, term, index, start, end] = [0, 0, 0, 0, 0];
-    while (fields.next()) {
-      if (fields.field === 1) type = fields.int32();
-      else if (fields.field === 2) term = fields.uint64();
-      else if (fields.field === 3) index = fields.uint64();
-      else if (fields.field === 4) [start, end] = [fields.valueStart, fields.valueEnd];
-    }
-    return { term, index, type, data: source.subarray(start, end) };
   }
 }

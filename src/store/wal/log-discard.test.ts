@@ -14,6 +14,7 @@ import { makeMessage } from "../raft/make-message.ts";
 import { emptyConfState, MessageType } from "../raft/message.ts";
 import { RaftLog } from "../raft/raft-log.ts";
 import { MemoryDatabaseFiles } from "../storage/testing/memory-database-files.ts";
+import { openWal } from "./testing/open-wal.ts";
 import { Wal } from "./wal.ts";
 
 const discarding = "discarding log entries";
@@ -41,7 +42,7 @@ test("a torn write is reported once, with its place and the last good entry", as
   const disk = await diskWithLog();
   const { logger, lines } = recordingLogger();
   const torn = Buffer.from(disk.bytesOf(path).fill(0, 512, 1024));
-  for (let i = 0; i < 2; i++) await (await Wal.open({ folder }, { disk, logger })).wal.close();
+  for (let i = 0; i < 2; i++) await (await openWal({ folder }, { disk, logger })).wal.close();
   const offset = torn.findIndex((byte, at) => byte !== disk.bytesOf(path)[at]);
   const bytes = torn.lastIndexOf(7) + 1 - offset;
   expect(lines(discarding)).toMatchObject([

@@ -78,7 +78,7 @@ export function decodeRecord(
   }
 }
 
-function decodeEntry(fields: FieldReader): WalRecord | string {
+export function decodeEntry(fields: FieldReader): Extract<WalRecord, WalEntry> | string {
   let [type, term, index, seen] = [0, 0, 0, 0];
   let data: Uint8Array | undefined;
   while (fields.next()) {

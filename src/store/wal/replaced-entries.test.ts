@@ -3,6 +3,7 @@
 
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
+import { openWal } from "./testing/open-wal.ts";
 import { Wal, type WalEntry } from "./wal.ts";
 
 const folder = "/data/wal";
@@ -24,7 +25,7 @@ async function create(): Promise<{ disk: MemoryDisk; wal: Wal }> {
 
 async function reopen(disk: MemoryDisk, wal: Wal, index: number, term: number) {
   await wal.close();
-  const opened = await Wal.open({ folder, from: { index, term } }, { disk });
+  const opened = await openWal({ folder, from: { index, term } }, { disk });
   return opened;
 }
 

@@ -4,6 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
+import { openWal } from "./testing/open-wal.ts";
 import { Wal } from "./wal.ts";
 
 const mebibyte = 1024 * 1024;
@@ -37,7 +38,7 @@ test("preallocates little on a nearly full disk, also across segments", async ()
   expect(Math.min(...ahead.slice(0, 150))).toBeGreaterThan(data.length);
   expect(wal.lastSegment.sequence).toBe(1);
   await wal.close();
-  const opened = await Wal.open(options, { disk });
+  const opened = await openWal(options, { disk });
   expect(opened.recovered.lastIndex).toBe(170);
   await opened.wal.close();
 });

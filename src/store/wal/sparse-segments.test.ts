@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
 import { Random } from "../../base/random.ts";
 import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
+import { openWal } from "./testing/open-wal.ts";
 import { Wal, type WalEntry, WalFailedError, WalFullError } from "./wal.ts";
 
 const options = { folder: "/data/wal", segmentBytes: 1_000_000 };
@@ -48,7 +49,7 @@ async function start(seed: number) {
   /** Cuts the power, checks that all acknowledged entries survive, and returns how many did. */
   const recover = async () => {
     disk.crash();
-    const opened = await Wal.open(options, { disk });
+    const opened = await openWal(options, { disk });
     await opened.wal.close();
     const { entries } = opened.recovered;
     const lost = log.filter(

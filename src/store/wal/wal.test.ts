@@ -4,6 +4,7 @@ import { Random } from "../../base/random.ts";
 import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
 import { WalDescriptorsError } from "./errors.ts";
 import { segmentFileName } from "./format.ts";
+import { openWal } from "./testing/open-wal.ts";
 import { Wal, WalCorruptError, type WalEntry, WalFailedError, WalFullError } from "./wal.ts";
 
 const folder = "/data/wal";
@@ -13,7 +14,7 @@ const first = `${folder}/${segmentFileName(0, 0)}`;
 
 const create = (disk: MemoryDisk) => Wal.create({ folder, segmentBytes, ...ids }, { disk });
 const open = (disk: MemoryDisk, index?: number) =>
-  Wal.open({ folder, segmentBytes, from: index === undefined ? undefined : { index } }, { disk });
+  openWal({ folder, segmentBytes, from: index === undefined ? undefined : { index } }, { disk });
 
 function entry(index: number, random: Random, maxLength = 900): WalEntry {
   const data = random.bytes(random.below(maxLength));
@@ -74,7 +75,7 @@ test("release keeps the configured number of segments", async () => {
   await written.close();
   for (const maxWals of [0, 4, 2]) {
     const from = { index: log.length, term: 1 };
-    const { wal } = await Wal.open({ folder, segmentBytes, maxWals, from }, { disk });
+    const { wal } = await openWal({ folder, segmentBytes, maxWals, from }, { disk });
     await wal.saveSnapshot({ index: log.length, term: 1, confState: Buffer.from([8, 7]) });
     const { segmentCount } = wal;
     await wal.release(log.length);

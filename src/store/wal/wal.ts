@@ -26,14 +26,7 @@ import {
 } from "./format.ts";
 import { logTornWrite } from "./log-discard.ts";
 import { RecordEncoder } from "./record-encoder.ts";
-import {
-  listSegments,
-  recover,
-  type WalContents,
-  type WalRecovered,
-  type WalStart,
-  type WalTail,
-} from "./recover.ts";
+import { listSegments, type WalContents, type WalRecovered, type WalTail } from "./recover.ts";
 import { maxHoleBytes, SegmentFile } from "./segment-file.ts";
 import { SpaceProbe } from "./space-probe.ts";
 import { SpareSegment } from "./spare-segment.ts";
@@ -158,23 +151,7 @@ export class Wal {
     );
   }
 
-  /**
-   * Opens a WAL for appending and returns its contents. A torn last write is erased. Any other
-   * inconsistency rejects with WalCorruptError and leaves the files unchanged. Without `from`, all
-   * retained entries are returned.
-   */
-  static async open(
-    options: WalOptions & { readonly from?: WalStart | undefined },
-    dependencies: WalDependencies,
-  ): Promise<{ wal: Wal; recovered: WalRecovered }> {
-    const contents = await recover(dependencies.disk, options.folder, options.from);
-    return {
-      wal: await Wal.resume(options, dependencies, contents),
-      recovered: contents.recovered,
-    };
-  }
-
-  /** Like `open`, for a WAL that the caller has already read. */
+  /** Opens a WAL that `recover` has read, for appending. A torn last write is erased. */
   static async resume(
     options: WalOptions,
     dependencies: WalDependencies,
