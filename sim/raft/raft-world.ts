@@ -360,7 +360,7 @@ class RaftWorld implements RaftMemberWorld {
     leader.input((node) => {
       if (!isJoint) {
         const data = ConfChange.encode({ type: type as never, nodeId: id }).finish();
-        node.proposeConfChange({ type: EntryType.confChange, data });
+        node.propose([{ type: EntryType.confChange, data }]);
         return;
       }
       const swapped = { type: random.pick([1, 3]) as never, nodeId: random.pick(others) };
@@ -370,7 +370,7 @@ class RaftWorld implements RaftMemberWorld {
       ]);
       const changes = [{ type: type as never, nodeId: id }, swapped];
       const data = ConfChangeV2.encode(ConfChangeV2.fromPartial({ transition, changes })).finish();
-      node.proposeConfChange({ type: EntryType.confChangeV2, data });
+      node.propose([{ type: EntryType.confChangeV2, data }]);
     });
   }
 

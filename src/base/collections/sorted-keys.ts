@@ -34,12 +34,6 @@ export class SortedKeys {
     this.#size--;
   }
 
-  clear(): void {
-    this.#blocks = [];
-    this.#pending = [];
-    this.#size = 0;
-  }
-
   /**
    * Returns up to `limit` keys in [start, end), in ascending order. An undefined `end` means no
    * upper bound.

@@ -313,14 +313,11 @@ class SocketListener implements NetworkListener {
     if (this.#acceptor.secure) setServerContext(this.#acceptor.secure, options);
   }
 
-  close(): Promise<void> {
-    return new Promise((resolve) => {
-      // Resolve immediately. Node's close callback would wait for the established connections,
-      // which the listener does not own.
-      this.#acceptor.server.close();
-      for (const socket of this.#acceptor.undecided) socket.destroy();
-      resolve();
-    });
+  async close(): Promise<void> {
+    // Resolve immediately. Node's close callback would wait for the established connections,
+    // which the listener does not own.
+    this.#acceptor.server.close();
+    for (const socket of this.#acceptor.undecided) socket.destroy();
   }
 }
 

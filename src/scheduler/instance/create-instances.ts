@@ -2,15 +2,12 @@
 
 import type { Disk } from "../../io/disk/disk.ts";
 import { installation } from "../../io/installation.ts";
-import type { Network } from "../../io/net/network.ts";
 import { type ControlGroups, systemControlGroups } from "../../io/process/control-groups.ts";
-import type { Processes } from "../../io/process/processes.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { systemCollapseRange } from "./collapse-range.ts";
 import { ProcessInstance } from "./instance.ts";
 import type { LogIndexer } from "./log-indexer.ts";
 import { defaultPortRange, PortAllocator, type PortRange } from "./port-allocator.ts";
-import { createProbes } from "./probes.ts";
+import { createProbes, type ProbeDependencies } from "./probes.ts";
 import { RunFiles } from "./run-files.ts";
 import type { CreateInstance } from "./types.ts";
 
@@ -26,11 +23,8 @@ export interface InstancesOptions {
   readonly portRange?: PortRange | undefined;
 }
 
-export interface InstancesDependencies {
-  readonly clock: Clock;
+export interface InstancesDependencies extends ProbeDependencies {
   readonly disk: Disk;
-  readonly network: Network;
-  readonly processes: Processes;
   readonly controlGroups?: ControlGroups;
   /** Returns a random number in [0, 1). */
   readonly random?: () => number;

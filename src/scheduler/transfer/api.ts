@@ -117,14 +117,8 @@ export const instanceViewSchema = z
     readySince: time.optional(),
     agent: nameSchema.optional(),
     generation: generation.optional(),
-    /** The first digits of the checksum of the artifact that the instance runs. */
-    release: z.string().optional(),
-    refusal: stateRecordSchema.shape.refusal,
-    pid: z.number().int().optional(),
-    /** The ports that its agent has assigned, by name. */
-    ports: z.record(z.string(), z.number().int()).optional(),
-    /** The host at which other machines reach those ports. */
-    host: z.string().optional(),
+    ...stateRecordSchema.pick({ release: true, refusal: true, pid: true, ports: true, host: true })
+      .shape,
     startedAt: time.optional(),
     restarts: z.number().int(),
     /** CPU usage in cores. 0.5 is half a core. */
@@ -136,17 +130,12 @@ export const instanceViewSchema = z
     lastLines,
     /** During `backoff`: the time of the next start. */
     restartAt: time.optional(),
-    /** During `backoff`: why the last process exited. Unlike `message`, it omits the delay. */
-    backoffCause: z.string().optional(),
-    /** True if the process exited with code 0 and will not be restarted. */
-    isDone: z.boolean().optional(),
-    /** With phase `failed`: the machine lacked the memory or disk space to start it. */
-    lacksResources: z.boolean().optional(),
-    /**
-     * With phase `starting`: the agent cannot start it, for example because a secret is missing.
-     * With phase `running`: the agent is not permitted to publish it.
-     */
-    isBlocked: z.boolean().optional(),
+    ...stateRecordSchema.pick({
+      backoffCause: true,
+      isDone: true,
+      lacksResources: true,
+      isBlocked: true,
+    }).shape,
     /** Progress that the worker has reported, from 0 to 1. */
     progress: z.number().optional(),
     /**
@@ -456,10 +445,6 @@ export const watchEventSchemas = {
 
 export type ErrorReply = z.output<typeof errorReplySchema>;
 export type CreateRequest = z.input<typeof createRequestSchema>;
-export type ReplaceRequest = z.input<typeof replaceRequestSchema>;
-export type ScaleRequest = z.input<typeof scaleRequestSchema>;
-export type ChangeRequest = z.input<typeof changeRequestSchema>;
-export type RollBackRequest = z.input<typeof rollBackRequestSchema>;
 export type InstanceView = z.output<typeof instanceViewSchema>;
 export type WorkerStatus = z.output<typeof workerStatusSchema>;
 export type WorkerView = z.output<typeof workerViewSchema>;
@@ -472,7 +457,6 @@ export type UsageView = z.output<typeof usageViewSchema>;
 export type DeploymentView = z.output<typeof deploymentViewSchema>;
 export type RunView = z.output<typeof runViewSchema>;
 export type JobView = z.output<typeof jobViewSchema>;
-export type JobList = z.output<typeof jobListSchema>;
 export type AgentView = z.output<typeof agentViewSchema>;
 export type AgentList = z.output<typeof agentListSchema>;
 export type EventView = z.output<typeof eventViewSchema>;

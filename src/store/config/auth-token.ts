@@ -4,6 +4,7 @@
 
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
+import type { JwtKeys } from "../../base/jwt.ts";
 import { parseDuration } from "../../base/text/durations.ts";
 import { normalizePem } from "../../io/net/pem.ts";
 import { ConfigError } from "./config-error.ts";
@@ -16,10 +17,7 @@ export interface AuthTokenSettings {
 }
 
 /** The loaded keys and settings for signing and verifying JWTs. */
-export interface JwtKeys {
-  readonly method: string;
-  readonly signKey: KeyObject | undefined;
-  readonly verifyKey: KeyObject;
+export interface JwtSettings extends JwtKeys {
   readonly ttlMs: number;
 }
 
@@ -74,7 +72,7 @@ export function authWarnings(token: AuthTokenSettings, bcryptCost: number): stri
 /**
  * Loads the keys that the JWT options name. Throws a ConfigError if an option or key is invalid.
  */
-export function readJwtKeys(options: ReadonlyMap<string, string>): JwtKeys {
+export function readJwtKeys(options: ReadonlyMap<string, string>): JwtSettings {
   const ttlText = options.get("ttl") ?? "";
   const ttlMs = ttlText === "" ? defaultTtlMs : parseDuration(ttlText);
   if (ttlMs === undefined) throw invalidOptions(`ttl=${ttlText} is not a duration.`);

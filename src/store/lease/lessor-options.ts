@@ -11,8 +11,6 @@ export interface LessorOptions {
    * disables periodic checkpoints.
    */
   readonly checkpointIntervalMs?: number;
-  /** The time after which an expired lease that has not been revoked is reported again. */
-  readonly revokeRetryMs?: number;
   /** The grace period that clients get to reconnect after a leader change. */
   readonly graceMs?: number;
 }

@@ -73,6 +73,9 @@ export interface LeaseTimes {
   readonly keys: Iterable<string>;
 }
 
+/** The time after which an expired lease that has not been revoked is reported again. */
+const revokeRetryMs = 3000;
+
 export class Lessor {
   readonly #leases = new Map<bigint, Lease>();
   readonly #expiries = new LeaseHeap();
@@ -82,7 +85,6 @@ export class Lessor {
   readonly #keyRows = new LeaseKeyRows();
   readonly #minTtl: number;
   readonly #checkpointIntervalMs: number;
-  readonly #revokeRetryMs: number;
   readonly #graceMs: number;
   readonly #readClocks: () => ClockReading;
   /**
@@ -108,7 +110,6 @@ export class Lessor {
     this.#readClocks = readClocks;
     this.#minTtl = options.minTtlSeconds;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? 0;
-    this.#revokeRetryMs = options.revokeRetryMs ?? 3000;
     this.#graceMs = options.graceMs ?? 0;
     this.#timeline = this.#restore(backend);
   }
@@ -236,7 +237,7 @@ export class Lessor {
    */
   isPledgeDue(nowMs: number): boolean {
     if (this.#isPledged || nowMs < this.#pledgeDueMs) return false;
-    this.#pledgeDueMs = nowMs + this.#revokeRetryMs;
+    this.#pledgeDueMs = nowMs + revokeRetryMs;
     return true;
   }
 
@@ -350,8 +351,7 @@ export class Lessor {
         due.push(lease);
       } else this.#expiries.push(lease, lease.expiryMs);
     }
-    if (due.length > 0)
-      this.#retryQueue.push({ leases: due, retryMs: nowMs + this.#revokeRetryMs });
+    if (due.length > 0) this.#retryQueue.push({ leases: due, retryMs: nowMs + revokeRetryMs });
     return due.map((lease) => lease.id);
   }
 

@@ -345,12 +345,7 @@ function readConfState(source: Buffer, start: number, end: number): ConfState {
     else if (fields.wireType === WireType.varint && fields.field === 5) autoLeave = fields.bool();
     else rejectIfKnown(fields, 5);
   }
-  const [voters, learners, votersOutgoing, learnersNext] = lists.map(sortedIds) as [
-    bigint[],
-    bigint[],
-    bigint[],
-    bigint[],
-  ];
+  const [voters = [], learners = [], votersOutgoing = [], learnersNext = []] = lists.map(sortedIds);
   return { voters, learners, votersOutgoing, learnersNext, autoLeave };
 }
 

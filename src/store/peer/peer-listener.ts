@@ -2,6 +2,7 @@
 // the PeerServer, and all others go to the HTTP handler. Certificates and allowed names can be
 // replaced at runtime, which affects only new connections.
 
+import { once } from "node:events";
 import http, { type IncomingMessage, type ServerResponse } from "node:http";
 import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
@@ -12,6 +13,7 @@ import { followClusterWorker } from "../../io/net/cluster-worker.ts";
 import { keepDescriptorReserve } from "../../io/net/descriptor-reserve.ts";
 import { tcpKeepAliveMs } from "../../io/net/dial.ts";
 import { limitHeaders, maxHeaderBytes } from "../../io/net/http-header-limits.ts";
+import type { NetworkAddress } from "../../io/net/network.ts";
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import {
   certificateRejectedReason,
@@ -71,13 +73,8 @@ export interface PeerListenTls {
   ) => Promise<string | undefined>;
 }
 
-export interface PeerListenOptions {
-  /**
-   * The address to bind: `host` and `port` (0 picks a free port), or the `path` of a Unix socket.
-   */
-  readonly host?: string;
-  readonly port?: number;
-  readonly path?: string;
+/** Port 0 picks a free port. */
+export interface PeerListenOptions extends NetworkAddress {
   readonly tls?: PeerListenTls | undefined;
   /** Undefined until the member has started. Endpoints outside /raft are served before that. */
   readonly server: PeerServer | undefined;
@@ -154,17 +151,9 @@ export class PeerListener {
     keepDescriptorReserve(listener.#http, "peers", (rejected) =>
       listener.#rejections.report(rejected),
     );
-    await new Promise<void>((resolve, reject) => {
-      const target = path === undefined ? { port, ...(host ? { host } : {}) } : { path };
-      listener.#http.once("error", reject);
-      listener.#http.listen({ ...target, exclusive: true }, () => {
-        listener.#http.off("error", reject);
-        listener.#http.on("error", (error) => {
-          listener.#log.error("peer listener failed", { error });
-        });
-        resolve();
-      });
-    });
+    const target = path === undefined ? { port, ...(host ? { host } : {}) } : { path };
+    await once(listener.#http.listen({ ...target, exclusive: true }), "listening");
+    listener.#http.on("error", (error) => listener.#log.error("peer listener failed", { error }));
     followClusterWorker(listener.#http);
     return listener;
   }

@@ -33,6 +33,7 @@ import {
   storageAppendResponse,
   storageApply,
   storageApplyResponse,
+  type Unwritten,
 } from "./storage-messages.ts";
 import { type Entry, EntryType, type HardState, type Proposal } from "./types.ts";
 
@@ -164,21 +165,14 @@ export class RawNode {
 
   /**
    * Appends proposals to the log or forwards them to the leader, or returns "dropped". An accepted
-   * proposal can still be lost.
+   * proposal can still be lost. The leader replaces a configuration change that is not allowed now
+   * with an empty entry.
    */
   propose(proposals: readonly Proposal[]): "dropped" | undefined {
     if (this.#core.role === "leader") return propose(this.#core, proposals);
     const message = makeMessage(MessageType.prop, 0n, this.#core.id);
     message.entries = proposals.map(({ type, data }) => ({ term: 0, index: 0, type, data }));
     return step(this.#core, message);
-  }
-
-  /**
-   * Proposes an encoded configuration change. The leader replaces it with an empty entry if it is
-   * not allowed now.
-   */
-  proposeConfChange(change: Proposal): "dropped" | undefined {
-    return this.propose([change]);
   }
 
   /**
@@ -324,10 +318,7 @@ export class RawNode {
     return ready;
   }
 
-  #takeMessages(
-    unwritten: Pick<Ready, "entries" | "hardState" | "snapshot">,
-    committed: readonly Entry[],
-  ): readonly Message[] {
+  #takeMessages(unwritten: Unwritten, committed: readonly Entry[]): readonly Message[] {
     const core = this.#core;
     const { messages, messagesAfterAppend } = core;
     if (this.#isAsync) {

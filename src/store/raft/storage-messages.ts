@@ -5,14 +5,11 @@ import { type MessageDraft, makeMessage } from "./make-message.ts";
 import type { Snapshot } from "./message.ts";
 import { localAppendThread, localApplyThread, type Message, MessageType } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
-import type { Entry, HardState } from "./types.ts";
+import type { Ready } from "./ready.ts";
+import type { Entry } from "./types.ts";
 
 /** The state that a Ready asks the caller to persist. */
-export interface Unwritten {
-  readonly entries: readonly Entry[];
-  readonly hardState: HardState | undefined;
-  readonly snapshot: Snapshot | undefined;
-}
+export type Unwritten = Pick<Ready, "entries" | "hardState" | "snapshot">;
 
 /**
  * Builds a storageAppend message. Returns undefined if there is nothing to write and no message

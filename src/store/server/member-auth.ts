@@ -13,7 +13,7 @@ import { JwtTokenProvider } from "../api/auth/jwt-token-provider.ts";
 import { PasswordWorkers } from "../api/auth/password-workers.ts";
 import { SimpleTokenProvider } from "../api/auth/simple-token-provider.ts";
 import { noTokenProvider, type TokenProvider } from "../api/auth/token-provider.ts";
-import { type JwtKeys, readJwtKeys } from "../config/auth-token.ts";
+import { type JwtSettings, readJwtKeys } from "../config/auth-token.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
@@ -31,14 +31,14 @@ export interface MemberAuth {
  * Loads the JWT keys if JWTs are configured. Throws a ConfigError, so call it before opening
  * anything else.
  */
-export function readTokenKeys({ auth }: ServerConfig): JwtKeys | undefined {
+export function readTokenKeys({ auth }: ServerConfig): JwtSettings | undefined {
   return auth.token.kind === "jwt" ? readJwtKeys(auth.token.options) : undefined;
 }
 
 export function memberAuth(
   replica: MemberReplica,
   config: ServerConfig,
-  keys: JwtKeys | undefined,
+  keys: JwtSettings | undefined,
   logger: Logger,
   clock: Clock,
 ): MemberAuth {
@@ -71,7 +71,7 @@ export function memberAuth(
 function tokenKind(
   replica: MemberReplica,
   { auth, member }: ServerConfig,
-  keys: JwtKeys | undefined,
+  keys: JwtSettings | undefined,
   clock: Clock,
 ): TokenProvider {
   const dependencies = { auth: replica.auth, clock };

@@ -40,7 +40,7 @@ import { registerPlaceholderMetrics } from "../api/metrics/placeholder-metrics.t
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { registerRuntimeMetrics } from "../api/metrics/runtime-metrics.ts";
 import { WatchService } from "../api/watch/watch-service.ts";
-import type { JwtKeys } from "../config/auth-token.ts";
+import type { JwtSettings } from "../config/auth-token.ts";
 import { FileReloader } from "../config/file-reloader.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { ServerConfig } from "../config/server-config.ts";
@@ -80,7 +80,7 @@ export interface ServiceDependencies {
   readonly gate: MemberGate;
   readonly log: Logger;
   readonly clock: Clock;
-  readonly tokenKeys: JwtKeys | undefined;
+  readonly tokenKeys: JwtSettings | undefined;
   readonly interceptors: readonly ServerInterceptor[];
   readonly samples: HistorySample[];
   /** The last valid content of the file. */

@@ -8,8 +8,6 @@ import { isNoSpace } from "../../io/disk/no-space.ts";
 export class WalCorruptError extends StatusError {
   /** The damaged or missing file. */
   readonly file: string;
-  /** The file offset at which the damaged record begins. */
-  readonly offsetBytes: number;
   /** The file, offset and problem, without the advice. */
   readonly finding: string;
 
@@ -23,7 +21,6 @@ export class WalCorruptError extends StatusError {
     );
     this.finding = finding;
     this.file = file;
-    this.offsetBytes = offsetBytes;
   }
 }
 

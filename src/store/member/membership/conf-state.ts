@@ -3,6 +3,7 @@
 
 import { ConfState as WireConfState } from "../../../wire/generated/raft.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
+import { sortedIds } from "../../raft/confchange/changer.ts";
 import { type ConfState, emptyConfState } from "../../raft/message.ts";
 
 export function encodeConfState(state: ConfState): Uint8Array {
@@ -20,10 +21,10 @@ export function decodeConfState(bytes: Uint8Array | undefined): ConfState {
   if (!bytes) return emptyConfState;
   const wire = WireConfState.decode(bytes);
   return {
-    voters: sorted(wire.voters),
-    learners: sorted(wire.learners),
-    votersOutgoing: sorted(wire.votersOutgoing),
-    learnersNext: sorted(wire.learnersNext),
+    voters: sortedIds(wire.voters),
+    learners: sortedIds(wire.learners),
+    votersOutgoing: sortedIds(wire.votersOutgoing),
+    learnersNext: sortedIds(wire.learnersNext),
     autoLeave: wire.autoLeave ?? false,
   };
 }
@@ -43,10 +44,6 @@ export function storedConfState(
 /** Returns the non-joint configuration that consists of `members`. */
 export function confStateOf(members: readonly Member[]): ConfState {
   const idsOf = (isLearner: boolean) =>
-    sorted(members.filter((one) => one.isLearner === isLearner).map((one) => one.ID));
+    sortedIds(members.filter((one) => one.isLearner === isLearner).map((one) => one.ID));
   return { ...emptyConfState, voters: idsOf(false), learners: idsOf(true) };
-}
-
-function sorted(ids: readonly bigint[]): bigint[] {
-  return [...ids].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }

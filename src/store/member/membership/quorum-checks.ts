@@ -5,6 +5,7 @@
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { PeerHealth } from "../../peer/types.ts";
+import { majorityOf } from "../../raft/quorum/quorum.ts";
 import type { RaftStatus } from "../../raft/ready.ts";
 
 /** A peer counts as healthy once it has been connected for this long. */
@@ -30,13 +31,13 @@ export function checkAddition(view: ClusterView, isLearner: boolean): EtcdError 
   if (!isLearner) {
     const started = voters.filter(isStarted).length;
     const isSecondOfTwo = started === 1 && voters.length === 1;
-    if (!isSecondOfTwo && started < quorumOf(voters.length + 1)) {
+    if (!isSecondOfTwo && started < majorityOf(voters.length + 1)) {
       return EtcdErrors.notEnoughStartedMembers;
     }
   }
   // A single-member cluster may always add a member.
   if (voters.length === 1) return undefined;
-  return connected(view) < quorumOf(voters.length + 1) ? EtcdErrors.unhealthy : undefined;
+  return connected(view) < majorityOf(voters.length + 1) ? EtcdErrors.unhealthy : undefined;
 }
 
 /** Returns an error if too few started and connected voters would remain after the removal. */
@@ -44,7 +45,7 @@ export function checkRemoval(view: ClusterView, member: Member | undefined, id: 
   if (member?.isLearner) return undefined;
   const { voters, health, self } = view;
   const rest = voters.filter((voter) => voter.ID !== id);
-  if (rest.filter(isStarted).length < quorumOf(rest.length)) {
+  if (rest.filter(isStarted).length < majorityOf(rest.length)) {
     return EtcdErrors.notEnoughStartedMembers;
   }
   // A disconnected member is not part of the active quorum, so removing it is safe.
@@ -59,7 +60,7 @@ export function checkRemoval(view: ClusterView, member: Member | undefined, id: 
  */
 export function checkPromotion(voters: readonly Member[]): EtcdError | undefined {
   const started = 1 + voters.filter(isStarted).length;
-  return started < quorumOf(voters.length + 1) ? EtcdErrors.notEnoughStartedMembers : undefined;
+  return started < majorityOf(voters.length + 1) ? EtcdErrors.notEnoughStartedMembers : undefined;
 }
 
 /**
@@ -78,10 +79,6 @@ export function checkLearnerReady(status: RaftStatus, id: bigint): EtcdError | u
 /** A member counts as started once it has published its name. */
 function isStarted(member: Member): boolean {
   return member.name !== "";
-}
-
-function quorumOf(members: number): number {
-  return Math.trunc(members / 2) + 1;
 }
 
 function activeSince(health: readonly PeerHealth[], id: bigint): number | undefined {

@@ -6,7 +6,7 @@ import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { ConfChangeKind } from "../../../wire/conf-change.ts";
+import { type ConfChangeFields, ConfChangeKind } from "../../../wire/conf-change.ts";
 import { type EtcdError, EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson, promotionJson } from "../../../wire/member-json.ts";
@@ -33,11 +33,7 @@ export interface PromoteOptions {
   readonly token?: string | undefined;
 }
 
-export interface ConfChangeRequest {
-  readonly type: ConfChangeKind;
-  readonly nodeId: bigint;
-  readonly context?: Uint8Array;
-}
+export type ConfChangeRequest = Omit<ConfChangeFields, "id">;
 
 export interface ReconfigureOptions {
   readonly memberId: bigint;

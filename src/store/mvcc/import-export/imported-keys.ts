@@ -59,10 +59,6 @@ export class ImportedKeys {
   /** The keys, in runs. Every run except the last is sorted. */
   #runs: ImportedKey[][] = [[]];
 
-  get size(): number {
-    return this.#byText.size;
-  }
-
   get(text: string): ImportedKey | undefined {
     return this.#byText.get(text);
   }

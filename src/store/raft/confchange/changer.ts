@@ -103,7 +103,7 @@ export function isJoint(config: ConfState): boolean {
 /** Returns the sorted union of the incoming and outgoing voters. */
 export function allVoters(config: ConfState): readonly bigint[] {
   if (!isJoint(config)) return config.voters;
-  return sorted(new Set([...config.voters, ...config.votersOutgoing]));
+  return sortedIds(new Set([...config.voters, ...config.votersOutgoing]));
 }
 
 function isEmpty(config: ConfState): boolean {
@@ -151,10 +151,10 @@ class Draft {
 
   finish(): ConfigResult {
     const config: ConfState = {
-      voters: sorted(this.voters),
-      learners: sorted(this.#learners),
-      votersOutgoing: sorted(this.#outgoing),
-      learnersNext: sorted(this.#learnersNext),
+      voters: sortedIds(this.voters),
+      learners: sortedIds(this.#learners),
+      votersOutgoing: sortedIds(this.#outgoing),
+      learnersNext: sortedIds(this.#learnersNext),
       autoLeave: this.autoLeave,
     };
     const violation = violatedInvariant(config);
@@ -212,6 +212,6 @@ function symmetricDifferenceSize(before: readonly bigint[], after: ReadonlySet<b
   return before.length - kept + (after.size - kept);
 }
 
-function sorted(ids: Iterable<bigint>): readonly bigint[] {
+export function sortedIds(ids: Iterable<bigint>): readonly bigint[] {
   return [...ids].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }

@@ -238,7 +238,7 @@ export class Chaos {
       const data = ConfChangeV2.encode(ConfChangeV2.create({ transition, changes })).finish();
       proposal = { type: EntryType.confChangeV2, data };
     }
-    if (canSurvive(member.raft.confState, proposal)) member.raft.proposeConfChange(proposal);
+    if (canSurvive(member.raft.confState, proposal)) member.raft.propose([proposal]);
   }
 
   #restart(member: TestMember): void {

@@ -137,7 +137,7 @@ export class TestGroup implements MemberEvents {
       changes: changes.map((each) => ({ type: changeTypes[each.kind], nodeId: each.id })),
       context: undefined,
     }).finish();
-    this.raft(id).proposeConfChange({ type: EntryType.confChangeV2, data });
+    this.raft(id).propose([{ type: EntryType.confChangeV2, data }]);
     this.settle();
   }
 
