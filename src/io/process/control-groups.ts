@@ -12,23 +12,6 @@ export interface ControlGroupLimits {
   readonly cpuMax?: number | undefined;
 }
 
-export interface ControlGroup {
-  /** The group's directory in the cgroup file system. */
-  readonly path: string;
-  /**
-   * Moves a process into the group. Processes that it starts afterwards belong to the group too.
-   */
-  add(pid: number): Promise<void>;
-  /** Kills all processes in the group at once. */
-  kill(): void;
-  /** Returns the PIDs of the processes in the group. */
-  pids(): Promise<number[]>;
-  /** Returns how many processes in the group the OOM killer has killed. */
-  outOfMemoryKills(): Promise<number>;
-  /** Removes the group. It has no effect unless the group is empty. */
-  remove(): Promise<void>;
-}
-
 export interface ControlGroups {
   /**
    * Creates a group, or resolves to undefined if that is not possible. A group without limits is
@@ -58,7 +41,7 @@ export function systemControlGroups(
       const path = join(folder, name.replaceAll(/[^\w.-]/g, "_"));
       try {
         await mkdir(path, { recursive: true });
-        if (!isLimited) return new SystemControlGroup(path);
+        if (!isLimited) return new ControlGroup(path);
         const { memoryBytesMax, cpuMax } = limits;
         // An OOM kill takes the whole group, because an instance that has lost one of its processes
         // is broken.
@@ -71,47 +54,49 @@ export function systemControlGroups(
         );
         const share = cpuMax === undefined ? "max" : String(Math.round(cpuMax * cpuPeriodUs));
         await write(path, "cpu.max", `${share} ${cpuPeriodUs}`);
-        return new SystemControlGroup(path);
+        return new ControlGroup(path);
       } catch {
         await rmdir(path).catch(() => undefined);
         return undefined;
       }
     },
-    open: (path) => new SystemControlGroup(path),
+    open: (path) => new ControlGroup(path),
   };
 }
 
-class SystemControlGroup implements ControlGroup {
+export class ControlGroup {
+  /** The group's directory in the cgroup file system. */
   readonly path: string;
 
   constructor(path: string) {
     this.path = path;
   }
 
+  /** Moves a process into the group. Processes that it starts afterwards belong to the group too. */
   add(pid: number): Promise<void> {
     return write(this.path, "cgroup.procs", String(pid));
   }
 
+  /** Kills all processes in the group at once. */
   kill(): void {
     write(this.path, "cgroup.kill", "1").catch(() => undefined);
   }
 
+  /** Returns the PIDs of the processes in the group. */
   async pids(): Promise<number[]> {
     const text = await readFile(join(this.path, "cgroup.procs"), "utf8").catch(() => "");
     return text.split("\n").filter(Boolean).map(Number);
   }
 
-  outOfMemoryKills(): Promise<number> {
-    return this.#count("memory.events", "oom_kill");
+  /** Returns how many processes in the group the OOM killer has killed. */
+  async outOfMemoryKills(): Promise<number> {
+    const text = await readFile(join(this.path, "memory.events"), "utf8").catch(() => "");
+    return Number(/^oom_kill (\d+)$/m.exec(text)?.[1] ?? 0);
   }
 
+  /** Removes the group. It has no effect unless the group is empty. */
   async remove(): Promise<void> {
     await rmdir(this.path).catch(() => undefined);
-  }
-
-  async #count(file: string, name: string): Promise<number> {
-    const text = await readFile(join(this.path, file), "utf8").catch(() => "");
-    return Number(new RegExp(`^${name} (\\d+)$`, "m").exec(text)?.[1] ?? 0);
   }
 }
 

@@ -3,7 +3,7 @@
 
 import type { TransportHandler } from "../peer/types.ts";
 import type { DiskHealth } from "./disk-health.ts";
-import { FastFailover } from "./leadership/fast-failover.ts";
+import { failOverFrom } from "./leadership/fast-failover.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { MembershipEffect } from "./membership/membership.ts";
 import type { ReplicaDependencies } from "./replica-options.ts";
@@ -37,15 +37,10 @@ export class TransportBridge {
   /** Receives the incoming messages instead of the loop, once that has stopped. */
   divert: TransportHandler["onMessages"] | undefined;
   readonly #dependencies: TransportBridgeDependencies;
-  readonly #failover: FastFailover;
   readonly #retries: SnapshotRetries;
 
   constructor(dependencies: TransportBridgeDependencies) {
     this.#dependencies = dependencies;
-    this.#failover = new FastFailover({
-      ...dependencies,
-      onWork: () => dependencies.loop.queueRun(),
-    });
     this.#retries = new SnapshotRetries(dependencies.clock, (id, ok) =>
       dependencies.loop.withCore((raw) => raw.reportSnapshot(id, ok)),
     );
@@ -128,7 +123,7 @@ export class TransportBridge {
       onUnreachable: (id) => loop.withCore((raw) => raw.reportUnreachable(id)),
       onGone: (id) => {
         catchUps.end(id);
-        this.#failover.onGone(id);
+        failOverFrom(id, { ...this.#dependencies, onWork: () => loop.queueRun() });
       },
       onSnapshotSent: (id, ok) => {
         snapshots.onSent(id);

@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import { FastFailover } from "./fast-failover.ts";
+import { failOverFrom } from "./fast-failover.ts";
 
 function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
   const clock = new ManualClock();
@@ -21,14 +21,14 @@ function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
     },
   };
   const raw = core as unknown as RawNode;
-  const failover = new FastFailover({ memberId, clock, raw, onWork: () => {} });
-  return { clock, core, failover };
+  const onGone = (id: bigint) => failOverFrom(id, { memberId, clock, raw, onWork: () => {} });
+  return { clock, core, onGone };
 }
 
 it("staggers the campaigns of the remaining voters in the order of their ids", () => {
   const times = [1n, 3n, 5n].map((id) => {
-    const { clock, core, failover } = follower(id, [1n, 2n, 3n, 5n], 2n);
-    failover.onGone(2n);
+    const { clock, core, onGone } = follower(id, [1n, 2n, 3n, 5n], 2n);
+    onGone(2n);
     expect(core.leader).toBe(0n);
     clock.advance(1000);
     return core.campaigns;
@@ -37,20 +37,20 @@ it("staggers the campaigns of the remaining voters in the order of their ids", (
 });
 
 it("does nothing if the exited member is not the leader, or if this member leads", () => {
-  const { clock, core, failover } = follower(1n, [1n, 2n, 3n], 2n);
-  failover.onGone(3n);
+  const { clock, core, onGone } = follower(1n, [1n, 2n, 3n], 2n);
+  onGone(3n);
   core.role = "leader";
-  failover.onGone(2n);
+  onGone(2n);
   clock.advance(1000);
   expect(core).toMatchObject({ leader: 2n, campaigns: [] });
 });
 
 it("skips the campaign if a leader or a new term has appeared", () => {
   const again = follower(1n, [1n, 2n, 3n], 2n);
-  again.failover.onGone(2n);
+  again.onGone(2n);
   again.core.leader = 2n;
   const later = follower(1n, [1n, 2n, 3n], 2n);
-  later.failover.onGone(2n);
+  later.onGone(2n);
   later.core.term = 5;
   for (const { clock, core } of [again, later]) {
     clock.advance(1000);
@@ -59,8 +59,8 @@ it("skips the campaign if a leader or a new term has appeared", () => {
 });
 
 it("makes a learner forget the leader without campaigning", () => {
-  const { clock, core, failover } = follower(9n, [1n, 2n, 3n], 2n);
-  failover.onGone(2n);
+  const { clock, core, onGone } = follower(9n, [1n, 2n, 3n], 2n);
+  onGone(2n);
   clock.advance(1000);
   expect(core).toMatchObject({ leader: 0n, campaigns: [] });
 });

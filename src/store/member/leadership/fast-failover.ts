@@ -49,31 +49,23 @@ const firstCampaignDelayMs = 30;
  */
 const campaignIntervalMs = 60;
 
-export class FastFailover {
-  readonly #dependencies: FastFailoverDependencies;
-
-  constructor(dependencies: FastFailoverDependencies) {
-    this.#dependencies = dependencies;
-  }
-
-  /**
-   * Handles the transport's report that nothing listens at a member's addresses. Does nothing
-   * unless that member is the leader.
-   */
-  onGone(id: bigint): void {
-    const { raw, clock, memberId, onWork } = this.#dependencies;
-    if (id !== raw.leader || raw.role !== "follower") return;
-    const { term } = raw;
-    const others = raw.confState.voters.filter((voter) => voter !== id);
-    const rank = others.indexOf(memberId);
-    raw.forgetLeader();
+/**
+ * Handles the transport's report that nothing listens at a member's addresses. Does nothing
+ * unless that member is the leader.
+ */
+export function failOverFrom(id: bigint, dependencies: FastFailoverDependencies): void {
+  const { raw, clock, memberId, onWork } = dependencies;
+  if (id !== raw.leader || raw.role !== "follower") return;
+  const { term } = raw;
+  const others = raw.confState.voters.filter((voter) => voter !== id);
+  const rank = others.indexOf(memberId);
+  raw.forgetLeader();
+  onWork();
+  if (rank < 0 || raw.campaignDelayTicks > 0) return;
+  const campaign = () => {
+    if (raw.leader !== 0n || raw.role !== "follower" || raw.term !== term) return;
+    raw.campaign();
     onWork();
-    if (rank < 0 || raw.campaignDelayTicks > 0) return;
-    const campaign = () => {
-      if (raw.leader !== 0n || raw.role !== "follower" || raw.term !== term) return;
-      raw.campaign();
-      onWork();
-    };
-    clock.setTimer(firstCampaignDelayMs + rank * campaignIntervalMs, campaign, { unref: true });
-  }
+  };
+  clock.setTimer(firstCampaignDelayMs + rank * campaignIntervalMs, campaign, { unref: true });
 }

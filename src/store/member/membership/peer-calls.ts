@@ -3,48 +3,26 @@
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
-import type { Member } from "../../../wire/generated/rpc.ts";
-import type { LeaseTimes } from "../../lease/lessor.ts";
-import { firstReply, type PeerClient, type RemoteVersions } from "../../peer/peer-client.ts";
+import { firstReply, type PeerClient } from "../../peer/peer-client.ts";
 
-export interface PeerCalls {
-  /**
-   * Renews a lease on the leader and resolves to its TTL in seconds. Rejects with a StatusError,
-   * including when the lease does not exist.
-   */
-  renewLease(urls: readonly string[], id: bigint, timeoutMs: number): Promise<number>;
-  /**
-   * Gets a lease's remaining time from the leader. Resolves to undefined if the lease does not
-   * exist. Rejects with a StatusError.
-   */
-  leaseTimes(
-    urls: readonly string[],
-    id: bigint,
-    withKeys: boolean,
-    timeoutMs: number,
-  ): Promise<LeaseTimes | undefined>;
-  /**
-   * Asks the leader to promote a learner, and resolves to the new member list. Rejects with a
-   * StatusError.
-   */
-  promote(
-    urls: readonly string[],
-    id: bigint,
-    timeoutMs: number,
-    token: string | undefined,
-  ): Promise<readonly Member[]>;
-  /** Gets a member's versions. Resolves to undefined if the member does not answer. */
-  versions(urls: readonly string[]): Promise<RemoteVersions | undefined>;
-}
+export type PeerCalls = ReturnType<typeof peerCallsOver>;
 
 const versionTimeoutMs = 5000;
 
 /** Makes the calls through `client`. A member can have several peer URLs, and the first answer is used. */
-export function peerCallsOver(client: PeerClient): PeerCalls {
+export function peerCallsOver(client: PeerClient) {
   return {
-    renewLease: (urls, id, timeoutMs) =>
+    /**
+     * Renews a lease on the leader and resolves to its TTL in seconds. Rejects with a StatusError,
+     * including when the lease does not exist.
+     */
+    renewLease: (urls: readonly string[], id: bigint, timeoutMs: number) =>
       firstReply(urls, (url) => client.renewLease(url, id, timeoutMs)).catch(throwStatusError),
-    async leaseTimes(urls, id, withKeys, timeoutMs) {
+    /**
+     * Gets a lease's remaining time from the leader. Resolves to undefined if the lease does not
+     * exist. Rejects with a StatusError.
+     */
+    async leaseTimes(urls: readonly string[], id: bigint, withKeys: boolean, timeoutMs: number) {
       try {
         return await firstReply(urls, (url) =>
           client.leaseTimeToLive(url, id, withKeys, timeoutMs),
@@ -54,9 +32,14 @@ export function peerCallsOver(client: PeerClient): PeerCalls {
         return throwStatusError(error);
       }
     },
-    promote: (urls, id, timeoutMs, token) =>
+    /**
+     * Asks the leader to promote a learner, and resolves to the new member list. Rejects with a
+     * StatusError.
+     */
+    promote: (urls: readonly string[], id: bigint, timeoutMs: number, token: string | undefined) =>
       firstReply(urls, (url) => client.promote(url, id, timeoutMs, token)).catch(throwStatusError),
-    versions: (urls) =>
+    /** Gets a member's versions. Resolves to undefined if the member does not answer. */
+    versions: (urls: readonly string[]) =>
       firstReply(urls, (url) => client.versions(url, versionTimeoutMs)).catch(() => undefined),
   };
 }
