@@ -14,8 +14,7 @@ import type {
   ResolverWorld,
 } from "../../rpc/grpc/resolver/resolver.ts";
 import type { KeyspaceClient } from "../keyspace-client.ts";
-import type { Entry, KeySource } from "../watch/key-source.ts";
-import { ClientKeySource } from "../watch/key-source.ts";
+import { ClientKeySource, type Entry, type KeySource } from "../watch/key-source.ts";
 import { LiveView } from "../watch/live-view.ts";
 import { decodeEndpoint, endpointPrefix, weightOf } from "./endpoint-record.ts";
 

@@ -3,8 +3,7 @@
 // lease expires. The key layout matches etcd's election recipe.
 
 import { Status } from "../../base/status.ts";
-import type { Bytes } from "../bytes.ts";
-import { toBytes } from "../bytes.ts";
+import { type Bytes, toBytes } from "../bytes.ts";
 import type { CallOptions } from "../call-options.ts";
 import { PortalError } from "../errors.ts";
 import type { KeyValue } from "../kv/key-value.ts";

@@ -1,7 +1,6 @@
 // Defines the events and batches that a watch delivers.
 
-import type { Event as WireEvent } from "../../wire/generated/kv.ts";
-import { Event_EventType as EventType } from "../../wire/generated/kv.ts";
+import { Event_EventType as EventType, type Event as WireEvent } from "../../wire/generated/kv.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import type { ResponseHeader } from "../kv/results.ts";

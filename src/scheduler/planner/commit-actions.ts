@@ -2,8 +2,7 @@
 // each conditional on the planner's leadership. If a batch's conditions fail, it is split in half
 // and retried, so that one stale action does not block the others.
 
-import type { Change, Condition, Store } from "../store/store.ts";
-import { maxCommitSteps } from "../store/store.ts";
+import { type Change, type Condition, maxCommitSteps, type Store } from "../store/store.ts";
 import type { Action } from "./plan-builder.ts";
 
 /** Maximum size of a batch. It stays well below etcd's request limit of 1.5 MiB. */

@@ -3,11 +3,13 @@
 // therefore forwards one attempt per client at a time, so that a flood of guesses delays only its
 // sender.
 
+import { SerialQueue } from "../../base/async/serial-queue.ts";
+
 const maxWaiting = 100;
 
 interface SenderQueue {
   waiting: number;
-  last: Promise<unknown>;
+  readonly attempts: SerialQueue;
 }
 
 export class SignInQueue {
@@ -15,18 +17,15 @@ export class SignInQueue {
 
   /** Calls `signIn` after the sender's earlier attempts have finished, and returns its result. */
   async run(sender: string, signIn: () => Promise<string>): Promise<string> {
-    const queue = this.#queues.get(sender) ?? { waiting: 0, last: Promise.resolve() };
+    const queue = this.#queues.get(sender) ?? { waiting: 0, attempts: new SerialQueue() };
     if (queue.waiting >= maxWaiting) {
       const message = `${queue.waiting} sign-ins from your address are already in progress. Try again later.`;
       throw Object.assign(new Error(message), { statusCode: 429 });
     }
     queue.waiting++;
     this.#queues.set(sender, queue);
-    const attempt = queue.last.then(signIn);
-    // A failure goes to its own caller, and must not fail the next attempt in the queue.
-    queue.last = attempt.catch(() => undefined);
     try {
-      return await attempt;
+      return await queue.attempts.run(signIn);
     } finally {
       queue.waiting--;
       if (queue.waiting === 0) this.#queues.delete(sender);

@@ -4,8 +4,7 @@
 
 import { repeat } from "../../base/async/repeat.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import type { HostPort } from "../../base/text/address.ts";
-import { formatAddress } from "../../base/text/address.ts";
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
 import { splice } from "../../io/net/splice.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";

@@ -1,7 +1,6 @@
 // Prepares the settings and the command line for the startup log, with secrets masked.
 
-import type { FlagTexts } from "./flag-table.ts";
-import { type FlagName, flagNames, flags } from "./flag-table.ts";
+import { type FlagName, type FlagTexts, flagNames, flags } from "./flag-table.ts";
 
 export type LoggableSettings = Readonly<Record<string, unknown>>;
 

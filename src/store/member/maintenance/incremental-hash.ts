@@ -1,7 +1,6 @@
 // Hashes the store's history in small steps, so that the member keeps serving in between.
 
-import type { HashFailure } from "../../mvcc/history-hash.ts";
-import { HashWalk, type KeyValueHash } from "../../mvcc/history-hash.ts";
+import { type HashFailure, HashWalk, type KeyValueHash } from "../../mvcc/history-hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 
 /**

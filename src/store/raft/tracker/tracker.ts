@@ -3,8 +3,7 @@
 // arrays are rebuilt only when the configuration changes, so handling an acknowledgement does not
 // allocate.
 
-import type { ConfigChanged } from "../confchange/changer.ts";
-import { allVoters, isJoint } from "../confchange/changer.ts";
+import { allVoters, type ConfigChanged, isJoint } from "../confchange/changer.ts";
 import { type ConfState, emptyConfState } from "../message.ts";
 import { jointVote, majorityMatch, majorityOf, type VoteResult } from "../quorum/quorum.ts";
 import { Progress, type WindowLimits } from "./progress.ts";
