@@ -80,7 +80,7 @@ export function Plot({ title, times, lines, format, minYRange, minSpanMs }: Plot
       <figcaption>
         <span class="plot-title">{title}</span>
         {isHovered && <time class="plot-time">{formatClock(times[index] as number)}</time>}
-        <ul class="legend">
+        <ul class="plain legend">
           {shown.map(({ label, text }, line) => (
             <li key={label} class={`line-${line}`}>
               {label !== "" && <span class="legend-label">{label}</span>}

@@ -56,7 +56,7 @@ export function KeyHistory(props: KeyHistoryProps) {
       )}
       {!entries && (failure ? <FailureNotice failure={failure} /> : <Loading />)}
       {entries?.length === 0 && <p class="hint">This key has no recorded history.</p>}
-      <ol class="history">
+      <ol class="plain history">
         {listed.map((entry) =>
           entry.type === "delete" ? (
             <li key={entry.modRevision} class="delete">

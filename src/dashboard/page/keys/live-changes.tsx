@@ -72,7 +72,7 @@ export function LiveChanges({ listing, onChanged }: LiveChangesProps) {
           key to see its value.
         </p>
       ) : (
-        <ol class="feed">
+        <ol class="plain feed">
           {shown.map((change) => (
             <li key={change.id} class={change.type}>
               <time class="number">{formatClock(change.at)}</time>
