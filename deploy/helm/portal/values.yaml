@@ -13,7 +13,7 @@ imagePullSecrets: []
 
 # The name of the StatefulSet and the client Service. It cannot change after the installation.
 fullnameOverride: ""
-# The cluster's DNS domain. It cannot change after the installation.
+# The cluster's DNS domain. Once the cluster has formed, it can change only with one replica.
 clusterDomain: cluster.local
 
 # Kubernetes does not allow these to change after the installation.
@@ -28,7 +28,7 @@ tls:
     secretName: ""
     # Admits only clients with a certificate that ca.crt has signed.
     requireCertificate: false
-  # Members always verify each other. Peer TLS cannot be turned on or off after the installation.
+  # Members always verify each other. Peer TLS can be turned on or off later only with one replica.
   peer:
     secretName: ""
 
@@ -91,20 +91,40 @@ monitoring:
   # The labels by which your Prometheus selects both objects.
   labels: {}
 
+# A restore uses these settings too, even if backups are not enabled.
 backup:
   enabled: false
   # The intervals of incremental and of full backups.
   every: 5m
   fullEvery: 24h
-  # The number of full backups to keep, with their increments.
+  # The number of scheduled full backups to keep, with their increments.
   keep: 7
+  # Also keeps the backups of this period, such as 36h or 30d.
+  keepFor: ""
+  # Restores the latest backup into the scratch space, and checks the result.
+  test:
+    enabled: true
+    every: 24h
+  # The space for uploads, downloads and the restore test. Allow three times the size of a full
+  # backup with its increments. A size gives the pod a temporary claim. Empty uses the node's disk.
+  scratch:
+    size: ""
+    storageClass: ""
   # Backups go to S3 if a URL is set, and otherwise to the volume.
   s3:
     # s3://BUCKET/PREFIX
     url: ""
     region: ""
-    # The URL of a service other than AWS.
+    # The URL of an S3 service other than AWS.
     endpoint: ""
+    # The URL of the token service for a web identity, if it is not AWS's.
+    stsEndpoint: ""
+    # "virtual" for virtual-hosted addresses (BUCKET.HOST), "path" for HOST/BUCKET, or "auto".
+    addressingStyle: ""
+    # Server-side encryption: AES256, aws:kms or aws:kms:dsse. Empty uses the bucket's default.
+    sse: ""
+    # The KMS key to encrypt with. Without sse, it implies aws:kms.
+    sseKmsKeyId: ""
     # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
     secretName: ""
     # A Secret whose ca.crt has signed the service's certificate, if that CA is not a public one.
@@ -120,6 +140,9 @@ backup:
   tlsSecretName: ""
   # An existing service account, for example one with a workload identity for S3.
   serviceAccountName: ""
+  # These are added to the top-level ones, for example to select an identity or a network policy.
+  podLabels: {}
+  podAnnotations: {}
   # Further variables for backups and restores, such as HTTPS_PROXY.
   extraEnv: []
   resources:
@@ -132,3 +155,5 @@ restore:
   enabled: false
   # A revision, or a time such as "2026-11-21T10:30:00Z". Empty selects the latest backup.
   to: ""
+  # The file name of the full backup to start from, if several clusters have used the location.
+  chain: ""

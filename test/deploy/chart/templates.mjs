@@ -1,12 +1,10 @@
 // The checks of the chart that need only Helm.
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { parse, parseAllDocuments } from "yaml";
+import { parse } from "yaml";
 import { root } from "../../../tools/support.mjs";
-
-export const chart = join(root, "deploy/helm/portal");
+import { chart } from "./helm.mjs";
 
 const refusals = [
   [{ replicas: 0 }, /replicas.*minimum/],
@@ -17,27 +15,19 @@ const refusals = [
   [{ backup: { every: "*/5 * * * *" } }, /backup\/every/],
   [{ backup: { s3: { url: "bucket/prefix" } } }, /backup\/s3\/url/],
   [{ backup: { s3: { region: "eu-west-1" } } }, /Set backup.s3.url/],
+  [{ backup: { s3: { sse: "AES256" } } }, /Set backup.s3.url/],
+  [{ backup: { s3: { url: "s3://a", sse: "AES256", sseKmsKeyId: "k" } } }, /Set backup.s3.sse/],
+  [{ backup: { s3: { url: "s3://a", addressingStyle: "host" } } }, /addressingStyle/],
+  [{ backup: { keepFor: "30" } }, /backup\/keepFor/],
+  [{ backup: { scratch: { storageClass: "fast" } } }, /Set backup.scratch.size/],
+  [{ backup: { podLabels: { "app.kubernetes.io/component": "x" } } }, /podLabels cannot set/],
   [{ tls: { client: { requireCertificate: true } } }, /Set tls.client.secretName/],
   [{ restore: { enabled: true } }, /Set replicas=1/],
   [{ extraArgs: ["--force-new-cluster"] }, /cannot set --force-new-cluster/],
   [{ podLabels: { "app.kubernetes.io/name": "x" } }, /podLabels cannot set/],
 ];
 
-export async function checkTemplates(checks, helmPath, folder) {
-  const helm = (words, values) =>
-    spawnSync(helmPath, [...words, "--values", "-"], {
-      input: JSON.stringify(values),
-      env: { HOME: folder },
-      encoding: "utf8",
-    });
-  /** Returns a function that finds a rendered object by its kind. */
-  const render = (values, release = "portal") => {
-    const { status, stdout, stderr } = helm(["template", release, chart], values);
-    assert.equal(status, 0, stderr);
-    const objects = parseAllDocuments(stdout).map((document) => document.toJS());
-    return (kind) => objects.find((object) => object?.kind === kind);
-  };
-
+export async function checkTemplates(checks, { helm, render }) {
   await checks.check("chart: passes helm lint, and has the package's version", () => {
     for (const values of [{}, { backup: { enabled: true }, monitoring: { enabled: true } }]) {
       const { status, stdout } = helm(["lint", "--strict", chart], values);
@@ -71,18 +61,6 @@ export async function checkTemplates(checks, helmPath, folder) {
     assert.equal(backup.command[2], "s3://bucket/a: #$$(HOME)");
     assert.deepEqual(backup.envFrom, [{ secretRef: { name: "123" } }]);
     assert.equal(find("PersistentVolumeClaim"), undefined);
-  });
-
-  await checks.check("chart: gives the CA of an S3 server to backups and to restores", () => {
-    const backup = { enabled: true, s3: { url: "s3://bucket", caSecretName: "own-ca" } };
-    const restore = { replicas: 1, backup, restore: { enabled: true } };
-    for (const object of [render({ backup })("Deployment"), render(restore)("StatefulSet")]) {
-      const { initContainers, containers, volumes } = object.spec.template.spec;
-      const [{ env, volumeMounts }] = initContainers ?? containers;
-      const volume = volumes.find(({ secret }) => secret?.secretName === "own-ca");
-      const { mountPath } = volumeMounts.find(({ name }) => name === volume.name);
-      assert.equal(env.find(({ name }) => name === "AWS_CA_BUNDLE").value, `${mountPath}/ca.crt`);
-    }
   });
 
   await checks.check("chart: spreads the members and limits their disruption", () => {

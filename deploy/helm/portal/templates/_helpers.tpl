@@ -8,7 +8,7 @@
 {{- $name -}}
 {{- end -}}
 
-{{/* Takes the root context and a component, which is "member" or "backup". */}}
+{{/* Takes the root context and a component, which is "member", "backup" or "rollout". */}}
 {{- define "portal.selector" -}}
 app.kubernetes.io/name: portal
 app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
@@ -72,67 +72,16 @@ $(POD_NAME).{{ include "portal.name" . }}-headless.{{ .Release.Namespace }}.svc.
 {{ include "portal.peerScheme" . }}://{{ include "portal.podHost" . }}:2380
 {{- end -}}
 
-{{/* The location, variables, mounts and volumes that the backup pod and a restore share. */}}
-{{- define "portal.backupLocation" -}}
-{{ include "portal.literal" (default (printf "/var/lib/portal-backup/%s" .Values.backup.volume.directory) .Values.backup.s3.url) }}
+{{/* Takes the root context, values with further podLabels and podAnnotations, and a component. */}}
+{{- define "portal.podMetadata" -}}
+{{- $values := (first .).Values -}}
+{{- $more := index . 1 -}}
+labels: {{ merge (include "portal.selector" . | fromYaml) (default dict $more.podLabels) $values.podLabels | toJson }}
+annotations: {{ merge (dict) (default dict $more.podAnnotations) $values.podAnnotations | toJson }}
 {{- end -}}
 
-{{- define "portal.backupEnv" -}}
-- name: TMPDIR
-  value: /var/lib/portal-tmp
-{{- with .Values.backup.s3.region }}
-- name: AWS_REGION
-  value: {{ quote . }}
-{{- end }}
-{{- with .Values.backup.s3.endpoint }}
-- name: AWS_ENDPOINT_URL
-  value: {{ include "portal.literal" . }}
-{{- end }}
-{{- if .Values.backup.s3.caSecretName }}
-- name: AWS_CA_BUNDLE
-  value: /run/secrets/portal/s3-ca/ca.crt
-{{- end }}
-{{- range .Values.backup.extraEnv }}
-- {{ toJson . }}
-{{- end }}
-{{- end -}}
-
-{{- define "portal.backupEnvFrom" -}}
-{{- with .Values.backup.s3.secretName -}}
-[{ secretRef: { name: {{ quote . }} } }]
-{{- else -}}
-[]
-{{- end -}}
-{{- end -}}
-
-{{- define "portal.backupMounts" -}}
-- name: tmp
-  mountPath: /var/lib/portal-tmp
-{{- if .Values.backup.s3.caSecretName }}
-- name: s3-ca
-  mountPath: /run/secrets/portal/s3-ca
-  readOnly: true
-{{- end }}
-{{- if not .Values.backup.s3.url }}
-- name: backup
-  mountPath: /var/lib/portal-backup
-{{- end }}
-{{- end -}}
-
-{{- define "portal.backupVolumes" -}}
-- name: tmp
-  emptyDir: {}
-{{- with .Values.backup.s3.caSecretName }}
-- name: s3-ca
-  secret:
-    secretName: {{ quote . }}
-    items: [{ key: ca.crt, path: ca.crt }]
-{{- end }}
-{{- if not .Values.backup.s3.url }}
-- name: backup
-  persistentVolumeClaim:
-    claimName: {{ default (printf "%s-backup" (include "portal.name" .)) .Values.backup.volume.existingClaim | quote }}
-{{- end }}
+{{- define "portal.seconds" -}}
+{{ mul (regexFind "^[0-9]+" .) (get (dict "s" 1 "m" 60 "h" 3600 "d" 86400) (regexFind ".$" .)) }}
 {{- end -}}
 
 {{/* Refuses combinations of values, for which the schema's messages would be obscure. */}}
@@ -144,13 +93,22 @@ $(POD_NAME).{{ include "portal.name" . }}-headless.{{ .Release.Namespace }}.svc.
 {{- if and $v.backup.enabled $v.tls.client.requireCertificate (not $v.backup.tlsSecretName) -}}
 {{- fail "Backups need a client certificate, because tls.client.requireCertificate is set. Set backup.tlsSecretName." -}}
 {{- end -}}
-{{- if and (not $v.backup.s3.url) (or $v.backup.s3.endpoint $v.backup.s3.region $v.backup.s3.secretName $v.backup.s3.caSecretName) -}}
+{{- if and (not $v.backup.s3.url) (values $v.backup.s3 | compact) -}}
 {{- fail "backup.s3 has settings but no location. Set backup.s3.url to s3://BUCKET/PREFIX." -}}
+{{- end -}}
+{{- if and $v.backup.s3.sseKmsKeyId (eq (toString $v.backup.s3.sse) "AES256") -}}
+{{- fail "backup.s3.sseKmsKeyId does not apply to AES256. Set backup.s3.sse to aws:kms." -}}
+{{- end -}}
+{{- if and ($v.backup.scratch).storageClass (not ($v.backup.scratch).size) -}}
+{{- fail "backup.scratch has a storage class but no size. Set backup.scratch.size." -}}
+{{- end -}}
+{{- if $v.restore.enabled -}}
+{{- include "portal.refuseRestoreOverCluster" . -}}
 {{- end -}}
 {{- if and $v.restore.enabled (ne (int $v.replicas) 1) -}}
 {{- fail "A restore creates one member. Set replicas=1, and raise it when you turn restore.enabled off." -}}
 {{- end -}}
-{{- range $key, $_ := $v.podLabels -}}
+{{- range $key, $_ := merge (dict) $v.podLabels (default dict $v.backup.podLabels) -}}
 {{- if regexMatch "^app\\.kubernetes\\.io/(name|instance|component)$" $key -}}
 {{- fail (printf "podLabels cannot set %s, because the chart selects its pods by that label." $key) -}}
 {{- end -}}

@@ -33,12 +33,7 @@ spec:
       {{- include "portal.selector" (list . "backup") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "portal.selector" (list . "backup") | nindent 8 }}
-        {{- range $key, $value := .Values.podLabels }}
-        {{ toJson $key }}: {{ toJson $value }}
-        {{- end }}
-      annotations: {{ toJson .Values.podAnnotations }}
+      {{- include "portal.podMetadata" (list . $backup "backup") | nindent 6 }}
     spec:
       {{- include "portal.pod" . | nindent 6 }}
       {{- with $backup.serviceAccountName }}
@@ -56,6 +51,13 @@ spec:
             - --every={{ $backup.every }}
             - --full-every={{ $backup.fullEvery }}
             - --keep={{ int $backup.keep }}
+            {{- with $backup.keepFor }}
+            - --keep-for={{ . }}
+            {{- end }}
+            {{- with include "portal.testEvery" . }}
+            - --test-every={{ . }}
+            {{- end }}
+            - --new-cluster-from={{ include "portal.revisionBump" . }}
             - --listen-metrics=0.0.0.0:2382
             {{- if .Values.auth.secretName }}
             - --user=root
@@ -73,7 +75,7 @@ spec:
               valueFrom:
                 secretKeyRef: { name: {{ quote . }}, key: {{ quote $.Values.auth.passwordKey }} }
             {{- end }}
-            {{- include "portal.backupEnv" . | nindent 12 }}
+            {{- include "portal.backupEnv" . | trim | nindent 12 }}
           envFrom: {{ include "portal.backupEnvFrom" . }}
           ports:
             - { name: metrics, containerPort: 2382 }

@@ -42,6 +42,8 @@ roleRef:
   kind: Role
   name: {{ quote $name }}
 subjects:
+  {{- range list $name (include "portal.memberAccount" .) (include "portal.restoredAccount" .) | compact | uniq }}
   - kind: ServiceAccount
-    name: {{ quote $name }}
-    namespace: {{ quote .Release.Namespace }}
+    name: {{ quote . }}
+    namespace: {{ quote $.Release.Namespace }}
+  {{- end }}

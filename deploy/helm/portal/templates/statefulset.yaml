@@ -16,15 +16,10 @@ spec:
       {{- include "portal.selector" (list . "member") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "portal.selector" (list . "member") | nindent 8 }}
-        {{- range $key, $value := .Values.podLabels }}
-        {{ toJson $key }}: {{ toJson $value }}
-        {{- end }}
-      annotations: {{ toJson .Values.podAnnotations }}
+      {{- include "portal.podMetadata" (list . (ternary .Values.backup dict .Values.restore.enabled) "member") | nindent 6 }}
     spec:
       {{- include "portal.pod" . | nindent 6 }}
-      serviceAccountName: {{ quote $name }}
+      serviceAccountName: {{ include "portal.memberAccount" . | quote }}
       automountServiceAccountToken: true
       # In a scale-down, a pod waits up to 45 s for its removal.
       terminationGracePeriodSeconds: 60
@@ -49,27 +44,15 @@ spec:
         - name: restore
           {{- include "portal.container" . | nindent 10 }}
           command:
-            - portal
-            - restore
-            - {{ include "portal.backupLocation" . }}
-            {{- with .Values.restore.to }}
-            - {{ print "--to=" (kindIs "string" . | ternary . (int64 .)) | quote }}
-            {{- end }}
-            - --name=$(POD_NAME)
-            - --data-dir=/var/lib/portal/data
-            - {{ printf "--initial-advertise-peer-urls=%s" (include "portal.peerUrl" .) | quote }}
-            # A new token gives the cluster a new id, which keeps the old cluster's volumes out.
-            - --initial-cluster-token=$(POD_UID)
-            - --bump-revision=1000000000
-            - --mark-compacted
+            {{- include "portal.restoreCommand" . | nindent 12 }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_UID
               valueFrom: { fieldRef: { fieldPath: metadata.uid } }
-            {{- include "portal.backupEnv" . | nindent 12 }}
+            {{- include "portal.backupEnv" . | trim | nindent 12 }}
           envFrom: {{ include "portal.backupEnvFrom" . }}
-          resources: {{ toJson .Values.resources }}
+          resources: {{ toJson .Values.backup.resources }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/portal
