@@ -1,6 +1,6 @@
 // Installs the system programs that some test suites need from Debian packages, or reports which
 // ones are missing.
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { say } from "./support.mjs";
 
@@ -25,6 +25,18 @@ export function needPackages(needs) {
   }
   const left = missing();
   if (left.length > 0) throw new Error(`Not found: ${left.join(", ")}. Run: ${command.join(" ")}`);
+}
+
+/** Saves the packages' files in the directory `cwd`, without installing them. */
+export function downloadPackages(names, cwd) {
+  const fetch = () => execFileSync("apt-get", ["download", ...names], { cwd, stdio: "pipe" });
+  try {
+    fetch();
+  } catch {
+    // The package lists may be missing or out of date.
+    spawnSync("apt-get", ["update"]);
+    fetch();
+  }
 }
 
 function isThere(what) {

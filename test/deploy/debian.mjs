@@ -1,10 +1,10 @@
 // Takes the Debian package through its life under real systemd: install, crash, upgrade, removal and
 // purge. It is then installed beside Debian's etcd, and replaces that under etcd's own unit.
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
-import { needPackages } from "../../tools/debian-packages.mjs";
+import { downloadPackages, needPackages } from "../../tools/debian-packages.mjs";
 import { root } from "../../tools/support.mjs";
 import { packaged } from "./packaged.mjs";
 import { bootMachine } from "./systemd-machine.mjs";
@@ -17,15 +17,7 @@ export function download() {
   const cwd = `${etcdPackages}.partial`;
   rmSync(cwd, { recursive: true, force: true });
   mkdirSync(cwd, { recursive: true });
-  const fetch = () =>
-    execFileSync("apt-get", ["download", "etcd-server", "etcd-client"], { cwd, stdio: "pipe" });
-  try {
-    fetch();
-  } catch {
-    // The package lists may be missing or out of date.
-    spawnSync("apt-get", ["update"]);
-    fetch();
-  }
+  downloadPackages(["etcd-server", "etcd-client"], cwd);
   renameSync(cwd, etcdPackages);
 }
 
