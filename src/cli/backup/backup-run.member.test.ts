@@ -100,6 +100,21 @@ describe.each(["directory", "S3"])("in %s", (kind) => {
     expect(await names()).toEqual([fullName(2), incrementName(2, 3)]);
   });
 
+  test("--new-cluster-from admits a second cluster only from that revision on", async () => {
+    await backUp();
+    portal = await startMember("other");
+    const flags = ["--new-cluster-from=3", "--keep=1"];
+    for (const value of ["revision 2", "revision 3"]) {
+      expect((await run("backup", target(), ...flags)).code).toBe(1);
+      await portal.client.put("key", value);
+    }
+    await backUp(...flags);
+    await portal.client.put("key", "revision 4");
+    await backUp(...flags);
+    expect(await names()).toEqual([fullName(2), fullName(3), incrementName(3, 4)]);
+    expect((await run("backup", target(), "--new-cluster-from=x")).err).toContain("not a revision");
+  });
+
   test("a second cluster that starts its own chain leaves the first one's alone", async () => {
     const first = portal;
     await backUp();

@@ -38,6 +38,7 @@ export interface BackupFlags extends StorageFlags {
   readonly fullEvery?: string;
   readonly keep?: string;
   readonly keepFor?: string;
+  readonly newClusterFrom?: string;
   readonly listenMetrics?: string;
 }
 
@@ -228,7 +229,10 @@ function seriesOptions(folder: string, flags: BackupFlags): SeriesOptions {
   const hasRetention = keep !== undefined || keepForMs !== undefined;
   const fullEveryMs =
     durationOf("--full-every", flags.fullEvery) ?? (hasRetention ? defaultFullEveryMs : undefined);
-  return { folder, keep, keepForMs, fullEveryMs };
+  const newClusterFrom = Number(flags.newClusterFrom ?? Number.POSITIVE_INFINITY);
+  if (!(newClusterFrom >= 1))
+    throw new UsageError(`--new-cluster-from: "${flags.newClusterFrom}" is not a revision`);
+  return { folder, keep, keepForMs, fullEveryMs, newClusterFrom };
 }
 
 /** Parses a duration, which may also be a whole number of days. */

@@ -33,6 +33,8 @@ export interface SeriesOptions extends RetentionRule {
   readonly folder: string;
   /** The age at which a chain is followed by a new one. */
   readonly fullEveryMs: number | undefined;
+  /** The lowest revision at which a cluster may start a chain beside those of other clusters. */
+  readonly newClusterFrom?: number;
 }
 
 /** A chain that the server's history continues. */
@@ -151,8 +153,10 @@ export class BackupSeries {
         .filter((chain) => isSameCluster(identityOf(chain), cluster))
         .sort((a, b) => startTime(b) - startTime(a) || a.full.revision - b.full.revision);
       if (!this.#hasSucceeded) this.#last = undefined;
-      if (newest === undefined) throw error;
-      return this.#continue(client, newest);
+      if (newest !== undefined) return this.#continue(client, newest);
+      const { header } = await client.auth.status();
+      if (header.revision < (this.#options.newClusterFrom ?? Number.POSITIVE_INFINITY)) throw error;
+      return undefined;
     }
   }
 

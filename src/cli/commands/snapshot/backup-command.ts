@@ -49,6 +49,10 @@ export function backupCommand(cli: Cli, program: Command): Command {
       "keep the backups that restore any time in this period, such as 30d, and delete older ones",
     )
     .option(
+      "--new-cluster-from <revision>",
+      "start a chain beside another cluster's backups if the server has reached this revision, as it has after --bump-revision",
+    )
+    .option(
       "--listen-metrics <host:port>",
       "with --every, serve Prometheus metrics at this address",
     )
