@@ -46,7 +46,9 @@ function accessOf(workload) {
 }
 
 const flagsOf = (find) =>
-  find("Deployment").spec.template.spec.containers[0].command.filter((word) => /^--(keep|test)/.test(word));
+  find("Deployment").spec.template.spec.containers[0].command.filter((word) =>
+    /^--(keep|test)/.test(word),
+  );
 
 const tests = {
   "gives a restore the identity and settings of the backups"(render) {
@@ -88,7 +90,10 @@ const tests = {
   "keeps backups by age, and tests them unless that is turned off"(render) {
     const flags = (values) => flagsOf(render({ backup: { enabled: true, ...values } }));
     assert.deepEqual(flags({ keep: 2 }), ["--keep=2", "--test-every=24h"]);
-    assert.deepEqual(flags({ keepFor: "30d", test: { enabled: false } }), ["--keep=7", "--keep-for=30d"]);
+    assert.deepEqual(flags({ keepFor: "30d", test: { enabled: false } }), [
+      "--keep=7",
+      "--keep-for=30d",
+    ]);
   },
 
   "renders the same with the defaults of 0.2.0, as --reuse-values does"(render, folder) {

@@ -20,7 +20,13 @@ async function enableMaxUnavailable() {
   manifest.spec.containers[0].command.push(flag);
   writeFileSync(path, stringify(manifest));
   await eventually(async () => {
-    const { items } = await get("pods", "-n", "kube-system", "-l", "component=kube-controller-manager");
+    const { items } = await get(
+      "pods",
+      "-n",
+      "kube-system",
+      "-l",
+      "component=kube-controller-manager",
+    );
     assert.ok(items[0].spec.containers[0].command.includes(flag));
     assert.ok(items[0].status.containerStatuses[0].ready);
   });
@@ -52,7 +58,9 @@ export const steps = {
   async "stops a wrong update of a formed cluster at the first pod"() {
     const uids = await three.uids();
     await three.deploy(wrongImage);
-    await eventually(async () => assert.match((await three.pods())[2].spec.containers[0].image, /mistyped/));
+    await eventually(async () =>
+      assert.match((await three.pods())[2].spec.containers[0].image, /mistyped/),
+    );
     assert.deepEqual((await three.get("jobs")).items, []);
     for (const account of ["portal", "portal-rollout"])
       assert.equal(await three.isAllowed(account, "delete pod/portal-0"), false);
@@ -102,7 +110,10 @@ export const steps = {
     await one.updated(1);
     await one.deploy();
     await one.updated(1);
-    assert.match(await one.sh("kubectl exec portal-0 -- portal member list"), /cluster\.local:2380/);
+    assert.match(
+      await one.sh("kubectl exec portal-0 -- portal member list"),
+      /cluster\.local:2380/,
+    );
     await one.remove();
   },
 };

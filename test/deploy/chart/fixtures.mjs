@@ -13,7 +13,11 @@ export function issue(name, names) {
   const line = `req -x509 ${key} -subj /CN=${name} -keyout ${name}.key -out ${name}.crt`;
   execFileSync("openssl", (name === "ca" ? line : `${line} ${leaf}`).split(" "), { stdio: "pipe" });
   const read = (file) => readFileSync(file, "utf8");
-  return { "tls.crt": read(`${name}.crt`), "tls.key": read(`${name}.key`), "ca.crt": read("ca.crt") };
+  return {
+    "tls.crt": read(`${name}.crt`),
+    "tls.key": read(`${name}.key`),
+    "ca.crt": read("ca.crt"),
+  };
 }
 
 /** Serves the node's S3 over TLS, and resolves to the URL. A request hangs if `shouldHang()`. */

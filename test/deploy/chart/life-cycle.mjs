@@ -36,14 +36,20 @@ export const steps = {
     for (const { metadata, status } of (await shop.get("pods")).items) {
       const lines = (await shop.sh(`kubectl logs ${metadata.name}`)).split("\n");
       const alarming = /"level":"(?!info)|restore a backup|^(?!\{).*(warning|error|failed|hint)/i;
-      assert.deepEqual(lines.filter((line) => alarming.test(line) && !slowness.test(line)), []);
+      assert.deepEqual(
+        lines.filter((line) => alarming.test(line) && !slowness.test(line)),
+        [],
+      );
       assert.equal(status.containerStatuses[0].restartCount, 0, metadata.name);
     }
   },
 
   async "refuses a client without a user, and a restore over the cluster"() {
     await assert.rejects(client(["get", "greeting"], []), /permission denied/);
-    await assert.rejects(shop.deploy("--set replicas=1,restore.enabled=true"), /already has the cluster/);
+    await assert.rejects(
+      shop.deploy("--set replicas=1,restore.enabled=true"),
+      /already has the cluster/,
+    );
     assert.equal(await shop.isAllowed("archivist", "patch configmap/portal-cluster"), false);
   },
 
@@ -52,7 +58,7 @@ export const steps = {
     for (const { expr } of (await shop.get("prometheusrule portal")).spec.groups[0].rules) {
       const series = [...expr.matchAll(/(\w+)\{namespace="shop", job="([\w-]+)"\}/g)];
       assert.ok(series.length > 0, expr);
-      for (const [, name, job] of series)
+      for (const [, name, job] of series.filter(([, name]) => name !== "up"))
         assert.ok(new RegExp(`^${name}[{ ]`, "m").test(jobs[job]), `${job} lacks ${name}`);
     }
   },
@@ -143,7 +149,10 @@ async function prepare() {
     return hasStalledRestore;
   });
   await shop.prepare({
-    tls: { client: { secretName: "server", requireCertificate: true }, peer: { secretName: "peer" } },
+    tls: {
+      client: { secretName: "server", requireCertificate: true },
+      peer: { secretName: "peer" },
+    },
     auth: { secretName: "root" },
     monitoring: { enabled: true },
     backup: {
@@ -154,7 +163,13 @@ async function prepare() {
       scratch: { size: "1Gi" },
       tlsSecretName: "client",
       serviceAccountName: "archivist",
-      s3: { url: location, endpoint, addressingStyle: "path", secretName: "s3", caSecretName: "client" },
+      s3: {
+        url: location,
+        endpoint,
+        addressingStyle: "path",
+        secretName: "s3",
+        caSecretName: "client",
+      },
     },
   });
   const secrets = {
@@ -164,7 +179,12 @@ async function prepare() {
     peer: issue("peer", `DNS:*.portal-headless.${domain}`),
     client: issue("client", "DNS:client.invalid"),
   };
-  const object = (kind, name, fields) => ({ apiVersion: "v1", kind, metadata: { name, namespace }, ...fields });
+  const object = (kind, name, fields) => ({
+    apiVersion: "v1",
+    kind,
+    metadata: { name, namespace },
+    ...fields,
+  });
   await apply(
     object("ServiceAccount", "archivist", { automountServiceAccountToken: false }),
     ...Object.entries(secrets).map(([name, stringData]) => object("Secret", name, { stringData })),
@@ -189,7 +209,9 @@ async function killRestore() {
     assert.equal(spec.serviceAccountName, "archivist");
     return status.initContainerStatuses[0].containerID.replace("containerd://", "");
   });
-  await shop.sh(`ctr -n k8s.io tasks kill --signal SIGKILL ${id}; kubectl delete pod portal-0 --now`);
+  await shop.sh(
+    `ctr -n k8s.io tasks kill --signal SIGKILL ${id}; kubectl delete pod portal-0 --now`,
+  );
   stallsRestore = false;
 }
 

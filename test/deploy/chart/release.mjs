@@ -27,10 +27,15 @@ export class Release {
       "pod-security.kubernetes.io/enforce": "restricted",
       "pod-security.kubernetes.io/warn": "restricted",
     };
-    await apply({ apiVersion: "v1", kind: "Namespace", metadata: { name: this.#namespace, labels } });
+    await apply({
+      apiVersion: "v1",
+      kind: "Namespace",
+      metadata: { name: this.#namespace, labels },
+    });
     mkdirSync(this.#folder);
     symlinkSync(join(root, "deploy"), join(this.#folder, "deploy"));
-    const write = (name, data) => writeFileSync(join(this.#folder, name), JSON.stringify(data), { mode: 0o600 });
+    const write = (name, data) =>
+      writeFileSync(join(this.#folder, name), JSON.stringify(data), { mode: 0o600 });
     const config = parse(readFileSync(process.env.KUBECONFIG, "utf8"));
     config.contexts[0].context.namespace = this.#namespace;
     write("kubeconfig", config);
@@ -41,7 +46,7 @@ export class Release {
   /** Runs shell commands in the namespace, and resolves to their output. */
   async sh(script) {
     const env = { KUBECONFIG: join(this.#folder, "kubeconfig") };
-    const { stdout, stderr } = await run("sh", ["-ec", `cd "$0"\n${script}`, this.#folder], { env });
+    const { stdout, stderr } = await run("sh", ["-ec", script], { env, cwd: this.#folder });
     // A violation of the Pod Security Standard in a pod's template is only a warning.
     assert.doesNotMatch(stderr, /warning/i);
     return stdout;
@@ -73,7 +78,11 @@ export class Release {
     return eventually(async () => {
       const { metadata, status } = await this.get("statefulset portal");
       assert.equal(status.observedGeneration, metadata.generation);
-      const stateOf = (pod) => [pod.metadata.name, pod.metadata.labels["controller-revision-hash"], isReady(pod)];
+      const stateOf = (pod) => [
+        pod.metadata.name,
+        pod.metadata.labels["controller-revision-hash"],
+        isReady(pod),
+      ];
       assert.deepEqual(
         (await this.pods()).map(stateOf),
         podNames(count).map((name) => [name, status.updateRevision, ready.includes(name)]),

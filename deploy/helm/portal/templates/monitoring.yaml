@@ -108,14 +108,44 @@ spec:
           annotations:
             summary: A member of {{ $name }} uses more than 80% of its quota. Compact the history or raise the quota.
         {{- if and .Values.backup.enabled (not .Values.restore.enabled) }}
-        {{- $every := .Values.backup.every }}
-        {{- $seconds := mul (regexFind "^[0-9]+" $every) (get (dict "s" 1 "m" 60 "h" 3600) (regexFind ".$" $every)) }}
+        {{- $twoRounds := include "portal.seconds" .Values.backup.every | mul 2 }}
+        {{- $alertLabels := dict "severity" "warning" "namespace" .Release.Namespace "job" (print $name "-backup") | toJson }}
+        # Each expression yields one series without labels, so `for` continues while pods come and go.
         - alert: PortalBackupStale
-          expr: portal_backup_age_seconds{{ $backup }} > {{ mul 2 $seconds }} or absent(portal_backup_age_seconds{{ $backup }})
+          expr: absent(portal_backup_age_seconds{{ $backup }} <= {{ $twoRounds }})
           for: 15m
-          labels: { severity: warning }
+          labels: {{ $alertLabels }}
           annotations:
             summary: Backups of {{ $name }} are failing or not running. Read the backup pod's log.
+        # A single failure leaves the range before `for` ends.
+        - alert: PortalBackupFailing
+          expr: sum(increase(portal_backup_failures_total{{ $backup }}[{{ add $twoRounds 1800 }}s])) > 0
+          for: {{ add $twoRounds 3000 }}s
+          labels: {{ $alertLabels }}
+          annotations:
+            summary: Backups of {{ $name }}, or the deletion of expired ones, keep failing. Read the backup pod's log.
+        - alert: PortalBackupCrashLooping
+          expr: sum(resets(up{{ $backup }}[30m])) > 2
+          for: 15m
+          labels: {{ $alertLabels }}
+          annotations:
+            summary: The backup pod of {{ $name }} keeps stopping. Check its memory limit and its scratch space.
+        {{- with include "portal.testEvery" . }}
+        {{- $interval := include "portal.seconds" . | add $twoRounds }}
+        {{- $success := print "portal_backup_restore_test_last_success_timestamp_seconds" $backup }}
+        - alert: PortalRestoreTestFailing
+          expr: count(portal_backup_restore_test_failures_total{{ $backup }} > 0 and time() - {{ $success }} > {{ $interval }})
+          for: 30m
+          labels: {{ $alertLabels }}
+          annotations:
+            summary: The latest backup of {{ $name }} could not be restored. Read the backup pod's log.
+        - alert: PortalRestoreTestOverdue
+          expr: absent(time() - max_over_time({{ $success }}[{{ mul 2 $interval | max 600 }}s]) < {{ mul 2 $interval }})
+          for: 1h
+          labels: {{ $alertLabels }}
+          annotations:
+            summary: No recent backup of {{ $name }} has passed the restore test. Read the backup pod's log.
+        {{- end }}
         {{- end }}
 {{- end }}
 {{- end }}
