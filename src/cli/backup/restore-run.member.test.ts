@@ -1,10 +1,21 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { copyFile, cp, mkdir, mkdtemp, readdir, rm, stat, writeFile } from "node:fs/promises";
+import {
+  copyFile,
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rm,
+  stat,
+  writeFile,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
-import { incrementName } from "../../operations/backup/backup-names.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
 import { mergedBytes } from "../../operations/backup/merge-backups.ts";
 import {
   findTarget,
@@ -14,6 +25,7 @@ import {
 import { MockS3 } from "../../operations/backup/s3/testing/mock-s3.ts";
 import { Storages } from "../../operations/backup/storages.ts";
 import { Portal } from "../../portal.ts";
+import { ensurePlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
 import { testOptions } from "../../store/member/testing/member-world.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
@@ -102,17 +114,21 @@ test.each(["data/lost+found", "data/member/restore.tmp", ".data.restoring/files"
   "a restore succeeds although %s exists",
   async (leftover) => {
     for (const path of [leftover, "data"]) await mkdir(join(folder, path), { recursive: true });
+    if (leftover.includes("member")) await ensurePlaceholder(systemDisk, join(dataDir, "member"));
     await writeFile(join(folder, leftover, "snapshot"), "partial");
     await ok("restore", prefix, "--data-dir", dataDir);
     expect([await readdir(folder), await revisionIn(dataDir)]).toEqual([["data"], 4]);
   },
 );
 
-test.each(["logs/wal", "data/wal", "data/member/wal"])("the WAL can be %s", async (walDir) => {
-  await ok("restore", prefix, "--data-dir", `${dataDir}/`, "--wal-dir", join(folder, walDir));
-  expect(String(await readdir(join(folder, walDir)))).toContain(".wal");
-  expect(await revisionIn(dataDir)).toBe(4);
-});
+test.each(["logs/wal", "data", "data/wal", "data/member/wal"])(
+  "the WAL can be %s",
+  async (walDir) => {
+    await ok("restore", prefix, "--data-dir", `${dataDir}/`, "--wal-dir", join(folder, walDir));
+    expect(String(await readdir(join(folder, walDir)))).toContain(".wal");
+    expect(await revisionIn(dataDir)).toBe(4);
+  },
+);
 
 test("--skip-if-restored accepts only the result of the same command, without any request", async () => {
   const restore = ["restore", prefix, "--data-dir", dataDir];
@@ -165,6 +181,30 @@ test("an increment with damaged rows is replaced by an intact copy, or else repo
   expect((await run(...restore)).err).toContain("pass --to 3");
   mock.add("bad/prod/spare.inc", mock.objects.get(key)?.bytes ?? "");
   expect(await ok(...restore)).toContain("at revision 4");
+});
+
+test("a damaged full backup is not needed if the previous chain has the same revision", async () => {
+  await cp(join(root, "backups"), folder, { recursive: true });
+  const path = join(folder, fullName(4));
+  await ok("restore", folder, "--snapshot", path);
+  await writeFile(path, (await readFile(path)).fill(1, 2_000, 2_001));
+  expect(await ok("restore", folder, "--data-dir", dataDir)).toContain("and 2 increments");
+});
+
+test("a mistyped file is not skipped", async () => {
+  const { code, err } = await run("restore", prefix, join(root, "typo.db"), "--data-dir", dataDir);
+  expect([code, err]).toEqual([1, expect.stringContaining("typo.db")]);
+});
+
+test.each(["member", "member/lost+found"])("an existing %s is not replaced", async (path) => {
+  await mkdir(join(dataDir, path), { recursive: true });
+  expect((await run("restore", prefix, "--data-dir", dataDir)).err).toContain("not empty");
+});
+
+test("a member does not start empty after the repetition of a killed restore has failed", async () => {
+  await mkdir(join(folder, ".data.restoring"));
+  expect((await run("snapshot", "restore", "typo.db", "--data-dir", dataDir)).code).toBe(1);
+  await expect(revisionIn(dataDir)).rejects.toThrow("Repeat the restore");
 });
 
 test("a merged snapshot keeps its time when it is copied", async () => {

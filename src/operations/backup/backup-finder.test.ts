@@ -13,6 +13,7 @@ import { localStorage } from "./storage.ts";
 class Folder {
   files = new Map();
   reads: string[] = [];
+  warnings: string[] = [];
 
   full(revision: number, cluster = "a") {
     const fields = { revision, compactRevision: revision, authRevision: 1, memberIds: [cluster] };
@@ -38,7 +39,7 @@ class Folder {
       path,
       storage: { ...localStorage, read },
     }));
-    return new BackupFinder(files, wanted, () => {}).find();
+    return new BackupFinder(files, wanted, (text) => this.warnings.push(text)).find();
   }
 
   #now() {
@@ -110,6 +111,22 @@ test("a gap fails the restore of its own chain only", async () => {
   folder.files.delete(incrementName(350, 351));
   await expect(folder.find({ chain: fullName(300) })).rejects.toThrow("missing a predecessor");
   expect((await folder.find()).revision).toBe(800);
+});
+
+test("a later cluster with lower revisions is noticed although its full backup is lost", async () => {
+  const folder = week();
+  const full = folder.full(150, "b");
+  folder.increment(full, 2);
+  folder.files.delete(full.path);
+  await expect(folder.find()).rejects.toThrow(`${incrementName(150, 152)} is newer`);
+});
+
+test("a gap causes a warning only if it is before the wanted time", async () => {
+  const folder = week();
+  folder.files.delete(incrementName(350, 351));
+  expect([(await folder.find({ timeMs: 252_000 })).revision, folder.warnings]).toEqual([350, []]);
+  expect((await folder.find({ timeMs: 260_000 })).revision).toBe(350);
+  expect(folder.warnings).toEqual([expect.stringContaining("is missing a predecessor")]);
 });
 
 test.each(choices.slice(1))("%j reports that a needed backup is archived", async (wanted) => {

@@ -27,7 +27,12 @@ import { type Backup, maxConcurrentReads, readBackup, sortBackups } from "./read
 import { chooseTarget, isInChoice, type RestoreTarget, type Wanted } from "./restore-target.ts";
 import type { StoredFile } from "./storage.ts";
 
-interface Entry extends StoredFile {
+export interface Candidate extends StoredFile {
+  /** True if the user gave this file's path, rather than that of its folder. */
+  readonly isArgument?: boolean;
+}
+
+interface Entry extends Candidate {
   /** The revisions in the file, according to its generated name or else its contents. */
   range: BackupName | undefined;
   contents?: Backup | DamagedBackup;
@@ -40,7 +45,7 @@ export class BackupFinder {
   /** The files by the revision at which they start. */
   readonly #bySince = new Map<number | undefined, Entry[]>();
 
-  constructor(files: readonly StoredFile[], wanted: Wanted, warn: (message: string) => void) {
+  constructor(files: readonly Candidate[], wanted: Wanted, warn: (message: string) => void) {
     this.#entries = files.map((file) => ({ ...file, range: parseBackupName(file.path) }));
     this.#wanted = wanted;
     this.#warn = warn;
@@ -56,13 +61,7 @@ export class BackupFinder {
     const begun = chainsOf({ ...this.#backups(), fulls }).filter(
       (chain) => chain.full.revision <= revision && startTime(chain) <= timeMs,
     );
-    const cuts = begun.filter(({ full }) => this.#endsEarlierChains(full));
-    const open = begun.filter((chain) => !cuts.some((cut) => isSuccessor(cut, chain)));
-    await this.#follow(
-      open.map(({ full }) => full),
-      revision,
-      timeMs,
-    );
+    await this.#follow(this.#withoutSuperseded(begun), revision, timeMs);
 
     const chains = () => chainsOf({ ...this.#backups(), fulls });
     if (wanted.revision === undefined ? begun.length === 0 : !chainFor(chains(), revision)) {
@@ -71,14 +70,16 @@ export class BackupFinder {
       throwIfUnreadable(this.#between(0, revision + 1));
     }
     const target = chooseTarget(chains(), wanted, this.#warn);
+    if (wanted.revision !== undefined) return target;
     if (wanted.timeMs !== undefined) this.#requireReadableUntil(timeMs, target, chains());
-    else if (wanted.revision === undefined) await this.#requireNothingAfter(target);
+    else await this.#requireNothingAfter(target);
+    await this.#checkOrphans(target);
     return target;
   }
 
-  /** Reads a chain's increments completely. Returns false if one is damaged, which `find` then avoids. */
-  async verify({ increments }: Chain): Promise<boolean> {
-    const paths = new Set(increments.map(({ path }) => path));
+  /** Reads a chain completely. Returns false if a file is damaged, which `find` then avoids. */
+  async verify({ full, increments }: Chain): Promise<boolean> {
+    const paths = new Set([full, ...increments].map(({ path }) => path));
     const entries = this.#entries.filter(({ path }) => paths.has(path));
     await this.#read(entries, true);
     return !entries.some(errorOf);
@@ -97,6 +98,18 @@ export class BackupFinder {
       this.#bySince.set(since, [...(this.#bySince.get(since) ?? []), entry]);
     }
     return this.#backups().fulls.filter(({ path }) => isChosen(path));
+  }
+
+  /** Omits the chains that end before a later chain of their cluster starts. */
+  #withoutSuperseded(chains: readonly Chain[]): FullBackup[] {
+    const cuts: Chain[] = [];
+    const fulls: FullBackup[] = [];
+    for (const chain of chains.toSorted((a, b) => b.full.revision - a.full.revision)) {
+      if (cuts.some((cut) => isSuccessor(cut, chain))) continue;
+      if (this.#endsEarlierChains(chain.full)) cuts.push(chain);
+      fulls.push(chain.full);
+    }
+    return fulls;
   }
 
   /** Reports whether no increment of another chain crosses or continues from this backup's revision. */
@@ -148,20 +161,51 @@ export class BackupFinder {
       );
       later = this.#between(revision, Math.min(...starts));
     }
-    if (later.length > 0) await this.#follow(await this.#readFulls(() => true));
-    const backups = this.#backups();
-    const usable = new Set<unknown>([...backups.fulls, ...descendantsOf(backups.fulls, backups)]);
     // A damaged file with a name of the user's choice may be the latest of the user's own series.
     const unknown = this.#entries
       .filter((entry) => !entry.range && !isForeign(entry))
-      .filter(({ path }) => !path.endsWith(".db") || !parseBackupName(chain.full.path));
-    const lost = [...later, ...unknown].filter(({ contents }) => !usable.has(contents));
+      .filter(
+        ({ path, isArgument }) =>
+          isArgument || !path.endsWith(".db") || !parseBackupName(chain.full.path),
+      );
+    const lost = [...(await this.#unusable(later)), ...unknown];
     if (lost.length === 0) return;
     throwIfUnreadable([...this.#startingAt(revision, "full"), ...lost]);
-    throw new OperationError(
-      `${lost.length === 1 ? "a backup is" : `${lost.length} backups are`} damaged or missing a predecessor`,
-      `run \`portal backup verify\` for details, or pass --to ${revision} to restore the intact backups`,
-    );
+    const count = lost.length === 1 ? "a backup is" : `${lost.length} backups are`;
+    throw gapError(`${count} damaged or missing a predecessor`, revision);
+  }
+
+  /** Reports an orphan that is newer than the target. After a restore, its revision may be lower. */
+  async #checkOrphans({ chain, revision }: RestoreTarget): Promise<void> {
+    const { timeMs = Number.POSITIVE_INFINITY } = this.#wanted;
+    const ends = new Map<number | undefined, number>();
+    for (const { range } of this.#entries.filter((entry) => !errorOf(entry)))
+      ends.set(range?.revision, (ends.get(range?.revision) ?? 0) + 1);
+    // The names reveal a gap: more increments start at a revision than backups end there.
+    const suspects = [...this.#bySince.keys()].flatMap((since = 0) => {
+      const starting = this.#startingAt(since, "increment");
+      return starting.length > (ends.get(since) ?? 0) ? starting : [];
+    });
+    await this.#read(suspects);
+    const newer = suspects.filter(({ contents }) => {
+      if (!contents || !("header" in contents)) return false;
+      const lostMs = Date.parse((contents.header.previous ?? contents.end).time);
+      return lostMs > endTime(chain) && lostMs <= timeMs;
+    });
+    const [orphan] = await this.#unusable(newer);
+    if (orphan === undefined) return;
+    const message = `${orphan.path} is newer than revision ${revision}, but is missing a predecessor`;
+    if ((this.#wanted.chain ?? this.#wanted.timeMs) === undefined)
+      throw gapError(message, revision);
+    this.#warn(message);
+  }
+
+  /** Returns the entries that belong to no chain. Only following every chain can show that. */
+  async #unusable(entries: readonly Entry[]): Promise<Entry[]> {
+    if (entries.length > 0) await this.#follow(await this.#readFulls(() => true));
+    const backups = this.#backups();
+    const usable = new Set<unknown>([...backups.fulls, ...descendantsOf(backups.fulls, backups)]);
+    return entries.filter(({ contents }) => !usable.has(contents));
   }
 
   /** Throws if an archived or unreachable backup may be closer to the wanted time than the target. */
@@ -200,6 +244,11 @@ export class BackupFinder {
       else if (!isForeign(entry)) this.#warn(contents.error.message);
     });
   }
+}
+
+function gapError(message: string, revision: number): OperationError {
+  const hint = `run \`portal backup verify\` for details, or pass --to ${revision} to restore the intact backups`;
+  return new OperationError(message, hint);
 }
 
 function rangeOf(backup: Backup): BackupName {

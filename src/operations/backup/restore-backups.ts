@@ -42,7 +42,7 @@ export function findTarget(
   return withTarget(storages, paths, flags, warn, async (target) => target);
 }
 
-/** Calls `use` with the selected backups. If an increment proves damaged, it selects again without it. */
+/** Calls `use` with the selected backups. If one proves damaged, it selects again without it. */
 export function withTarget<Result>(
   storages: Storages,
   paths: readonly string[],
@@ -52,13 +52,19 @@ export function withTarget<Result>(
 ): Promise<Result> {
   return withRestoreErrors(async () => {
     const wanted = parseWanted(flags);
-    const finder = new BackupFinder(await storages.list(paths), wanted, warn);
-    for (;;) {
-      const target = await finder.find();
+    const listed = await storages.list(paths);
+    const files = listed.map((file) => ({ ...file, isArgument: paths.includes(file.path) }));
+    const finder = new BackupFinder(files, wanted, warn);
+    for (let target = await finder.find(); ; ) {
       try {
         return await use(target);
       } catch (error) {
         if (!(error instanceof BackupError) || (await finder.verify(target.chain))) throw error;
+        const next = await finder.find();
+        // An earlier chain is a substitute only if it has the same state.
+        const isSameChain = next.chain.full.path === target.chain.full.path;
+        if (!isSameChain && next.revision !== target.revision) throw error;
+        target = next;
       }
     }
   });

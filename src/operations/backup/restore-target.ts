@@ -115,6 +115,7 @@ function targetAt(chains: readonly Chain[], revision: number): RestoreTarget {
   const ranges = chains.map(
     (each) => `${Math.max(1, each.full.compactRevision)} to ${endRevision(each)}`,
   );
+  if (ranges.length > 8) ranges.splice(1, ranges.length - 7, "others");
   throw new OperationError(
     `no backup has revision ${revision}`,
     `the backups cover revisions ${ranges.join(", and ")}`,

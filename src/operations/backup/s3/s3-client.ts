@@ -52,9 +52,7 @@ export async function connectS3(options: S3ClientOptions): Promise<S3Connection>
   const ownRegion =
     variable("AWS_REGION") ?? variable("AWS_DEFAULT_REGION") ?? profile.region ?? "us-east-1";
   const region = options.region ?? ownRegion;
-  const style =
-    options.addressingStyle ??
-    oneOf("the profile's addressing_style", addressingStyles, profile["s3.addressing_style"]);
+  const style = options.addressingStyle ?? profile["s3.addressing_style"];
   // An instance's role is valid only at AWS, and asking for it elsewhere delays the error about
   // missing credentials. Users of a VPC endpoint can set the variable to "false".
   if (endpoint !== undefined) process.env.AWS_EC2_METADATA_DISABLED ||= "true";
@@ -124,11 +122,8 @@ function trimResponses(client: S3Client): void {
   );
 }
 
-function oneOf<Value extends string>(
-  name: string,
-  choices: readonly Value[],
-  value = variable(name),
-): Value | undefined {
+function oneOf<Value extends string>(name: string, choices: readonly Value[]): Value | undefined {
+  const value = variable(name);
   if (value === undefined || choices.includes(value as Value)) return value as Value | undefined;
   throw invalid(`${name} has an unknown value`, `set it to one of ${choices.join(", ")}`);
 }

@@ -87,7 +87,7 @@ describe("the address", () => {
     await setProfile("path");
     expect((await connectS3(options)).client.config.forcePathStyle).toBe(true);
     await setProfile("dns");
-    await expect(connectS3(options)).rejects.toMatchObject(hinting("auto, path, virtual"));
+    expect((await connectS3(options)).client.config.forcePathStyle).toBe(false);
   });
 
   test("is looked up again after a DNS failure", async () => {

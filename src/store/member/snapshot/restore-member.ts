@@ -107,8 +107,12 @@ export async function restoreMember(
       await writeTextFile(disk, join(staged, originFile), origin, { durable: true });
       await disk.syncFolder(staged);
       // The directory may have been put to use during the restore.
-      await requireUnused(options, dependencies);
-      await disk.remove(join(dataDir, "member"));
+      await requireUnused(
+        { ...options, walDir: isNested(options) ? undefined : walDir },
+        dependencies,
+      );
+      const replaced = join(dataDir, "member");
+      if (await disk.exists(replaced)) await disk.rename(replaced, join(folder, "replaced"));
       const part = exists ? "member" : "";
       await disk.rename(join(staged, part), resolve(dataDir, part));
     } catch (error) {
@@ -146,8 +150,12 @@ async function finishRenames(disk: Disk, options: RestoreOptions): Promise<void>
   if (walDir === undefined) return;
   await disk.makeFolder(dirname(walDir));
   const log = stagedLogOf(options, options.dataDir);
-  if (await disk.exists(log)) await disk.rename(log, walDir);
+  if (!(await disk.exists(walDir))) await disk.rename(log, walDir);
+  // A WAL directory that contains the data directory exists already, so its files move one by one.
+  for (const name of await disk.list(log)) await disk.rename(join(log, name), join(walDir, name));
   await makeDurableFolder(disk, walDir);
+  await disk.remove(log);
+  await disk.syncFolder(dirname(log));
 }
 
 function separateWalDir({ dataDir, walDir }: RestoreOptions): string | undefined {
@@ -159,8 +167,12 @@ function separateWalDir({ dataDir, walDir }: RestoreOptions): string | undefined
 function stagedLogOf(options: RestoreOptions, root: string): string {
   const walDir = separateWalDir(options);
   if (walDir === undefined) return join(root, "member", "wal");
-  const isInside = walDir.startsWith(resolve(options.dataDir) + sep);
-  return stagingBeside(isInside ? join(root, "member", "wal") : walDir);
+  return stagingBeside(isNested(options) ? join(root, "member", "wal") : walDir);
+}
+
+function isNested({ dataDir, walDir = dataDir }: RestoreOptions): boolean {
+  const [data, log] = [resolve(dataDir) + sep, resolve(walDir) + sep];
+  return data.startsWith(log) || log.startsWith(data);
 }
 
 async function requireUnused(
@@ -181,11 +193,12 @@ async function requireUnused(
  * etcdutl, leaves only that file. Portal 0.2.0 downloaded its backups into member/restore.tmp.
  */
 async function hasData(disk: Disk, dataDir: string): Promise<boolean> {
-  const ignored = [stagingName, "lost+found", "restore.tmp"];
+  const levels = [["member", stagingName, "lost+found"], ["snap", "restore.tmp"], ["db"]];
   let path = dataDir;
-  for (const name of ["member", "snap", "db"]) {
+  for (const [name = "", ...ignored] of levels) {
     const names = (await disk.list(path)).filter((each) => !ignored.includes(each));
-    if (names.length !== 1 || names[0] !== name) return names.length > 0;
+    // An empty `member` may be a mount point or a link, which a rename must not replace.
+    if (names.length !== 1 || names[0] !== name) return names.length > 0 || path !== dataDir;
     path = join(path, name);
   }
   return !(await isPlaceholder(disk, path));

@@ -31,13 +31,14 @@ export async function findStaging(disk: Disk, dataDir: string): Promise<string[]
 
 /**
  * Locks `staging`, discards what a killed restore left there, and calls `use` with an empty
- * directory inside it. Removes `staging` afterwards.
+ * directory inside it. Removes `staging` afterwards, unless the repetition of a killed restore fails.
  */
 export async function withStaging<Result>(
   staging: string,
   { disk, lockFolder = lockDirectory }: StagingDependencies,
   use: (folder: string) => Promise<Result>,
 ): Promise<Result> {
+  let isUnfinished = await disk.exists(staging);
   await makeDurableFolder(disk, staging);
   const lock = await lockFolder(staging).catch((error: unknown) => {
     if (!(error instanceof StatusError)) throw error;
@@ -48,10 +49,12 @@ export async function withStaging<Result>(
   try {
     await disk.remove(folder);
     await disk.makeFolder(folder);
-    return await use(folder);
+    const result = await use(folder);
+    isUnfinished = false;
+    return result;
   } finally {
     await disk.remove(folder).finally(() => lock.release());
-    await disk.remove(staging);
+    if (!isUnfinished) await disk.remove(staging);
     await syncFolderIfPossible(disk, dirname(staging));
   }
 }
