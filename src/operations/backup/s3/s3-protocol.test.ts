@@ -76,7 +76,7 @@ describe("the address", () => {
     expect([mock.keys(), sent("host")[1]?.split(":")[0]]).toEqual([["a.db"], `put ${host}`]);
   });
 
-  test("follows the profile without an endpoint too, and an unknown style is refused", async () => {
+  test("follows the profile without an endpoint too, and an unknown style is ignored", async () => {
     vi.stubEnv("AWS_ENDPOINT_URL", undefined);
     const options = {
       stallTimeoutMs: 1,
