@@ -277,6 +277,7 @@ test.each([
   [["--keep", "0"], "at least 1"],
   [["--keep", "7d"], "--keep-for takes a duration"],
   [["--keep-for", "30"], "has no unit"],
+  [["--test-every", "1h"], "requires --every"],
   [["--listen-metrics", ":0"], "requires --every"],
   [["--since", "1", "--keep", "1"], "cannot be combined"],
 ])("%j is refused", async (words, message) => {

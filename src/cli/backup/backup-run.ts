@@ -1,20 +1,20 @@
-// Implements `portal backup` and `portal backup full`: checks the flags, and takes one backup or
-// keeps taking them.
+// Implements `portal backup`, `backup full` and `backup test`: checks the flags, starts the task and
+// prints its results.
 
 import { unreachable } from "../../base/assert.ts";
-import { orAborted } from "../../base/async/abort.ts";
-import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { UsageError } from "../../base/operation-error.ts";
 import { type HostPort, parseAddress } from "../../base/text/address.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
 import { withBackupErrors } from "../../operations/backup/backup-errors.ts";
 import { backupMetrics, serveMetrics } from "../../operations/backup/backup-metrics.ts";
+import { BackupSchedule } from "../../operations/backup/backup-schedule.ts";
 import { BackupSeries, type SeriesOptions } from "../../operations/backup/backup-series.ts";
 import { readBackup } from "../../operations/backup/read-backups.ts";
-import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
+import type { TargetFlags } from "../../operations/backup/restore-target.ts";
 import {
   type BackupContext,
   type BackupResult,
@@ -27,8 +27,8 @@ import { localStorage } from "../../operations/backup/storage.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { IncrementBase } from "../../operations/backup/take-increment.ts";
 import { type CommandRun, singleArgument } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
-import { withProgress } from "../progress-bar.ts";
+import { aborted, onInterrupt } from "../interrupt.ts";
+import { withLoggedProgress, withProgress } from "../progress-bar.ts";
 import { parseDurationMs } from "../text/parse-number.ts";
 import { withStorages } from "./with-storages.ts";
 
@@ -36,6 +36,7 @@ export interface BackupFlags extends StorageFlags {
   readonly since?: string;
   readonly every?: string;
   readonly fullEvery?: string;
+  readonly testEvery?: string;
   readonly keep?: string;
   readonly keepFor?: string;
   readonly newClusterFrom?: string;
@@ -44,6 +45,7 @@ export interface BackupFlags extends StorageFlags {
 
 /** Retention deletes whole chains, so it needs new chains to be started. */
 const defaultFullEveryMs = 24 * 60 * 60 * 1_000;
+const maxScrapeWaitMs = 2_000;
 
 export async function backUp(
   run: CommandRun,
@@ -56,6 +58,8 @@ export async function backUp(
     "e.g. portal backup ./backups",
   );
   requireOneEndpoint(run);
+  if (flags.testEvery !== undefined && flags.every === undefined)
+    throw new UsageError("--test-every requires --every", "from a timer, run `portal backup test`");
   if (flags.since !== undefined) return backUpSince(run, flags.since, target, flags);
   const options = seriesOptions(target, flags);
   const everyMs = durationOf("--every", flags.every);
@@ -112,40 +116,46 @@ async function keepBackingUp(
   flags: BackupFlags,
 ): Promise<void> {
   const address = metricsAddress(flags.listenMetrics);
+  const testEveryMs = durationOf("--test-every", flags.testEvery);
   const storages = new Storages(flags);
   const series = await openSeries(run, storages, options);
+  const schedule = new BackupSchedule(
+    { ...options, everyMs, testEveryMs, tempDir: flags.tempDir, isMonitored: Boolean(address) },
+    series,
+    contextOf(run),
+  );
   using interruption = onInterrupt();
-  const { signal } = interruption;
-  let failures = 0;
-  const registry = backupMetrics(() => ({ last: series.last, failures }));
-  // A scrape waits for this, so that a restart does not look like a missing backup. If it fails,
-  // the first round reports the same error.
-  let loading: Promise<void> | undefined;
-  const loaded = () => (loading ??= series.loadLast().catch(() => {}));
-  using server =
-    address && (await serveMetrics(address, () => loaded().then(() => registry.expose())));
-  if (server) run.cli.note(`Serving metrics at ${server.url}`);
+  const registry = backupMetrics(() => schedule.status);
+  // A scrape waits briefly for this, so that a restart does not look like a missing backup. If it
+  // fails, the first round reports the same error.
+  const loading = address ? series.loadLast().catch(() => {}) : Promise.resolve();
+  const expose = () =>
+    waitAtMost(systemClock, maxScrapeWaitMs, loading).then(() => registry.expose());
   try {
-    for (let rounds = 0; !signal.aborted; rounds++) {
-      try {
-        const round = server ? loaded().then(() => series.update()) : series.update();
-        // A round on S3 may spend minutes on retries, so a signal does not wait for it.
-        await (isS3Url(options.folder) ? orAborted(round, signal) : round);
-      } catch (error) {
-        if (signal.aborted) break;
-        // A failure in the first round is probably a usage error, and a later one an outage. If
-        // earlier backups exist and their age is monitored, exiting would only hide the metric.
-        const isMonitored = server !== undefined && series.last !== undefined;
-        if ((rounds === 0 && !isMonitored) || !(error instanceof OperationError)) throw error;
-        failures += 1;
-        run.cli.note(`${new Date().toISOString()} backup failed: ${error.message}; retrying`);
-        if (error.hint !== undefined) run.cli.note(`Hint: ${run.cli.spell(error.hint)}`);
-      }
-      await delay(systemClock, everyMs, signal);
-    }
+    using server = address && (await serveMetrics(address, expose));
+    if (server) run.cli.note(`Serving metrics at ${server.url}`);
+    await Promise.race([loading, aborted(interruption.signal)]);
+    await schedule.run(interruption.signal);
   } finally {
     await storages.close();
   }
+}
+
+export async function testBackups(
+  run: CommandRun,
+  paths: readonly string[],
+  flags: StorageFlags & TargetFlags,
+): Promise<void> {
+  // Before this subcommand existed, `portal backup test` backed up to a directory of that name.
+  if (paths.length === 0) return backUp(run, ["test"], flags);
+  const { testRestore } = await import("../../operations/backup/restore-test.ts");
+  const warn = (message: string) => run.cli.note(`warning: ${message}`);
+  await withStorages(paths, flags, async (storages) => {
+    const result = await withLoggedProgress(run.cli, "searching", (onProgress) =>
+      testRestore(storages, { ...flags, paths, warn, onProgress }),
+    );
+    await contextOf(run).report(result);
+  });
 }
 
 async function openSeries(
@@ -169,7 +179,7 @@ function contextOf(run: CommandRun): BackupContext {
     withProgress: (what, work) =>
       withProgress(run.cli, what, work, what === "snapshot" ? humanBytes : undefined),
     report: (result) => run.print({ simple: () => `${resultText(result)}\n`, json: () => result }),
-    note: (line) => run.cli.note(line),
+    note: (line, hint) => run.cli.note(hint ? `${line}\nHint: ${run.cli.spell(hint)}` : line),
   };
 }
 
@@ -183,6 +193,8 @@ function resultText(result: BackupResult): string {
     }
     case "none":
       return `Nothing has changed since revision ${result.revision}: no increment is needed`;
+    case "tested":
+      return `Restore test passed: ${result.keys} ${result.keys === 1 ? "key" : "keys"} at revision ${result.revision}, from the chain of ${result.file}`;
     case "deleted":
       return `Deleted ${result.files.length} expired ${result.files.length === 1 ? "backup" : "backups"}`;
     default:

@@ -23,6 +23,11 @@ export class UnreadableBackupError extends BackupError {
   override readonly name = "UnreadableBackupError";
 }
 
+/** Tells a damaged or missing backup from an outage or an archived one, whose remedy loses nothing. */
+export function isDamage(error: unknown): boolean {
+  return error instanceof BackupError && !(error instanceof UnreadableBackupError);
+}
+
 /** Runs `act`, and converts a system error into an OperationError. */
 export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
   try {

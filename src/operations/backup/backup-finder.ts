@@ -7,7 +7,7 @@
 
 import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { OperationError } from "../../base/operation-error.ts";
-import { BackupError, UnreadableBackupError } from "./backup-errors.ts";
+import { BackupError, isDamage } from "./backup-errors.ts";
 import { type BackupName, parseBackupName } from "./backup-names.ts";
 import {
   type Backups,
@@ -246,9 +246,9 @@ export class BackupFinder {
   }
 }
 
-function gapError(message: string, revision: number): OperationError {
+function gapError(message: string, revision: number): BackupError {
   const hint = `run \`portal backup verify\` for details, or pass --to ${revision} to restore the intact backups`;
-  return new OperationError(message, hint);
+  return new BackupError(message, hint);
 }
 
 function rangeOf(backup: Backup): BackupName {
@@ -274,17 +274,11 @@ function errorOf({ contents }: Entry): OperationError | undefined {
   return contents && "error" in contents ? contents.error : undefined;
 }
 
-/** Unlike damage, an outage or an archived object has a remedy that loses nothing. */
-function isUnreadable(error: OperationError): boolean {
-  return error instanceof UnreadableBackupError || !(error instanceof BackupError);
-}
-
 function isForeign(entry: Entry): boolean {
-  const error = errorOf(entry);
-  return entry.mayBeForeign === true && error !== undefined && !isUnreadable(error);
+  return entry.mayBeForeign === true && isDamage(errorOf(entry));
 }
 
 function throwIfUnreadable(entries: readonly Entry[]): void {
-  const error = entries.map(errorOf).findLast((each) => each && isUnreadable(each));
+  const error = entries.map(errorOf).findLast((each) => each && !isDamage(each));
   if (error) throw error;
 }

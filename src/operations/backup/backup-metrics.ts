@@ -19,6 +19,9 @@ export interface LastBackup {
 export interface BackupStatus {
   readonly last: LastBackup | undefined;
   readonly failures: number;
+  readonly testFailures: number;
+  /** The time of the last restore test that passed, or 0. */
+  readonly testedMs: number;
 }
 
 export function backupMetrics(status: () => BackupStatus): MetricRegistry {
@@ -42,6 +45,16 @@ export function backupMetrics(status: () => BackupStatus): MetricRegistry {
     "portal_backup_failures_total",
     "Number of runs in which the backup or the deletion of expired backups failed.",
     () => status().failures,
+  );
+  registry.gauge(
+    "portal_backup_restore_test_last_success_timestamp_seconds",
+    "Unix time of the last restore test that passed, or 0 if none has since the command started.",
+    () => status().testedMs / 1_000,
+  );
+  registry.counter(
+    "portal_backup_restore_test_failures_total",
+    "Number of restore tests that failed.",
+    () => status().testFailures,
   );
   return registry;
 }

@@ -3,9 +3,12 @@
 // it does not matter whether earlier rounds ran in this process, in another one, or were killed.
 
 import { errorText } from "../../base/error-text.ts";
+import { Status } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
-import { BackupError, HistoryCompactedError, withBackupErrors } from "./backup-errors.ts";
+import { PortalError } from "../../client/errors.ts";
+import { BackupError, HistoryCompactedError, isDamage, withBackupErrors } from "./backup-errors.ts";
 import type { LastBackup } from "./backup-metrics.ts";
+import { parseBackupName } from "./backup-names.ts";
 import { Catalog } from "./catalog.ts";
 import {
   type Chain,
@@ -31,8 +34,6 @@ import { checkSameStore, type IncrementBase, OtherStoreError } from "./take-incr
 
 export interface SeriesOptions extends RetentionRule {
   readonly folder: string;
-  /** The age at which a chain is followed by a new one. */
-  readonly fullEveryMs: number | undefined;
   /** The lowest revision at which a cluster may start a chain beside those of other clusters. */
   readonly newClusterFrom?: number;
 }
@@ -53,6 +54,10 @@ interface CurrentChain {
 const reverifyIntervalMs = 60 * 60 * 1_000;
 
 export class BackupSeries {
+  /** The path of the full backup whose chain the last good round extended or started. */
+  currentFull: string | undefined;
+  /** True if the last round failed because no member could serve it. */
+  isClusterUnavailable = false;
   readonly #options: SeriesOptions;
   readonly #context: BackupContext;
   readonly #storage: Storage;
@@ -60,7 +65,7 @@ export class BackupSeries {
   readonly #destination: Destination;
   #base: IncrementBase | undefined;
   #last: LastBackup | undefined;
-  #hasSucceeded = false;
+  #needsNewChain = false;
   #mayHaveUploads = true;
   /** The full backup that was verified for a deletion that has not finished. */
   #verified: { path: string; sha256: string; timeMs: number } | undefined;
@@ -88,13 +93,19 @@ export class BackupSeries {
     });
   }
 
+  /** Makes the next round take a full backup. */
+  startNewChain(): void {
+    this.#needsNewChain = true;
+  }
+
   /** Runs one round. Rejects with an OperationError. */
-  update(): Promise<void> {
+  update({ skipsRetention = false } = {}): Promise<void> {
+    this.isClusterUnavailable = false;
     return withBackupErrors(async () => {
       const lock = await this.#storage.lock(this.#options.folder);
       try {
         await this.#catalog.refresh();
-        await this.#context.withClient((client) => this.#round(client));
+        await this.#context.withClient((client) => this.#round(client, skipsRetention));
       } catch (error) {
         this.#mayHaveUploads = true;
         throw error;
@@ -104,36 +115,69 @@ export class BackupSeries {
     });
   }
 
-  async #round(client: Client): Promise<void> {
-    const timeMs = Date.now();
-    const current = await this.#backUp(client);
-    this.#last = { timeMs, revision: current.revision };
-    this.#hasSucceeded = true;
-    if (this.#mayHaveUploads) await this.#abortUploads(current);
-    await this.#applyRetention(client, current);
+  async #round(client: Client, skipsRetention: boolean): Promise<void> {
+    try {
+      const current = await this.#backUp(client);
+      if (this.#mayHaveUploads) await this.#abortUploads(current);
+      if (!skipsRetention) await this.#applyRetention(client, current);
+    } catch (error) {
+      const code = error instanceof PortalError ? error.code : undefined;
+      this.isClusterUnavailable = code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED;
+      throw error;
+    }
   }
 
   async #backUp(client: Client): Promise<CurrentChain> {
     const from = await this.#continuation(client);
-    if (from !== undefined && !(await this.#isFullDue(client, from.chain))) {
-      try {
-        const taken = await saveIncrement(this.#context, client, from.base, this.#destination);
-        if (!taken && !this.#hasSucceeded) {
-          await this.#context.report({ kind: "none", revision: from.base.since });
-        }
-        return { full: from.chain.full, revision: taken?.end.revision ?? from.base.since };
-      } catch (error) {
-        if (!(error instanceof HistoryCompactedError)) throw error;
-        this.#context.note(`${error.message}; starting a new chain with a full backup`);
-      }
+    if (from === undefined) return this.#startChain(client);
+    if (this.#needsNewChain || (await this.#isFullDue(client, from.chain))) {
+      return this.#startChain(client).catch(async (error: unknown) => {
+        // A member whose disk has no room for a snapshot can still provide increments.
+        await this.#extendChain(client, from).catch(() => {});
+        throw error;
+      });
     }
+    return this.#extendChain(client, from).catch((error: unknown) => {
+      if (!(error instanceof HistoryCompactedError)) throw error;
+      this.#context.note(`${error.message}; starting a new chain with a full backup`);
+      return this.#startChain(client);
+    });
+  }
+
+  async #startChain(client: Client): Promise<CurrentChain> {
+    const timeMs = Date.now();
     const full = await saveFull(this.#context, client, this.#destination);
     this.#mayHaveUploads = true;
-    return { full, revision: full.revision };
+    this.#needsNewChain = false;
+    this.#catalog.forgetUnreadable();
+    return this.#record(timeMs, { full, revision: full.revision });
+  }
+
+  async #extendChain(client: Client, { chain, base }: Continuation): Promise<CurrentChain> {
+    const timeMs = Date.now();
+    const taken = await saveIncrement(this.#context, client, base, this.#destination);
+    if (!taken && this.currentFull === undefined)
+      await this.#context.report({ kind: "none", revision: base.since });
+    return this.#record(timeMs, { full: chain.full, revision: taken?.end.revision ?? base.since });
+  }
+
+  #record(timeMs: number, current: CurrentChain): CurrentChain {
+    this.#last = { timeMs, revision: current.revision };
+    this.currentFull = current.full.path;
+    return current;
   }
 
   async #latestChain(): Promise<Chain | undefined> {
-    return latestChain(chainsOf(await this.#catalog.recent()));
+    const backups = await this.#catalog.recent();
+    const latest = latestChain(chainsOf(backups));
+    const end = latest ? endRevision(latest) : 0;
+    // Without this check, credentials that cannot read would take a full backup in every round.
+    const unreadable = backups.damaged.find(
+      ({ path, error }) => !isDamage(error) && (parseBackupName(path)?.revision ?? 0) > end,
+    );
+    if (unreadable === undefined) return latest;
+    this.#catalog.forgetUnreadable();
+    throw unreadable.error;
   }
 
   /**
@@ -152,7 +196,7 @@ export class BackupSeries {
       const [newest] = chainsOf(await this.#catalog.all())
         .filter((chain) => isSameCluster(identityOf(chain), cluster))
         .sort((a, b) => startTime(b) - startTime(a) || a.full.revision - b.full.revision);
-      if (!this.#hasSucceeded) this.#last = undefined;
+      if (this.currentFull === undefined) this.#last = undefined;
       if (newest !== undefined) return this.#continue(client, newest);
       const { header } = await client.auth.status();
       if (header.revision < (this.#options.newClusterFrom ?? Number.POSITIVE_INFINITY)) throw error;

@@ -1,6 +1,7 @@
 // Remembers what the backups in one folder contain, so that a command that keeps running reads each
 // file once. It lists the folder in every round, because other commands may write there too.
 
+import { isDamage } from "./backup-errors.ts";
 import { parseBackupName } from "./backup-names.ts";
 import type { Backups, DamagedBackup } from "./chain.ts";
 import { type Backup, readBackup, readBackups } from "./read-backups.ts";
@@ -28,8 +29,15 @@ export class Catalog {
     this.#known = new Map([...this.#known].filter(([key]) => keys.has(key)));
   }
 
+  /** Reads only the metadata of the increments that `recent` has not verified. */
   all(): Promise<Backups> {
-    return this.#read(this.#files);
+    return this.#read(this.#files, true);
+  }
+
+  /** Makes the next call try the files again that were archived or denied. */
+  forgetUnreadable(): void {
+    for (const [key, known] of this.#known)
+      if ("error" in known && !isDamage(known.error)) this.#known.delete(key);
   }
 
   /** Like `all`, but omits the increments that precede the full backup with the highest revision. */
@@ -48,13 +56,17 @@ export class Catalog {
   /** Reads a whole backup again. If it is damaged, it counts as damaged from now on. */
   async verify(path: string): Promise<boolean> {
     const file = this.#files.find((listed) => listed.path === path) as StoredFile;
-    return !("error" in this.#remember(file, await readBackup(file, { verify: true })));
+    const result = await readBackup(file, { verify: true });
+    if ("error" in result && !isDamage(result.error)) throw result.error;
+    return !("error" in this.#remember(file, result));
   }
 
-  #read(files: readonly StoredFile[]): Promise<Backups> {
+  #read(files: readonly StoredFile[], skipsRows = false): Promise<Backups> {
+    const options = { verify: false, skipsRows };
     return readBackups(
       files,
-      async (file) => this.#known.get(keyOf(file)) ?? this.#remember(file, await readBackup(file)),
+      async (file) =>
+        this.#known.get(keyOf(file)) ?? this.#remember(file, await readBackup(file, options)),
     );
   }
 

@@ -3,6 +3,7 @@
 
 import { basename } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { BackupError } from "./backup-errors.ts";
 import {
   type Chain,
   chainFor,
@@ -57,7 +58,7 @@ export function chooseTarget(
 ): RestoreTarget {
   const latest = latestChain(chains);
   if (latest === undefined) {
-    throw new OperationError(
+    throw new BackupError(
       "no full backup found",
       name === undefined
         ? "check the directory or S3 prefix, which must hold the full backup that starts a chain; for a stopped member's data directory, use `portal snapshot restore`"

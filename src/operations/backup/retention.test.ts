@@ -53,6 +53,25 @@ test("a count keeps the newest chains, and deletes the others from their ends", 
   expect(expired(all, { keep: 1 }, a.path)).toEqual([b1, b]);
 });
 
+test.each([1, 7])("a burst of %i days keeps a week of backups in bounded space", (days) => {
+  const day = 86_400;
+  const rule = { keep: 7, fullEveryMs: day * 1_000 };
+  let kept: Backup[] = [];
+  const take = (second: number) => {
+    kept.push(full(second));
+    const gone = expired(kept, rule);
+    kept = kept.filter((backup) => !gone.includes(backup));
+    return new Set(sorted(kept).fulls.map(({ revision }) => Math.floor(revision / day)));
+  };
+  for (let today = 1; today <= 10; today++) take(today * day);
+  expect(kept).toHaveLength(7);
+  for (let second = 10 * day + 7_200; second < (10 + days) * day; second += 900) {
+    expect(take(second).size).toBe(7);
+    expect(kept.length).toBeLessThanOrEqual(14);
+    expect(kept).toContainEqual(full(10 * day));
+  }
+});
+
 test("a period keeps the chain that restores its start, and always the newest one", () => {
   expect(expired(all, { keepForMs: 61_000 })).toEqual([]);
   expect(expired(all, { keepForMs: 45_000 })).toEqual([a2, a1, a]);

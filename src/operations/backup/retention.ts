@@ -27,7 +27,12 @@ export interface RetentionRule {
   readonly keep?: number | undefined;
   /** Every time in this period must stay restorable. */
   readonly keepForMs?: number | undefined;
+  /** The age at which a chain is followed by a new one. `keep` also counts periods of this length. */
+  readonly fullEveryMs?: number | undefined;
 }
+
+/** A chain that lasts less than this share of a period, such as an hour of a day, is part of a burst. */
+const burstShare = 1 / 24;
 
 export interface RetentionContext {
   readonly cluster: ClusterIdentity;
@@ -107,12 +112,28 @@ function newestFirst(chains: readonly Chain[]): Chain[] {
 function expiredChains(chains: readonly Chain[], rule: RetentionRule, nowMs: number): Chain[] {
   const { keep = 1, keepForMs } = rule;
   if (rule.keep === undefined && keepForMs === undefined) return [];
-  return chains.filter((_, index) => {
+  const periodic = new Set(onePerPeriod(chains, rule.fullEveryMs).slice(0, rule.keep ?? 0));
+  return chains.filter((chain, index) => {
     const successor = chains[index - 1];
-    if (successor === undefined || index < keep) return false;
+    if (successor === undefined || index < keep || periodic.has(chain)) return false;
     // A chain restores the times until its successor starts.
     return keepForMs === undefined || startTime(successor) <= nowMs - keepForMs;
   });
+}
+
+/**
+ * Returns a chain for each period that has any, newest first, so that a burst of full backups cannot
+ * displace the earlier ones. That is the period's first chain outside a burst, or else its last.
+ */
+function onePerPeriod(chains: readonly Chain[], periodMs: number | undefined): Chain[] {
+  if (periodMs === undefined) return [];
+  const byPeriod = new Map<number, Chain>();
+  for (const [index, chain] of chains.entries()) {
+    const period = Math.floor(startTime(chain) / periodMs);
+    const lastedMs = startTime(chains[index - 1] ?? chain) - startTime(chain);
+    if (!byPeriod.has(period) || lastedMs >= burstShare * periodMs) byPeriod.set(period, chain);
+  }
+  return [...byPeriod.values()];
 }
 
 function isGenerated({ path }: Backup): boolean {

@@ -1,6 +1,7 @@
 // Takes one full backup or increment, stores it and reports the result.
 
 import { basename } from "node:path";
+import { OperationError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
@@ -23,6 +24,7 @@ export type BackupResult =
   | ({ kind: "full" } & SavedFile)
   | ({ kind: "increment"; since: number; changes: number } & SavedFile)
   | { kind: "none"; revision: number }
+  | { kind: "tested"; file: string; revision: number; keys: number }
   | { kind: "deleted"; files: readonly string[] };
 
 type SavedFile = { file: string; revision: number; sizeBytes: number; sha256: string };
@@ -38,8 +40,11 @@ export interface BackupContext {
     work: (onProgress: OnProgress) => Promise<Result>,
   ): Promise<Result>;
   report(result: BackupResult): Promise<void>;
-  note(line: string): void;
+  note(line: string, hint?: string): void;
 }
+
+/** A member writes a whole snapshot to its disk before it sends the first byte. */
+const maxStallMs = 15 * 60_000;
 
 /** Where a backup goes. */
 export interface Destination {
@@ -58,7 +63,7 @@ export async function saveFull(
   to: Destination,
 ): Promise<FullBackup> {
   const full = await withStagedFile(to, async (staged) => {
-    await context.withProgress("snapshot", (onProgress) =>
+    await withStallTimeout(context, client, "snapshot", (onProgress) =>
       fetchSnapshot(client, staged, { timeoutMs: context.snapshotTimeoutMs }, onProgress),
     );
     const made = await readFullBackup(systemDisk, staged, { verify: false });
@@ -77,7 +82,7 @@ export async function saveIncrement(
   to: Destination,
 ): Promise<TakenIncrement | undefined> {
   const increment = await withStagedFile(to, async (staged) => {
-    const taken = await context.withProgress("changes", (onProgress) =>
+    const taken = await withStallTimeout(context, client, "changes", (onProgress) =>
       takeIncrement(client, { ...base, path: staged, nowMs: () => to.storage.nowMs(), onProgress }),
     );
     if (taken === undefined) return undefined;
@@ -109,6 +114,30 @@ export function baseOf(storage: Storage, backup: Backup): Promise<IncrementBase>
           samples: await lastChanges(disk, path, backup.revision),
         },
   );
+}
+
+/** Closes the client if `work` makes no progress, because a hung member would stop all later backups. */
+async function withStallTimeout<Result>(
+  context: BackupContext,
+  client: Client,
+  what: "snapshot" | "changes",
+  work: (onProgress: OnProgress) => Promise<Result>,
+): Promise<Result> {
+  let stall: OperationError | undefined;
+  const timer = setTimeout(() => {
+    const hint = "check the member with `portal cluster health`, or back up another one";
+    stall = new OperationError(`the server has stopped sending the ${what}`, hint);
+    void client.close();
+  }, maxStallMs);
+  return context
+    .withProgress(what, (show) =>
+      work((done, total) => {
+        timer.refresh();
+        show(done, total);
+      }),
+    )
+    .catch((error: unknown) => Promise.reject(stall ?? error))
+    .finally(() => clearTimeout(timer));
 }
 
 async function withStagedFile<Result>(

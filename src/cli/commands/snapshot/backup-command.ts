@@ -6,7 +6,7 @@ import { type Cli, clientCommand } from "../command-run.ts";
 
 const tempDirFlag = [
   "--temp-dir <dir>",
-  "directory for a backup on its way to or from S3 (default: TMPDIR, or else the working directory)",
+  "directory for restore tests, and for a backup on its way to or from S3 (default: TMPDIR, or else the working directory)",
 ] as const;
 
 export function backupCommand(cli: Cli, program: Command): Command {
@@ -42,7 +42,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
     )
     .option(
       "--keep <count>",
-      "keep this many full backups with their increments, and delete older ones",
+      "keep this many full backups with their increments, and one from each of this many --full-every periods",
     )
     .option(
       "--keep-for <duration>",
@@ -52,6 +52,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
       "--new-cluster-from <revision>",
       "start a chain beside another cluster's backups if the server has reached this revision, as it has after --bump-revision",
     )
+    .option("--test-every <duration>", "with --every, test a restore at this interval")
     .option(
       "--listen-metrics <host:port>",
       "with --every, serve Prometheus metrics at this address",
@@ -81,5 +82,18 @@ export function backupCommand(cli: Cli, program: Command): Command {
         ...flags,
       }),
   }).option(...tempDirFlag);
+  clientCommand<StorageFlags>(cli, group, {
+    usage: "test <dir|s3-url|file...>",
+    summary: "Restore the latest backup into temporary space, and check the result",
+    examples: ["portal backup test ./backups"],
+    action: async (run, args, flags) =>
+      (await import("../../backup/backup-run.ts")).testBackups(run, args, {
+        ...group.opts(),
+        ...flags,
+      }),
+  })
+    .option("--to <revision|time>", "revision or time to test (default: the latest)")
+    .option("--chain <full-backup>", "test this full backup and its increments")
+    .option(...tempDirFlag);
   return group;
 }
