@@ -1,7 +1,8 @@
 // Builds the node's images with Buildah, as archives for containerd. No registry is used, so the
 // images of Node, Kubernetes and etcd are stand-ins that hold the real programs.
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdirSync, rmSync, statSync } from "node:fs";
+import { hash } from "node:crypto";
+import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { lockHash, root, say } from "../../../tools/support.mjs";
 import { cached, installed } from "../../platforms/downloads.mjs";
@@ -29,22 +30,11 @@ export function buildInputs() {
 export function portalArchives(folder) {
   const { modules, npmRegistry, npmCache } = buildInputs();
   say("building deploy/image/Dockerfile ...");
-  const base = `localhost/node-stand-in:${nodeVersion}`;
-  if (!buildah("images", "--format={{.Name}}:{{.Tag}}").includes(base)) {
-    const files = join(folder, "node-stand-in");
-    execFileSync("bash", [join(import.meta.dirname, "node-stand-in.sh"), modules, files]);
-    const env = ["npm_config_offline=true", `npm_config_registry=${npmRegistry}`];
-    commit(
-      base,
-      [[files, "/"]],
-      env.map((variable) => `--env=${variable}`),
-    );
-    rmSync(files, { recursive: true });
-  }
+  const base = nodeStandIn(folder, modules, npmRegistry);
   const build = (name, ...flags) =>
     buildah(
       ...["bud", "--layers", "--pull-never", "--isolation=chroot", "--format=docker"],
-      ...[`--volume=${npmCache}:/root/.npm`, `--build-arg=NODE_IMAGE=${base}`],
+      ...[`--volume=${npmCache}:/npm-cache`, `--build-arg=NODE_IMAGE=${base}`],
       ...[`--file=${root}/deploy/image/Dockerfile`, `--tag=${name}`, ...flags, root],
     );
   const archive = ({ repository, tag }, ...flags) => {
@@ -59,6 +49,21 @@ export function portalArchives(folder) {
   const archives = [archive(portalImage), archive(portalEtcdImage, "--target=root")];
   buildah("rmi", "--prune");
   return archives;
+}
+
+/** Returns the name of the build stage's base image, after building it if its inputs are new. */
+function nodeStandIn(folder, modules, npmRegistry) {
+  const script = join(import.meta.dirname, "node-stand-in.sh");
+  const npmSettings = ["cache=/npm-cache", "offline=true", `registry=${npmRegistry}`];
+  const inputs = String([modules, npmSettings, readFileSync(script)]);
+  const name = `localhost/node-stand-in:${hash("sha256", inputs).slice(0, 16)}`;
+  if (buildah("images", "--format={{.Name}}:{{.Tag}}").includes(name)) return name;
+  const files = join(folder, "node-stand-in");
+  execFileSync("bash", [script, modules, files], { stdio: ["ignore", "pipe", "pipe"] });
+  const settings = npmSettings.map((setting) => `--env=npm_config_${setting}`);
+  commit(name, [[files, "/"]], settings);
+  rmSync(files, { recursive: true });
+  return name;
 }
 
 /** Returns the archives of the images that kubeadm needs for a release, except for etcd's. */
