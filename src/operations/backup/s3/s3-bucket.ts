@@ -202,7 +202,11 @@ export class S3Bucket {
       const input = { Bucket: this.#name, Prefix: prefix, ...markers };
       const page = await this.#send("list the uploads in", prefix, (client, options) =>
         client.send(new sdk.ListMultipartUploadsCommand(input), options),
-      );
+      ).catch((error) => {
+        // rclone sends this error for a bucket that has never had an upload.
+        if (!(error instanceof S3Error && error.reason === "NoSuchUpload")) throw error;
+      });
+      if (!page) return;
       for (const { Key, UploadId, Initiated } of page.Uploads ?? []) {
         if (Key?.startsWith(prefix) && UploadId)
           yield { key: Key, id: UploadId, startedMs: Initiated?.getTime() };

@@ -172,6 +172,13 @@ describe("an upload", () => {
     expect([await upload(), await upload()]).toEqual([true, false]);
   });
 
+  test("needs no cleanup if the server reports an empty list as NoSuchUpload", async () => {
+    mock.failNext("uploads", refusal(404, "NoSuchUpload"), refusal(403, "AccessDenied"));
+    const cleanUp = () => storage.abortUploads("s3://bucket/p", () => true);
+    await cleanUp();
+    await expect(cleanUp()).rejects.toThrow("AccessDenied");
+  });
+
   test("is cleaned up only if it is an obsolete or old backup in this very folder", async () => {
     const keys = [name, "full-000000000009.db", "full-000000000008.db", "video.db", `q/${name}`];
     for (const [index, key] of keys.entries()) {
