@@ -20,8 +20,8 @@ export class RejectionLog {
     this.#limited = new RateLimitedLogger({ maxLines: maxLinesPerSecond, periodMs: 1_000 }, clock);
   }
 
-  report(rejected: RejectedConnection): void {
-    const level = rejected.isSilent ? "debug" : "warn";
+  report(rejected: RejectedConnection, usualLevel: "info" | "warn" = "warn"): void {
+    const level = rejected.isSilent ? "debug" : usualLevel;
     if (!this.#log.isEnabled(level)) return;
     this.#limited.log((suppressed) =>
       this.#log[level](this.#message, {

@@ -7,6 +7,7 @@ import http, { type IncomingMessage, type ServerResponse } from "node:http";
 import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket, TlsOptions } from "node:tls";
+import { gracePeriod } from "../../base/log/grace-period.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { addressToBind } from "../../io/dns/host-names.ts";
 import { followClusterWorker } from "../../io/net/cluster-worker.ts";
@@ -71,6 +72,8 @@ export interface PeerListenTls {
     certificate: DetailedPeerCertificate | undefined,
     remoteAddress: string,
   ) => Promise<string | undefined>;
+  /** Returns true if the peer's rejection may end once DNS has published its address. */
+  readonly mayAwaitDns?: (certificate: DetailedPeerCertificate | undefined) => boolean;
 }
 
 /** Port 0 picks a free port. */
@@ -89,6 +92,7 @@ export class PeerListener {
   readonly #httpHandler: PeerHttpHandler;
   readonly #log: Logger;
   readonly #rejections: RejectionLog;
+  readonly #awaitingDnsLevel = gracePeriod(90_000);
   /**
    * The result of the certificate check for each connection that is still being checked or was
    * rejected. Requests can arrive right after the handshake and must wait for this result.
@@ -201,15 +205,16 @@ export class PeerListener {
       .catch((error: unknown) => String(error))
       .then((reason) => {
         if (reason === undefined) this.#admissions.delete(socket);
-        else this.#reject(socket, reason);
+        else this.#reject(socket, reason, this.#tls?.mayAwaitDns?.(certificate));
         return reason === undefined;
       });
     this.#admissions.set(socket, decision);
   }
 
-  #reject(socket: TLSSocket, reason: string): void {
+  #reject(socket: TLSSocket, reason: string, mayAwaitDns = false): void {
     this.#unusedSockets.delete(socket);
-    this.#rejections.report(describeRejected(socket, reason));
+    const level = mayAwaitDns ? this.#awaitingDnsLevel(systemClock.now()) : "warn";
+    this.#rejections.report(describeRejected(socket, reason), level);
     const destroy = (): void => void socket.destroy();
     const timer = systemClock.setTimer(rejectedLingerMs, destroy, { unref: true });
     socket.once("close", () => timer.cancel());

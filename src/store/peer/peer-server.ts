@@ -3,6 +3,7 @@
 // status and text as etcd.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { gracePeriod } from "../../base/log/grace-period.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { serveDatabase } from "./database-transfer.ts";
 import { IdleTimer } from "./idle-timer.ts";
@@ -21,12 +22,14 @@ export class PeerServer {
   readonly #context: PeerContext;
   readonly #reader = new MessageReader();
   readonly #snapshots: SnapshotReceiver;
-  #unknownPeer: { readonly sinceMs: number; readonly lastMs: number } | undefined;
+  /** A new peer may connect before this member has applied its addition. */
+  readonly #unknownPeerLevel: ReturnType<typeof gracePeriod>;
 
   constructor(transport: PeerTransport) {
     this.#transport = transport;
     this.#context = transport.context;
     this.#snapshots = new SnapshotReceiver(transport.context);
+    this.#unknownPeerLevel = gracePeriod(transport.context.limits.probeIntervalMs);
   }
 
   /**
@@ -71,7 +74,8 @@ export class PeerServer {
     }
     if (!this.#transport.hasPeer(from)) {
       this.#learnRemote(from, request);
-      this.#logUnknownPeer(from);
+      const level = this.#unknownPeerLevel(this.#context.clock.now());
+      this.#logRejection("failed to find remote peer in cluster", from, level);
       return replyError(response, 404, "error sender not found");
     }
     if (header(request.headers, "x-raft-to") !== formatId(identity.memberId)) {
@@ -169,17 +173,6 @@ export class PeerServer {
     };
     const timer = clock.setTimer(limits.idleTimeoutMs, destroy, { unref: true });
     request.once("close", () => timer.cancel());
-  }
-
-  /** A peer may connect before this member has applied its addition, so only repeats are warnings. */
-  #logUnknownPeer(id: bigint): void {
-    const lastMs = this.#context.clock.now();
-    const graceMs = this.#context.limits.probeIntervalMs;
-    const earlier = this.#unknownPeer;
-    const sinceMs = earlier && lastMs - earlier.lastMs < graceMs ? earlier.sinceMs : lastMs;
-    this.#unknownPeer = { sinceMs, lastMs };
-    const level = lastMs - sinceMs < graceMs ? "info" : "warn";
-    this.#logRejection("failed to find remote peer in cluster", id, level);
   }
 
   #logRejection(message: string, id: bigint, level: "info" | "warn" = "warn"): void {

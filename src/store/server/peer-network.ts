@@ -207,6 +207,7 @@ export class PeerNetwork {
       options: tls.server,
       onHandshake: () => this.#certificates?.check(),
       refuses: (certificate, address) => tls.rejectionReason(certificate, address, systemHostNames),
+      mayAwaitDns: (certificate) => tls.isAllowedWildcard(certificate),
     };
   }
 

@@ -40,6 +40,7 @@ async function judge(names: string[], flags: string[] = [], commonName = "member
         namesOf: async () => (reverse.length > 0 ? reverse : noSuchHost()),
         addressesOf: async (name) => forward[name] ?? noSuchHost(),
       }),
+    isAllowedWildcard: tls.isAllowedWildcard(shown),
     dialed: (host: string) => tls.client.checkServerIdentity?.(host, shown)?.message,
   };
 }
@@ -53,6 +54,12 @@ test("a client's wildcard matches any number of labels in a reverse look-up", as
   expect(await from("10.0.0.1", [], { "*.svc.test": ["10.0.0.1"] })).toBe(
     'tls: "10.0.0.1" does not match any of DNSNames ["*.svc.test" "*.internal"] (no such host)',
   );
+});
+
+test("only a wildcard that passes the allow lists may be waiting for DNS", async () => {
+  expect((await judge(["*.test"])).isAllowedWildcard).toBe(true);
+  expect((await judge(["a.test"])).isAllowedWildcard).toBe(false);
+  expect((await judge(["*.test"], ["--peer-cert-allowed-cn=other"])).isAllowedWildcard).toBe(false);
 });
 
 test("a client is admitted by an address or a name, however the address is spelled", async () => {

@@ -114,6 +114,12 @@ export class PeerTls {
     if (address === "") return undefined;
     return addressMismatch(namesIn(certificate), canonicalAddress(address), lookup);
   }
+
+  /** Returns true if a reverse look-up can admit the peer. That of a new pod fails at first. */
+  isAllowedWildcard(certificate: DetailedPeerCertificate | undefined): boolean {
+    if (certificate?.raw === undefined || rejectionReason(certificate, this.#rules)) return false;
+    return namesIn(certificate).dnsNames.some((name) => name.startsWith("*."));
+  }
 }
 
 /**
