@@ -1,4 +1,4 @@
-// Implements `portal backup`, `backup full` and `backup test`: checks the flags, starts the task and
+// Implements `portal backup`, `backup full` and `backup test-restore`: checks the flags, starts the task and
 // prints its results.
 
 import { unreachable } from "../../base/assert.ts";
@@ -59,7 +59,10 @@ export async function backUp(
   );
   requireOneEndpoint(run);
   if (flags.testEvery !== undefined && flags.every === undefined)
-    throw new UsageError("--test-every requires --every", "from a timer, run `portal backup test`");
+    throw new UsageError(
+      "--test-every requires --every",
+      "from a timer, run `portal backup test-restore`",
+    );
   if (flags.since !== undefined) return backUpSince(run, flags.since, target, flags);
   const options = seriesOptions(target, flags);
   const everyMs = durationOf("--every", flags.every);
@@ -146,8 +149,8 @@ export async function testBackups(
   paths: readonly string[],
   flags: StorageFlags & TargetFlags,
 ): Promise<void> {
-  // Before this subcommand existed, `portal backup test` backed up to a directory of that name.
-  if (paths.length === 0) return backUp(run, ["test"], flags);
+  if (paths.length === 0)
+    throw new UsageError("backup test-restore needs a backup directory or files");
   const { testRestore } = await import("../../operations/backup/restore-test.ts");
   const warn = (message: string) => run.cli.note(`warning: ${message}`);
   await withStorages(paths, flags, async (storages) => {

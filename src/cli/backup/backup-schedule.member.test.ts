@@ -100,7 +100,7 @@ test("a restore test finds a damaged increment, and a new chain replaces it", as
   await backUp();
   await portal.client.put("large", randomBytes(100_000));
   await backUp();
-  expect((await backUp("test")).text).toContain("passed: 2 keys at revision 3");
+  expect((await backUp("test-restore")).text).toContain("passed: 2 keys at revision 3");
   expect(await readdir(join(folder, "temp"))).toEqual([]);
   await using command = keepBackingUp("--every=1s", "--test-every=1s");
   await expect.poll(() => command.metric(tested)).toBeGreaterThan(Date.now() / 1_000);
@@ -113,6 +113,32 @@ test("a restore test finds a damaged increment, and a new chain replaces it", as
   await expect.poll(command.out).toContain(`from the chain of ${prefix}/${fullName(3)}`);
   expect(command.err()).toMatch(/restore test failed: .*\.inc is damaged/);
   expect(await command.metric("restore_test_failures_total")).toBe(1);
+});
+
+test("a damaged full backup is not mistaken for that of another server", async () => {
+  await backUp();
+  const bytes = mock.objects.get(`prod/${fullName(2)}`)?.bytes;
+  bytes?.write("F", bytes.indexOf("first value"));
+  expect(await backUp()).toEqual({ code: 0, text: expect.stringContaining("Full backup") });
+});
+
+test("a full backup that has failed its test does not displace a sound one", async () => {
+  await backUp();
+  await portal.client.put("key", "second value");
+  await backUp("full");
+  mock.objects.get(`prod/${fullName(3)}`)?.bytes.write("damage", 2_000);
+  await portal.client.put("key", "third value");
+  await using command = keepBackingUp("--every=1s", "--test-every=1s", "--keep=2");
+  await expect.poll(command.out).toContain("Restore test passed");
+  expect(mock.count("delete")).toBe(0);
+});
+
+test("history that was compacted before its backup is counted", async () => {
+  await backUp();
+  for (const value of ["a", "b", "c"]) await portal.client.put("key", value);
+  await portal.client.kv.compact(5);
+  await using command = keepBackingUp("--every=1h");
+  await expect.poll(() => command.metric("history_gaps_total")).toBe(1);
 });
 
 test("backups continue during a restore test, and retention waits for it", async () => {

@@ -106,6 +106,12 @@ test.each([fullName(700), incrementName(750, 751), incrementName(799, 800), "lat
   },
 );
 
+test("a stray file does not fail the restore of a chain that was named", async () => {
+  const folder = week();
+  folder.files.set("manual.inc", faults[0]);
+  expect((await folder.find({ chain: fullName(700) })).revision).toBe(800);
+});
+
 test("a gap fails the restore of its own chain only", async () => {
   const folder = week();
   folder.files.delete(incrementName(350, 351));

@@ -162,12 +162,13 @@ export class BackupFinder {
       later = this.#between(revision, Math.min(...starts));
     }
     // A damaged file with a name of the user's choice may be the latest of the user's own series.
-    const unknown = this.#entries
-      .filter((entry) => !entry.range && !isForeign(entry))
-      .filter(
-        ({ path, isArgument }) =>
-          isArgument || !path.endsWith(".db") || !parseBackupName(chain.full.path),
-      );
+    const mayBeLatest = ({ path, isArgument }: Entry) =>
+      isArgument ||
+      !parseBackupName(chain.full.path) ||
+      (!this.#wanted.chain && path.endsWith(".inc"));
+    const unknown = this.#entries.filter(
+      (one) => !one.range && !isForeign(one) && mayBeLatest(one),
+    );
     const lost = [...(await this.#unusable(later)), ...unknown];
     if (lost.length === 0) return;
     throwIfUnreadable([...this.#startingAt(revision, "full"), ...lost]);

@@ -19,6 +19,7 @@ export interface LastBackup {
 export interface BackupStatus {
   readonly last: LastBackup | undefined;
   readonly failures: number;
+  readonly historyGaps: number;
   readonly testFailures: number;
   /** The time of the last restore test that passed, or 0. */
   readonly testedMs: number;
@@ -45,6 +46,11 @@ export function backupMetrics(status: () => BackupStatus): MetricRegistry {
     "portal_backup_failures_total",
     "Number of runs in which the backup or the deletion of expired backups failed.",
     () => status().failures,
+  );
+  registry.counter(
+    "portal_backup_history_gaps_total",
+    "Number of runs that needed a full backup, because the changes since the last one were compacted.",
+    () => status().historyGaps,
   );
   registry.gauge(
     "portal_backup_restore_test_last_success_timestamp_seconds",

@@ -45,7 +45,7 @@ export class BackupSchedule {
   }
 
   get status(): BackupStatus {
-    return { ...this.#status, last: this.#series.last };
+    return { ...this.#status, last: this.#series.last, historyGaps: this.#series.historyGaps };
   }
 
   /** Runs until `signal` aborts. Rejects only with a failure of the first round. */

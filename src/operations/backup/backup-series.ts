@@ -58,6 +58,8 @@ export class BackupSeries {
   currentFull: string | undefined;
   /** True if the last round failed because no member could serve it. */
   isClusterUnavailable = false;
+  /** The number of rounds that found the history after the last backup compacted. */
+  historyGaps = 0;
   readonly #options: SeriesOptions;
   readonly #context: BackupContext;
   readonly #storage: Storage;
@@ -66,6 +68,8 @@ export class BackupSeries {
   #base: IncrementBase | undefined;
   #last: LastBackup | undefined;
   #needsNewChain = false;
+  /** The last full backup that was read again, because a test or a comparison failed. */
+  #suspected: string | undefined;
   #mayHaveUploads = true;
   /** The full backup that was verified for a deletion that has not finished. */
   #verified: { path: string; sha256: string; timeMs: number } | undefined;
@@ -128,6 +132,8 @@ export class BackupSeries {
   }
 
   async #backUp(client: Client): Promise<CurrentChain> {
+    // A damaged full backup must not count towards --keep.
+    if (this.#needsNewChain && this.currentFull) await this.#provesDamaged(this.currentFull);
     const from = await this.#continuation(client);
     if (from === undefined) return this.#startChain(client);
     if (this.#needsNewChain || (await this.#isFullDue(client, from.chain))) {
@@ -139,6 +145,7 @@ export class BackupSeries {
     }
     return this.#extendChain(client, from).catch((error: unknown) => {
       if (!(error instanceof HistoryCompactedError)) throw error;
+      this.historyGaps += 1;
       this.#context.note(`${error.message}; starting a new chain with a full backup`);
       return this.#startChain(client);
     });
@@ -192,6 +199,9 @@ export class BackupSeries {
       return await this.#continue(client, latest);
     } catch (error) {
       if (!(error instanceof OtherStoreError)) throw error;
+      // The comparison used rows of a full backup, which have no checksum of their own.
+      if (latest.increments.length === 0 && (await this.#provesDamaged(latest.full.path)))
+        return this.#continuation(client);
       const cluster = await identify(client);
       const [newest] = chainsOf(await this.#catalog.all())
         .filter((chain) => isSameCluster(identityOf(chain), cluster))
@@ -202,6 +212,13 @@ export class BackupSeries {
       if (header.revision < (this.#options.newClusterFrom ?? Number.POSITIVE_INFINITY)) throw error;
       return undefined;
     }
+  }
+
+  /** Verifies a full backup, but not again in each round of a failure that persists. */
+  async #provesDamaged(path: string): Promise<boolean> {
+    const isDamaged = this.#suspected !== path && !(await this.#catalog.verify(path));
+    this.#suspected = path;
+    return isDamaged;
   }
 
   async #continue(client: Client, chain: Chain): Promise<Continuation> {

@@ -55,7 +55,8 @@ export class Catalog {
 
   /** Reads a whole backup again. If it is damaged, it counts as damaged from now on. */
   async verify(path: string): Promise<boolean> {
-    const file = this.#files.find((listed) => listed.path === path) as StoredFile;
+    const file = this.#files.find((listed) => listed.path === path);
+    if (file === undefined) return false;
     const result = await readBackup(file, { verify: true });
     if ("error" in result && !isDamage(result.error)) throw result.error;
     return !("error" in this.#remember(file, result));

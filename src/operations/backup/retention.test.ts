@@ -72,6 +72,12 @@ test.each([1, 7])("a burst of %i days keeps a week of backups in bounded space",
   }
 });
 
+test("a burst leaves a period's longest chain, or its first if compaction has ended them all", () => {
+  const rule = { keep: 2, fullEveryMs: 1_000_000 };
+  const burst = [1_001, 1_002, 1_003, 1_004].map((at) => full(at, { compactRevision: at }));
+  expect(expired([full(100), full(200), ...burst], rule)).toEqual([burst[1], full(100)]);
+});
+
 test("a period keeps the chain that restores its start, and always the newest one", () => {
   expect(expired(all, { keepForMs: 61_000 })).toEqual([]);
   expect(expired(all, { keepForMs: 45_000 })).toEqual([a2, a1, a]);

@@ -123,17 +123,23 @@ function expiredChains(chains: readonly Chain[], rule: RetentionRule, nowMs: num
 
 /**
  * Returns a chain for each period that has any, newest first, so that a burst of full backups cannot
- * displace the earlier ones. That is the period's first chain outside a burst, or else its last.
+ * displace the earlier ones. That is the period's longest chain. If all are part of a burst, it is
+ * the first whose successor lacks its history, or else the last.
  */
 function onePerPeriod(chains: readonly Chain[], periodMs: number | undefined): Chain[] {
   if (periodMs === undefined) return [];
-  const byPeriod = new Map<number, Chain>();
+  const byPeriod = new Map<number, { chain: Chain; rank: number }>();
   for (const [index, chain] of chains.entries()) {
+    const successor = chains[index - 1] ?? chain;
+    const lastedMs = startTime(successor) - startTime(chain);
+    const hasOwnHistory = successor.full.compactRevision > chain.full.revision;
+    const rank = lastedMs >= burstShare * periodMs ? lastedMs : Number(hasOwnHistory);
     const period = Math.floor(startTime(chain) / periodMs);
-    const lastedMs = startTime(chains[index - 1] ?? chain) - startTime(chain);
-    if (!byPeriod.has(period) || lastedMs >= burstShare * periodMs) byPeriod.set(period, chain);
+    const best = byPeriod.get(period);
+    if (best === undefined || (rank > 0 && rank >= best.rank))
+      byPeriod.set(period, { chain, rank });
   }
-  return [...byPeriod.values()];
+  return Array.from(byPeriod.values(), ({ chain }) => chain);
 }
 
 function isGenerated({ path }: Backup): boolean {

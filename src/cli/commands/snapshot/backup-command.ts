@@ -83,9 +83,9 @@ export function backupCommand(cli: Cli, program: Command): Command {
       }),
   }).option(...tempDirFlag);
   clientCommand<StorageFlags>(cli, group, {
-    usage: "test <dir|s3-url|file...>",
+    usage: "test-restore <dir|s3-url|file...>",
     summary: "Restore the latest backup into temporary space, and check the result",
-    examples: ["portal backup test ./backups"],
+    examples: ["portal backup test-restore ./backups"],
     action: async (run, args, flags) =>
       (await import("../../backup/backup-run.ts")).testBackups(run, args, {
         ...group.opts(),
