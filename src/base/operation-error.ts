@@ -17,6 +17,11 @@ export class UsageError extends OperationError {
   override readonly name = "UsageError";
 }
 
+/** The server is reachable, but TLS with it fails, so waiting for it is unlikely to help. */
+export class TlsMismatchError extends OperationError {
+  override readonly name = "TlsMismatchError";
+}
+
 /** The task stopped before it was complete. */
 export class InterruptedError extends OperationError {
   override readonly name = "InterruptedError";

@@ -2,7 +2,7 @@
 // endpoints to distinguish a refused connection, a timeout, an unknown host and a TLS mismatch.
 
 import type { ConnectionOptions } from "node:tls";
-import { OperationError } from "../base/operation-error.ts";
+import { OperationError, TlsMismatchError } from "../base/operation-error.ts";
 import { Status } from "../base/status.ts";
 import type { Client } from "../client/client.ts";
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/connection/endpoint.ts";
@@ -91,13 +91,13 @@ function describe(
         `check the spelling of ${flags.endpoints}`,
       );
     case "speaks-tls":
-      return new OperationError(
+      return new TlsMismatchError(
         `${where} expects TLS`,
         `use ${flags.endpoints}${flags.endpoints.startsWith("--") ? "=" : " "}https://${where} ${flags.tls[0]}=<file>`,
       );
     case "reachable":
       return isTlsError(error)
-        ? new OperationError(`TLS with ${where} failed: ${error.message}`, aboutTls)
+        ? new TlsMismatchError(`TLS with ${where} failed: ${error.message}`, aboutTls)
         : undefined;
   }
 }

@@ -153,12 +153,13 @@ export async function testBackups(
     throw new UsageError("backup test-restore needs a backup directory or files");
   const { testRestore } = await import("../../operations/backup/restore-test.ts");
   const warn = (message: string) => run.cli.note(`warning: ${message}`);
-  await withStorages(paths, flags, async (storages) => {
+  const test = async (storages: Storages) => {
     const result = await withLoggedProgress(run.cli, "searching", (onProgress) =>
       testRestore(storages, { ...flags, paths, warn, onProgress }),
     );
     await contextOf(run).report(result);
-  });
+  };
+  await withStorages(paths, flags, test, true);
 }
 
 async function openSeries(

@@ -90,6 +90,23 @@ test("without metrics, the command gives up on a cluster that does not start", a
   ]);
 });
 
+test("a TLS mistake is reported at once", async () => {
+  endpoint = `https://${endpoint.replace("http://", "")}`;
+  expect(await backUp("--every=1s")).toEqual({
+    code: 1,
+    text: expect.stringMatching(/^Error: TLS/),
+  });
+});
+
+test("a new chain follows one that was archived a period ago", async () => {
+  await backUp();
+  mock.fault = ({ key }) =>
+    key.endsWith(fullName(2)) ? refusal(403, "InvalidObjectState") : undefined;
+  mock.clockOffsetMs = 120_000;
+  expect((await backUp("--full-every=1m")).text).toContain("Full backup");
+  expect((await backUp("test-restore")).code).toBe(0);
+});
+
 test("metrics are served while the storage hangs", async () => {
   mock.fault = () => "stall";
   await using command = keepBackingUp("--every=1s");

@@ -6,15 +6,16 @@ import { type StorageFlags, Storages } from "../../operations/backup/storages.ts
 import { onInterrupt } from "../interrupt.ts";
 
 /**
- * Runs a command that works on `paths`. If one is on S3, a signal ends the process only after the
+ * Runs a command that works on `paths`. With `usesScratch`, a signal ends the process only after the
  * cleanup, because unfinished uploads and temporary copies would otherwise stay behind.
  */
 export async function withStorages(
   paths: readonly string[],
   flags: StorageFlags,
   use: (storages: Storages) => Promise<void>,
+  usesScratch: boolean = paths.filter(isS3Url).length > 0,
 ): Promise<void> {
-  using interruption = paths.filter(isS3Url).length > 0 ? onInterrupt() : undefined;
+  using interruption = usesScratch ? onInterrupt() : undefined;
   const storages = new Storages(flags);
   try {
     await (interruption ? orAborted(use(storages), interruption.signal) : use(storages));

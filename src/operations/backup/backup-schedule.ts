@@ -3,7 +3,7 @@
 
 import { orAborted } from "../../base/async/abort.ts";
 import { errorText } from "../../base/error-text.ts";
-import { OperationError } from "../../base/operation-error.ts";
+import { OperationError, TlsMismatchError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { isDamage } from "./backup-errors.ts";
@@ -74,7 +74,8 @@ export class BackupSchedule {
   #onFailure(error: unknown): number {
     if (!(error instanceof OperationError)) throw error;
     const isWaiting = this.#isStarting && this.#series.isClusterUnavailable;
-    if (isWaiting && performance.now() - this.#startedMs < startupGraceMs) {
+    const isEarly = performance.now() - this.#startedMs < startupGraceMs;
+    if (isWaiting && isEarly && !(error instanceof TlsMismatchError)) {
       if (this.#waitingFor !== error.message)
         this.#context.note(`Waiting for the cluster: ${error.message}`);
       this.#waitingFor = error.message;

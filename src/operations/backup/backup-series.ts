@@ -183,6 +183,9 @@ export class BackupSeries {
       ({ path, error }) => !isDamage(error) && (parseBackupName(path)?.revision ?? 0) > end,
     );
     if (unreadable === undefined) return latest;
+    // A lifecycle rule may have archived the chain of an idle store, so a due chain still starts.
+    const { fullEveryMs = Number.POSITIVE_INFINITY } = this.#options;
+    if (this.#catalog.isOlderThan(this.#storage.nowMs() - fullEveryMs)) return undefined;
     this.#catalog.forgetUnreadable();
     throw unreadable.error;
   }

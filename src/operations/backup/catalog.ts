@@ -34,6 +34,11 @@ export class Catalog {
     return this.#read(this.#files, true);
   }
 
+  /** Reports whether the listing shows that every file is older than the given time. */
+  isOlderThan(timeMs: number): boolean {
+    return this.#files.every(({ modifiedMs }) => modifiedMs !== undefined && modifiedMs < timeMs);
+  }
+
   /** Makes the next call try the files again that were archived or denied. */
   forgetUnreadable(): void {
     for (const [key, known] of this.#known)

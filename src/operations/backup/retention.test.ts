@@ -76,6 +76,7 @@ test("a burst leaves a period's longest chain, or its first if compaction has en
   const rule = { keep: 2, fullEveryMs: 1_000_000 };
   const burst = [1_001, 1_002, 1_003, 1_004].map((at) => full(at, { compactRevision: at }));
   expect(expired([full(100), full(200), ...burst], rule)).toEqual([burst[1], full(100)]);
+  expect(expired(burst, { ...rule, keep: 1 })).toHaveLength(3);
 });
 
 test("a period keeps the chain that restores its start, and always the newest one", () => {

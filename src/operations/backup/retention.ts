@@ -112,7 +112,8 @@ function newestFirst(chains: readonly Chain[]): Chain[] {
 function expiredChains(chains: readonly Chain[], rule: RetentionRule, nowMs: number): Chain[] {
   const { keep = 1, keepForMs } = rule;
   if (rule.keep === undefined && keepForMs === undefined) return [];
-  const periodic = new Set(onePerPeriod(chains, rule.fullEveryMs).slice(0, rule.keep ?? 0));
+  // A count of one asks for no history.
+  const periodic = new Set(keep > 1 ? onePerPeriod(chains, rule.fullEveryMs).slice(0, keep) : []);
   return chains.filter((chain, index) => {
     const successor = chains[index - 1];
     if (successor === undefined || index < keep || periodic.has(chain)) return false;
