@@ -111,13 +111,23 @@ test("every command includes the writes that are only in the log, and changes no
     users: 1,
   });
   expect(await restored(killed, `--from-wal-dir=${killedLog}`)).toEqual(wanted);
-  for (const format of [[], ["--archive"]]) {
+  for (const format of [[], ["--archive"], ["--for-etcd"]]) {
     const file = newPath();
     await snapshot("save", file, `--data-dir=${killed}`, log, ...format);
     expect(existsSync(`${file}.part`)).toBe(false);
     expect(await restored(file)).toEqual(wanted);
   }
   expect([await fingerprint(killed), await fingerprint(killedLog)]).toEqual(before);
+});
+
+test("--for-etcd omits the versions that etcd 3.6 would refuse", async () => {
+  const file = newPath();
+  const save = ["save", file, `--data-dir=${stopped}`];
+  await snapshot(...save);
+  expect(await readFile(file, "latin1")).toContain("3.7.0");
+  await snapshot(...save, "--for-etcd");
+  expect(await readFile(file, "latin1")).not.toContain("3.7.0");
+  expect(await refusal("snapshot", ...save, "--for-etcd", "--archive")).toMatch(/be combined/);
 });
 
 test("a missing log is refused unless --skip-wal accepts the loss", async () => {

@@ -51,6 +51,8 @@ export interface StoppedMember {
   readonly walDir?: string | undefined;
   /** Reads the database alone, for a member whose log is lost or damaged. The latest writes may be missing. */
   readonly skipWal?: boolean | undefined;
+  /** Makes a snapshot that etcd 3.5 and 3.6 accept too. */
+  readonly omitsVersions?: boolean | undefined;
 }
 
 export interface StoppedMemberSnapshot {
@@ -83,7 +85,8 @@ export async function snapshotStoppedMember(
         throw new StatusError(Status.NOT_FOUND, `Cannot read ${source}: it holds no data.`);
       }
       const snapshot = store.snapshot();
-      const dependencies = { snapshot, disk: diskWithoutSync(disk), path, clock };
+      const { omitsVersions } = member;
+      const dependencies = { snapshot, disk: diskWithoutSync(disk), path, clock, omitsVersions };
       await snapshotWriters[format](dependencies).finally(() => snapshot.close());
       await appendHash(disk, path);
       return { path, uncommittedEntries };

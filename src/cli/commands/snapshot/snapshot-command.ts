@@ -27,7 +27,8 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
       "--archive",
       "save the database's native files, which is much faster for a large store but unreadable by etcd",
     )
-    .option("--data-dir <dir>", "read a stopped member's data directory instead of a server");
+    .option("--data-dir <dir>", "read a stopped member's data directory instead of a server")
+    .option("--for-etcd", "with --data-dir, save a file that etcd 3.5 and 3.6 can start from too");
   const status = clientCommand(cli, group, {
     usage: "status <file|data-dir>",
     summary: "Show the hash, revision and size of a snapshot or a stopped member's data",

@@ -18,6 +18,7 @@ import { type CommandRun, singleArgument } from "../command-run.ts";
 interface SaveCommandFlags extends DirectoryFlags {
   readonly archive?: boolean;
   readonly dataDir?: string;
+  readonly forEtcd?: boolean;
 }
 
 export async function saveSnapshot(
@@ -27,6 +28,8 @@ export async function saveSnapshot(
 ): Promise<void> {
   const path = singleArgument(args, "snapshot save expects one argument <filename>");
   const { archive = false, dataDir } = flags;
+  if (flags.forEtcd && (archive || dataDir === undefined))
+    throw new UsageError("--for-etcd requires --data-dir, and cannot be combined with --archive");
   if (dataDir !== undefined) {
     await withSpinner(run.cli, "saving", saveDirectory(run, dataDir, path, flags));
     return run.cli.print(`Snapshot saved at ${path}\n`);
@@ -66,7 +69,7 @@ async function saveDirectory(
   if (member === undefined) throw new UsageError(`--data-dir: ${dataDir} is not a directory`);
   const format = flags.archive ? "archive" : "etcd";
   await saveThroughFolder(path, async (folder) => ({
-    path: await snapshotDirectory(run, member, format, folder),
+    path: await snapshotDirectory(run, { ...member, omitsVersions: flags.forEtcd }, format, folder),
   }));
 }
 

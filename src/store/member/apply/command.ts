@@ -13,7 +13,7 @@ const headerTag = headerField * 8 + WireType.bytes;
 const headerIdTag = 0x08;
 const headerSize = 1 + requestIdSize;
 /**
- * Field number of a v2 API request. etcd 3.4 logs v2 requests without the InternalRaftRequest
+ * Field number of a v2 API request. etcd 3.4 and 3.5 log these without the InternalRaftRequest
  * wrapper. In that case this field is the v2 method name, and the remaining fields belong to the v2
  * request.
  */

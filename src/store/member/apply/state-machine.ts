@@ -31,6 +31,7 @@ import { type Entry, EntryType } from "../../raft/types.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState, storedConfState } from "../membership/conf-state.ts";
 import type { Membership, MembershipEffect } from "../membership/membership.ts";
+import { applyV2Request } from "../membership/v2-store.ts";
 import { type Alarm, CommandField } from "../replica-types.ts";
 import { AlarmSet, AlarmType } from "./alarm-set.ts";
 import { AuthApplier } from "./apply-auth.ts";
@@ -90,12 +91,8 @@ const rejectedWhenCorrupt: ReadonlySet<number> = new Set([
   CommandField.leaseRevoke,
 ]);
 
-/**
- * Fields of InternalRaftRequest that only etcd members propose and that apply as no-ops: v2 API
- * requests, range (3) and the downgrade version test (9900). The member attributes that etcd 3.4
- * publishes through v2 are also in its database, so nothing is lost.
- */
-const noOpCommands: ReadonlySet<number> = new Set([v2RequestField, 3, 9900]);
+/** Commands that only etcd proposes and that are no-ops: range and the downgrade version test. */
+const noOpCommands: ReadonlySet<number> = new Set([3, 9900]);
 
 export type LoggedCommand = [field: CommandField, message: Uint8Array];
 
@@ -300,6 +297,9 @@ export class StateMachine {
         return this.#saveMembership();
       case CommandField.clusterMemberAttrSet:
         this.#applyAttributes(decodeRequest(ClusterMemberAttrSetRequest, data, start, end));
+        return this.#saveMembership();
+      case v2RequestField:
+        applyV2Request(this.#membership, data);
         return this.#saveMembership();
       case CommandField.downgradeInfoSet: {
         const { enabled, ver } = decodeRequest(DowngradeInfoSetRequest, data, start, end);

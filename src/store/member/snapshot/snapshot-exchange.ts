@@ -220,8 +220,8 @@ export class SnapshotExchange {
   async #send(message: Message): Promise<void> {
     const file = await this.#fileFor(message);
     file.receivers.add(message.to);
-    const { index, term, confState, sizeBytes, path, isArchive } = file;
-    const snapshot = { metadata: { index, term, confState }, data: new Uint8Array(0) };
+    const { index, term, confState, sizeBytes, path, isArchive, v2Store } = file;
+    const snapshot = { metadata: { index, term, confState }, data: v2Store ?? new Uint8Array(0) };
     this.#host?.onBuilt(message.to, sizeBytes);
     this.#dependencies.transport.sendSnapshot(
       { ...message, snapshot },

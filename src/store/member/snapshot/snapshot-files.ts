@@ -15,6 +15,8 @@ export interface SnapshotInfo extends SnapshotPoint {
    * format can read it.
    */
   readonly isArchive?: boolean;
+  /** The data of the Raft snapshot that accompanies a file in etcd's format. */
+  readonly v2Store?: Uint8Array;
 }
 
 export interface SnapshotFiles {

@@ -16,6 +16,7 @@ import { AlarmSet } from "../apply/alarm-set.ts";
 import { MetaKey } from "../apply/state-machine.ts";
 import { storedConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
+import { encodeV2Store } from "../membership/v2-store.ts";
 import { memberRows, type Row } from "./member-rows.ts";
 import { authTables, Bucket, confStateJson, encodeRevision, MetaRow } from "./schema.ts";
 import type { SnapshotFormat, SnapshotInfo, SnapshotPoint } from "./snapshot-files.ts";
@@ -28,6 +29,8 @@ export interface WriteDatabaseFileDependencies {
   readonly path: string;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
+  /** Omits the cluster and storage versions. etcd refuses versions that are newer than its own. */
+  readonly omitsVersions?: boolean | undefined;
 }
 
 export interface DatabaseFileInfo extends SnapshotInfo {
@@ -49,7 +52,7 @@ export const snapshotWriters: Readonly<
 export async function writeDatabaseFile(
   dependencies: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileInfo> {
-  const { snapshot, disk, path, clock, signal } = dependencies;
+  const { snapshot, disk, path, clock, signal, omitsVersions } = dependencies;
   const writer = await BboltWriter.create({ disk, path });
   try {
     const pace = new TimeSlicer(clock, signal);
@@ -61,10 +64,14 @@ export async function writeDatabaseFile(
     await copyTable(writer, "lease", snapshot, pace);
     for (const table of authTables) await copyTable(writer, table, snapshot, pace);
     const rows = memberRows(membership, new AlarmSet(meta(MetaKey.alarms)));
+    if (omitsVersions) rows.cluster = [];
     for (const [name, list] of Object.entries(rows)) writeRows(writer.bucket(name), list);
-    writeRows(writer.bucket(Bucket.meta), metaRows(marks, point, membership.clusterVersion));
+    // A storage version in the file of an etcd 3.5 member would block its upgrade to 3.6.
+    const hasVersion = !omitsVersions && membership.clusterVersion !== "3.5.0";
+    const version = hasVersion ? storageVersionIn(membership.clusterVersion) : undefined;
+    writeRows(writer.bucket(Bucket.meta), metaRows(marks, point, version));
     const { sizeBytes } = await writer.finish();
-    return { ...point, sizeBytes, revision: marks.revision };
+    return { ...point, sizeBytes, revision: marks.revision, v2Store: encodeV2Store(membership) };
   } catch (error) {
     await writer.abort().catch(() => {});
     throw error;
@@ -103,12 +110,10 @@ function pointOf(
 function metaRows(
   marks: StoreMetadata,
   { index, term, confState }: SnapshotPoint,
-  clusterVersion: string,
+  storageVersion: string | undefined,
 ): Row[] {
-  const rows: Row[] = [
-    [Buffer.from(MetaRow.confState), Buffer.from(confStateJson(confState))],
-    [Buffer.from(MetaRow.storageVersion), Buffer.from(storageVersionIn(clusterVersion))],
-  ];
+  const rows: Row[] = [[Buffer.from(MetaRow.confState), Buffer.from(confStateJson(confState))]];
+  if (storageVersion) rows.push([Buffer.from(MetaRow.storageVersion), Buffer.from(storageVersion)]);
   if (index > 0) rows.push([Buffer.from(MetaRow.consistentIndex), encodeUint64(index)]);
   if (term > 0) rows.push([Buffer.from(MetaRow.term), encodeUint64(term)]);
   const { finishedCompaction: finished, scheduledCompaction: scheduled } = marks;
