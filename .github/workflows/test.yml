@@ -65,3 +65,6 @@ jobs:
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --system --add safe.directory '*'
       - run: npm run test:release
+        env:
+          # The node needs cgroup v1, and the runners use v2.
+          PORTAL_SKIP_KUBERNETES_NODE: "1"

@@ -13,7 +13,7 @@ import { packaged } from "./packaged.mjs";
 
 const patienceMs = 60_000;
 /** The address of the machine, as the containers see it. */
-export const hostAddress = "10.77.0.1";
+const hostAddress = "10.77.0.1";
 
 export const download = () =>
   needPackages({

@@ -1,9 +1,9 @@
 // The part for the container image: a member under a memory limit, and the image in the place of
-// etcd's in kubeadm's static pod and in backup jobs.
+// etcd's with TLS and in backup jobs.
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { buildImage, Engine, hostAddress, output } from "./containers.mjs";
+import { buildImage, Engine, output } from "./containers.mjs";
 
 export { download } from "./containers.mjs";
 
@@ -17,7 +17,7 @@ export async function run({ checks, folder }) {
   try {
     await checkDefaults({ check, engine, images });
     await checkMemoryLimit({ check, engine, images });
-    await checkStaticPod({ check, engine, images, folder });
+    await checkRootImage({ check, engine, images, folder });
   } finally {
     engine.close();
   }
@@ -102,7 +102,7 @@ async function checkMemoryLimit({ check, engine, images: { user: image } }) {
   await check("it stops on SIGTERM", async () => assert.equal(await member.stop(), 0));
 }
 
-const pki = "/etc/kubernetes/pki/etcd";
+const pki = "/etc/etcd/pki";
 const credentials = {
   ETCDCTL_ENDPOINTS: "https://127.0.0.1:2379",
   ETCDCTL_CACERT: `${pki}/ca.crt`,
@@ -110,37 +110,27 @@ const credentials = {
   ETCDCTL_KEY: `${pki}/healthcheck-client.key`,
 };
 
-/** The command of kubeadm's static pod. */
-const staticPodCommand = [
+const tlsCommand = [
   "etcd",
-  `--advertise-client-urls=https://${hostAddress}:2379`,
-  `--cert-file=${pki}/server.crt`,
-  "--client-cert-auth=true",
   "--data-dir=/var/lib/etcd",
-  "--feature-gates=InitialCorruptCheck=true",
-  `--initial-advertise-peer-urls=https://${hostAddress}:2380`,
-  `--initial-cluster=node=https://${hostAddress}:2380`,
+  "--listen-client-urls=https://127.0.0.1:2379",
+  "--advertise-client-urls=https://127.0.0.1:2379",
+  "--client-cert-auth=true",
+  `--cert-file=${pki}/server.crt`,
   `--key-file=${pki}/server.key`,
-  `--listen-client-urls=https://127.0.0.1:2379,https://${hostAddress}:2379`,
-  "--listen-metrics-urls=http://127.0.0.1:2381",
-  `--listen-peer-urls=https://${hostAddress}:2380`,
-  "--name=node",
-  `--peer-cert-file=${pki}/peer.crt`,
-  "--peer-client-cert-auth=true",
-  `--peer-key-file=${pki}/peer.key`,
-  `--peer-trusted-ca-file=${pki}/ca.crt`,
-  "--snapshot-count=10000",
   `--trusted-ca-file=${pki}/ca.crt`,
-  "--watch-progress-notify-interval=5s",
 ];
 
-async function checkStaticPod({ check, engine, images, folder }) {
+async function checkRootImage({ check, engine, images, folder }) {
   const [certificates, data, restored, backups] = ["pki", "data", "restored", "backups"].map(
     (name) => mkdirSync(join(folder, name), { recursive: true, mode: 0o700 }),
   );
   await makeCertificates(certificates);
-  const startPod = (image, dataDir, command = staticPodCommand) =>
-    engine.run(image, { command, mounts: { [pki]: certificates, "/var/lib/etcd": dataDir } });
+  const startPod = (image, dataDir) =>
+    engine.run(image, {
+      command: tlsCommand,
+      mounts: { [pki]: certificates, "/var/lib/etcd": dataDir },
+    });
   const job = async (command, env, mounts) => {
     const all = { [pki]: certificates, "/backups": backups, ...mounts };
     const container = engine.run(images.root, { command: command.split(" "), env, mounts: all });
@@ -148,21 +138,19 @@ async function checkStaticPod({ check, engine, images, folder }) {
     return container.log;
   };
 
-  await check("kubeadm: the non-root image says that it cannot read the pod's files", async () => {
+  await check("the non-root image says that it cannot read root's files", async () => {
     const refused = startPod(images.user, data);
     assert.equal(await refused.exited, 1);
     assert.match(refused.log, /permission denied/i);
   });
   let pod = startPod(images.root, data);
-  await check("kubeadm: the pod passes its probes, and etcdctl works inside it", async () => {
-    await pod.until(() => engine.get("http://127.0.0.1:2381/readyz"));
-    for (const path of ["livez", "health?exclude=NOSPACE&serializable=true"])
-      await engine.get(`http://127.0.0.1:2381/${path}`);
+  await check("the root image serves TLS, and etcdctl works inside it", async () => {
+    await pod.healthy();
     const flags = Object.entries(credentials).flatMap(([name, value]) => [
       `--${name.replace("ETCDCTL_", "").toLowerCase()}`,
       value,
     ]);
-    assert.match(await pod.exec("etcdctl", ...flags, "member", "list"), /started, node, https/);
+    assert.match(await pod.exec("etcdctl", ...flags, "member", "list"), /started, default, /);
     assert.equal(await pod.exec(credentials, "etcdctl", "put", "/registry/a", "1"), "OK\n");
     assert.match(await pod.exec("etcd", "--version"), /^etcd Version: 3\./);
     assert.match(await pod.exec("etcdctl", "version"), /^etcdctl version: 3\./);
@@ -180,16 +168,9 @@ async function checkStaticPod({ check, engine, images, folder }) {
     const status = await job("etcdutl --write-out=json snapshot status /backups/etcd.db");
     assert.equal(JSON.parse(status).revision, 2);
     const restore = "etcdutl snapshot restore /backups/etcd.db --data-dir /var/lib/etcd";
-    const membership = staticPodCommand.filter((flag) => /^--(name|initial-)/.test(flag));
-    await job(`${restore} ${membership.join(" ")}`, {}, { "/var/lib/etcd": restored });
+    await job(restore, {}, { "/var/lib/etcd": restored });
     assert.equal(await pod.stop(), 0);
-    // This is the pod of kubeadm's releases for etcd 3.5.
-    const older = staticPodCommand.map((flag) =>
-      flag
-        .replace(/^--feature-gates=.*/, "--experimental-initial-corrupt-check=true")
-        .replace("--watch-progress", "--experimental-watch-progress"),
-    );
-    pod = startPod(images.root, restored, older);
+    pod = startPod(images.root, restored);
     await pod.healthy();
     assert.equal(await pod.exec(credentials, "etcdctl", "get", "/registry/a"), "/registry/a\n1\n");
   });
@@ -201,7 +182,6 @@ async function checkStaticPod({ check, engine, images, folder }) {
   });
 }
 
-/** Writes certificates with the names, usages and file modes that kubeadm gives them. */
 async function makeCertificates(cwd) {
   const make = (name, ...words) =>
     output(
@@ -214,14 +194,13 @@ async function makeCertificates(cwd) {
   await make("ca");
   const usages = {
     server: "serverAuth,clientAuth",
-    peer: "serverAuth,clientAuth",
     "healthcheck-client": "clientAuth",
   };
   for (const [name, usage] of Object.entries(usages)) {
     await make(
       ...[name, "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"],
       ...["-addext", `extendedKeyUsage=${usage}`],
-      ...["-addext", `subjectAltName=IP:127.0.0.1,IP:${hostAddress}`],
+      ...["-addext", "subjectAltName=IP:127.0.0.1"],
     );
   }
 }

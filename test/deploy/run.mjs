@@ -8,6 +8,8 @@ await runParts("deploy", {
   image: () => import("./image.mjs"),
   compose: () => import("./compose.mjs"),
   chart: () => import("./chart.mjs"),
+  kubeadm: () => import("./kubeadm.mjs"),
+  "control-planes": () => import("./control-planes.mjs"),
   debian: () => import("./debian.mjs"),
   s3: () => import("./s3.mjs"),
 });

@@ -45,6 +45,9 @@ const modules = {
     connectconformance: "connectrpc.com/conformance/cmd/connectconformance",
     grpcurl: "github.com/fullstorydev/grpcurl/cmd/grpcurl",
   },
+  // These are the versions that kubeadm installs. Only test/deploy uses them.
+  "etcd-3.5": { "etcd-3.5": ".", "etcdutl-3.5": "go.etcd.io/etcd/etcdutl/v3" },
+  "etcd-3.6": { "etcd-3.6": ".", "etcdutl-3.6": "go.etcd.io/etcd/etcdutl/v3" },
   kubernetes: {
     "kubernetes-cacher.test": "./pkg/storage/cacher",
     "kubernetes-etcd3.test": "./pkg/storage/etcd3",

@@ -16,7 +16,10 @@ export const portalImage = {
   tag: JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version,
 };
 /** The Dockerfile's root target, under the name that kubeadm requires. */
-export const portalEtcdImage = { repository: "localhost/portal/etcd", tag: "3.7.3" };
+export const portalEtcdImage = {
+  repository: "localhost/portal/etcd",
+  tag: `3.7.3-portal.${portalImage.tag}`,
+};
 /** The bucket is a directory in `folder`. */
 export const s3 = {
   endpoint: `http://${nodeAddress}:9000`,

@@ -23,7 +23,8 @@ export function requireSuitableHost() {
   if (existsSync("/sys/fs/cgroup/cgroup.controllers")) {
     refuse(
       "this machine uses cgroup v2, and the test supports only v1. " +
-        "Use a machine that was booted with systemd.unified_cgroup_hierarchy=0.",
+        "Use a machine that was booted with systemd.unified_cgroup_hierarchy=0, " +
+        "or set PORTAL_SKIP_KUBERNETES_NODE=1.",
     );
   }
   const load = `modprobe --all ${kernelModules.join(" ")}`;

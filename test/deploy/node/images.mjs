@@ -69,18 +69,21 @@ function nodeStandIn(folder, modules, npmRegistry) {
 /** Returns the archives of the images that kubeadm needs for a release, except for etcd's. */
 export function kubernetesArchives(version) {
   const programs = kubernetesPrograms(version);
+  // kubeadm's health check runs the pause image with -v, and expects it to exit.
+  const pause = ["sh", "-c", '[ "$1" = -v ] || exec catatonit -P', "pause"];
+  const pausePrograms = { sh: "/usr/bin/dash", catatonit: "/usr/bin/catatonit" };
   return [
-    programArchive(pauseImage, { pause: "/usr/bin/catatonit" }, ['--entrypoint=["pause","-P"]']),
+    programArchive(pauseImage, pausePrograms, [`--entrypoint=${JSON.stringify(pause)}`]),
     ...["kube-apiserver", "kube-controller-manager", "kube-scheduler"].map((name) =>
       programArchive(`${registry}/${name}:v${version}`, { [name]: join(programs, name) }),
     ),
   ];
 }
 
-/** Returns the archive of an image with `programs`, which maps names to static executables. */
+/** Returns the archive of an image with the C library and `programs`, which maps names to files. */
 export function programArchive(image, programs, settings = []) {
   const files = Object.entries(programs).map(([name, path]) => [path, `/usr/local/bin/${name}`]);
-  // Position-independent executables need the loader even if they use no library.
+  files.push(["/lib/x86_64-linux-gnu/libc.so.6", "/lib/"]);
   files.push(["/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2", "/lib64/"]);
   const key = [image, settings, files.map(([path, target]) => [target, statSync(path).size])];
   const folder = cached(JSON.stringify(key), (draft) =>

@@ -1,6 +1,7 @@
 // Creates the cluster inside the node. There is no systemd, so this file also starts the kubelet.
 import { accessSync, writeFileSync } from "node:fs";
 import { eventually, kubectl, nodeAddress, registry, run, startDaemon } from "./cluster.mjs";
+import { kubernetesPrograms } from "./programs.mjs";
 
 export const podSubnet = "10.244.0.0/16";
 const kubeletFile = "/var/lib/kubelet/config.yaml";
@@ -25,8 +26,9 @@ const kubeletConfiguration = {
   crashLoopBackOff: { maxContainerRestartPeriod: "10s" },
 };
 
-/** Runs the kubeadm in PATH, with `settings` in its ClusterConfiguration, until the node is ready. */
-export async function initCluster(settings) {
+/** Runs `kubeadm init`, with `settings` in its ClusterConfiguration, until the node is ready. */
+export async function initCluster(kubernetesVersion, settings) {
+  const env = { PATH: `${kubernetesPrograms(kubernetesVersion)}:${process.env.PATH}` };
   const apiVersion = "kubeadm.k8s.io/v1beta4";
   const documents = [
     {
@@ -39,6 +41,7 @@ export async function initCluster(settings) {
     {
       apiVersion,
       kind: "ClusterConfiguration",
+      kubernetesVersion,
       imageRepository: registry,
       networking: { podSubnet },
       ...settings,
@@ -47,13 +50,14 @@ export async function initCluster(settings) {
   ];
   writeFileSync("kubeadm.yaml", documents.map((each) => JSON.stringify(each)).join("\n---\n"));
   const ignored = "--ignore-preflight-errors=SystemVerification,Service-Kubelet";
-  await Promise.all([run("kubeadm", ["init", "--config=kubeadm.yaml", ignored]), startKubelet()]);
+  const words = ["init", "--config=kubeadm.yaml", ignored];
+  await Promise.all([run("kubeadm", words, { env }), startKubelet(env)]);
   await kubectl("wait", "node/node1", "--for=condition=Ready", "--timeout=3m");
   await eventually(() => kubectl("get", "serviceaccount/default"));
 }
 
-async function startKubelet() {
+async function startKubelet(env) {
   await eventually(() => accessSync(kubeletFile));
   const kubeconfig = "--kubeconfig=/etc/kubernetes/kubelet.conf";
-  startDaemon("kubelet", [`--config=${kubeletFile}`, kubeconfig, `--node-ip=${nodeAddress}`]);
+  startDaemon("kubelet", [`--config=${kubeletFile}`, kubeconfig, `--node-ip=${nodeAddress}`], env);
 }

@@ -25,12 +25,15 @@ export function download() {
 
 /**
  * Runs a scenario on a new node, and reports each step as a check of `part`. `archives` names more
- * images to import. With `isBare`, the scenario must create the cluster itself.
+ * images to import, and `programs` maps more commands to their files. With `isBare`, the scenario
+ * must create the cluster itself.
  */
-export async function runOnNode({ checks }, part, scenario, { archives, isBare } = {}) {
+export async function runOnNode({ checks }, part, scenario, { isBare, ...extras } = {}) {
+  if (process.env.PORTAL_SKIP_KUBERNETES_NODE === "1")
+    return checks.skip(`${part}: the checks on a node`, "PORTAL_SKIP_KUBERNETES_NODE is set");
   const check = (name, body) => checks.check(`${part}: ${name}`, body);
   const before = hostState();
-  const node = await startNode(archives);
+  const node = await startNode(extras);
   try {
     if (isBare || (await runSteps(node, check, defaultSetup)))
       await runSteps(node, check, scenario);
@@ -44,14 +47,11 @@ export async function runOnNode({ checks }, part, scenario, { archives, isBare }
 }
 
 /** Starts a node with containerd and the images. It stops when this process exits in any way. */
-export async function startNode(archives = []) {
-  const node = await bootNode();
+export async function startNode({ archives = [], programs } = {}) {
+  const node = await bootNode(programs);
   try {
-    await importImages(node, [
-      ...portalArchives(node.folder),
-      ...kubernetesArchives(kubernetesVersion),
-      ...archives,
-    ]);
+    const defaults = [...portalArchives(node.folder), ...kubernetesArchives(kubernetesVersion)];
+    await importImages(node, new Set([...defaults, ...archives]));
     return node;
   } catch (error) {
     await node.stop();
@@ -60,20 +60,20 @@ export async function startNode(archives = []) {
 }
 
 /** Creates a node's namespaces, in which nothing runs yet. */
-export async function bootNode() {
+async function bootNode(programs) {
   requireSuitableHost();
-  const programs = nodePrograms();
+  const directories = nodePrograms();
   const folder = mkdtempSync(join(tmpdir(), "portal-node-"));
   const env = {
-    PATH: [join(folder, "bin"), ...programs].join(":"),
+    PATH: [join(folder, "bin"), ...directories].join(":"),
     HOME: join(folder, "home"),
     TMPDIR: join(folder, "tmp"),
     KUBECONFIG: "/etc/kubernetes/super-admin.conf",
     NODE_ADDRESS: nodeAddress,
   };
   mkdirSync(join(folder, "bin"));
-  symlinkSync(process.execPath, join(folder, "bin/node"));
-  symlinkSync(join(root, "bin/portal.cjs"), join(folder, "bin/portal"));
+  const links = { node: process.execPath, portal: join(root, "bin/portal.cjs"), ...programs };
+  for (const [name, path] of Object.entries(links)) symlinkSync(path, join(folder, "bin", name));
   const options = { env, detached: true, stdio: ["pipe", "pipe", "inherit"] };
   // Bash would read ~/.bashrc, because its standard input is a socket.
   const supervisor = spawn("bash", ["--norc", here("supervise.sh"), folder], options);

@@ -22,8 +22,7 @@ export const steps = {
     const { repository, tag } = portalEtcdImage;
     // On a busy machine, these components would lose their leases and restart.
     const withoutElection = { extraArgs: [{ name: "leader-elect", value: "false" }] };
-    await initCluster({
-      kubernetesVersion,
+    await initCluster(kubernetesVersion, {
       etcd: { local: { imageRepository: dirname(repository), imageTag: tag } },
       controllerManager: withoutElection,
       scheduler: withoutElection,

@@ -1,0 +1,12 @@
+// The etcd server that kubeadm 1.34 installs. test/deploy/kubeadm.mjs converts its data.
+package main
+
+import (
+	"os"
+
+	"go.etcd.io/etcd/server/v3/etcdmain"
+)
+
+func main() {
+	etcdmain.Main(os.Args)
+}
