@@ -9,6 +9,7 @@ import { root } from "../../../tools/support.mjs";
 const minutes = 360;
 const age = "portal_backup_age_seconds";
 const failures = "portal_backup_failures_total";
+const gaps = "portal_backup_history_gaps_total";
 const tested = "portal_backup_restore_test_last_success_timestamp_seconds";
 const testFailures = "portal_backup_restore_test_failures_total";
 /** promtool's clock starts at 0, so this stands for the metric's 0. */
@@ -19,6 +20,7 @@ const healthy = (at) => ({
   up: 1,
   [age]: (at % 5) * 60,
   [failures]: 0,
+  [gaps]: 0,
   [tested]: (at - (at % 60)) * 60,
   [testFailures]: 0,
 });
@@ -30,6 +32,9 @@ const situations = [
   ["all is well", () => ({}), []],
   ["the cluster is starting", (at) => at < 10 && { [age]: "Inf", [tested]: never }, []],
   ["one round fails", (at) => at > 100 && { [failures]: 1 }, []],
+  ["two rounds fail 30 minutes apart", (at) => ({ [failures]: (at > 100) + (at > 130) }), []],
+  ["one compaction outruns an increment", (at) => at > 100 && { [gaps]: 1 }, []],
+  ["every compaction does", (at) => ({ [gaps]: Math.floor(at / 5) }), ["BackupHistoryGaps"]],
   ["one test fails, and its retry passes", (at) => at > 100 && { [testFailures]: 1 }, []],
   ["the pod restarts once", (at) => at > 100 && at < 105 && down, []],
   [

@@ -82,7 +82,7 @@ export const steps = {
     await old.logs("deployment/portal-backup", /Increment/);
     await old.sh("helm uninstall portal; kubectl delete pvc data-portal-0");
     await old.deploy("--set restore.enabled=true,backup.volume.directory=mistyped");
-    await old.logs("portal-0 --container restore", /Error.*mistyped/);
+    await old.logs("portal-0 --container restore", /no full backup found/);
     await old.deploy("--set restore.enabled=true");
     await old.updated(1);
     assert.match(await old.sh("kubectl exec portal-0 -- portal get greeting"), /upgraded/);

@@ -117,13 +117,20 @@ spec:
           labels: {{ $alertLabels }}
           annotations:
             summary: Backups of {{ $name }} are failing or not running. Read the backup pod's log.
-        # A single failure leaves the range before `for` ends.
+        # The range has room for three slow rounds. A brief outage leaves it before `for` ends.
+        {{- $range := mul 2 $twoRounds | add 3600 }}
         - alert: PortalBackupFailing
-          expr: sum(increase(portal_backup_failures_total{{ $backup }}[{{ add $twoRounds 1800 }}s])) > 0
-          for: {{ add $twoRounds 3000 }}s
+          expr: sum(changes(portal_backup_failures_total{{ $backup }}[{{ $range }}s])) > 2
+          for: {{ $range }}s
           labels: {{ $alertLabels }}
           annotations:
             summary: Backups of {{ $name }}, or the deletion of expired ones, keep failing. Read the backup pod's log.
+        - alert: PortalBackupHistoryGaps
+          expr: sum(changes(portal_backup_history_gaps_total{{ $backup }}[{{ $range }}s])) > 2
+          for: 15m
+          labels: {{ $alertLabels }}
+          annotations:
+            summary: Compaction of {{ $name }} outruns the increments. Keep more history, or lower backup.every.
         - alert: PortalBackupCrashLooping
           expr: sum(resets(up{{ $backup }}[30m])) > 2
           for: 15m
