@@ -36,6 +36,7 @@ describe.each(["a directory", "S3"])("in %s", (storage) => {
     const { revision } = (await space.member.client.kv.count("a")).header;
     const kept = space.names().filter((name) => expected.includes(name));
     await killAtEveryStep({
+      isShort,
       ...space,
       minPoints,
       run: () => backUp(...words),
@@ -107,6 +108,7 @@ describe.skipIf(isShort)("a multipart upload", () => {
     let whole: Buffer = Buffer.alloc(0);
     const isWhole = () => space.s3.objects.get(key)?.bytes.equals(whole);
     await killAtEveryStep({
+      isShort,
       // The tests above cover the steps on the disk.
       root: temporaryFolder(),
       s3: space.s3,
@@ -141,6 +143,7 @@ test.each([
   const expectWhole = async () =>
     expect(JSON.parse(await portal("snapshot", "verify", file, "-w", "json")).revision).toBe(3);
   await killAtEveryStep({
+    isShort,
     ...space,
     minPoints,
     run,

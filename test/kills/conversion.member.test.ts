@@ -8,7 +8,7 @@ import { systemDisk } from "../../src/io/disk/disk.ts";
 import { isPlaceholder } from "../../src/store/member/snapshot/db-placeholder.ts";
 import { writeDatabase, writeLog } from "../../src/store/member/snapshot/testing/etcd-directory.ts";
 import { recover } from "../../src/store/wal/recover.ts";
-import { byLength } from "../support/length.ts";
+import { byLength, isShort } from "../support/length.ts";
 import { killAtEveryStep } from "./kill-points.ts";
 import { type Fingerprint, namesIn, serveOnce, temporaryFolder } from "./workspace.ts";
 
@@ -32,6 +32,7 @@ function layout(): string[] {
 async function killFirstStart(minKeys: number, checkRemains?: () => Promise<void>): Promise<void> {
   let expected: [Fingerprint, string[]];
   await killAtEveryStep({
+    isShort,
     root,
     minPoints: 25,
     async run() {

@@ -10,7 +10,6 @@ import { expect } from "vitest";
 import { runCommandLine } from "../../src/cli/cli.ts";
 import { testIo } from "../../src/cli/testing/test-io.ts";
 import type { MockS3 } from "../../src/operations/backup/s3/testing/mock-s3.ts";
-import { isShort } from "../support/length.ts";
 import { interceptDisk } from "./disk-steps.ts";
 import { type FileTree, isSameTree, readTree, writeTree } from "./file-tree.ts";
 
@@ -20,6 +19,8 @@ export interface KillTest {
   readonly s3?: MockS3;
   /** The test fails with fewer distinct states, because the interception must have missed steps. */
   readonly minPoints: number;
+  /** Tries only the middle state. */
+  readonly isShort: boolean;
   run(): Promise<unknown>;
   /**
    * Checks what the kill left, repeats the command and checks the result. `reset` puts the files
@@ -42,7 +43,7 @@ export async function killAtEveryStep(test: KillTest): Promise<void> {
   using _withoutSyncs = interceptDisk(root, () => {});
   const failures: string[] = [];
   for (const [index, { nextStep, tree, objects, uploads }] of points.entries()) {
-    if (isShort && index !== points.length >> 1) continue;
+    if (test.isShort && index !== points.length >> 1) continue;
     const reset = () => writeTree(root, tree);
     reset();
     if (s3) Object.assign(s3, { objects: new Map(objects), uploads: copyUploads(uploads) });

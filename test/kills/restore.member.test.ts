@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
-import { byLength } from "../support/length.ts";
+import { byLength, isShort } from "../support/length.ts";
 import { type FileTree, isSameTree, readTree } from "./file-tree.ts";
 import { killAtEveryStep, portal } from "./kill-points.ts";
 import {
@@ -81,6 +81,7 @@ test.each(byLength({ short: variants.slice(0, 1), full: variants, long: allVaria
     }
 
     await killAtEveryStep({
+      isShort,
       ...space,
       minPoints: 30,
       async run() {
@@ -114,6 +115,7 @@ test.each(["a directory", "S3"] as const)("a merge from %s", async (source) => {
   const words = [...(await backUp(source)), "--snapshot", file];
   let whole: Buffer;
   await killAtEveryStep({
+    isShort,
     ...space,
     minPoints: 10,
     async run() {
