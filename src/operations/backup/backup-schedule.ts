@@ -21,7 +21,7 @@ export interface ScheduleOptions extends StorageFlags {
   readonly isMonitored: boolean;
 }
 
-/** For this long, an unavailable cluster counts as starting rather than as a failure. */
+/** An unavailable cluster counts as starting for this long, and then as a failure. */
 const startupGraceMs = 5 * 60_000;
 const startupRetryMs = 2_000;
 const lateStartupRetryMs = 30_000;

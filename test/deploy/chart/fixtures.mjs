@@ -1,4 +1,4 @@
-// What a production release needs around it: certificates, S3 with TLS, and the monitoring CRDs.
+// Creates the certificates, the S3 server with TLS and the monitoring CRDs of a production release.
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
