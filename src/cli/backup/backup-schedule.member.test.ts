@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
 import { MockS3, refusal } from "../../operations/backup/s3/testing/mock-s3.ts";
 import { Portal } from "../../portal.ts";
@@ -88,6 +89,17 @@ test("without metrics, the command gives up on a cluster that does not start", a
     1,
     expect.stringContaining("Error: nothing is listening"),
   ]);
+});
+
+test("a cluster that has served an increment does not count as starting", async () => {
+  await backUp();
+  await portal.client.put("key", "second value");
+  mock.clockOffsetMs = 120_000;
+  const outage = new StatusError(Status.UNAVAILABLE, "the snapshot was cut off");
+  using _ = vi.spyOn(MemberSnapshots.prototype, "open").mockRejectedValue(outage);
+  await using command = keepBackingUp("--every=1h", "--full-every=1m");
+  await expect.poll(command.err).toContain("cut off");
+  expect(await command.metric("failures_total")).toBe(1);
 });
 
 test("a TLS mistake is reported at once", async () => {

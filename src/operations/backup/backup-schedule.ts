@@ -73,7 +73,8 @@ export class BackupSchedule {
   /** Reports or throws a round's error. Returns the longest time to wait before the next round. */
   #onFailure(error: unknown): number {
     if (!(error instanceof OperationError)) throw error;
-    const isWaiting = this.#isStarting && this.#series.isClusterUnavailable;
+    const { isClusterUnavailable, currentFull } = this.#series;
+    const isWaiting = this.#isStarting && isClusterUnavailable && currentFull === undefined;
     const isEarly = performance.now() - this.#startedMs < startupGraceMs;
     if (isWaiting && isEarly && !(error instanceof TlsMismatchError)) {
       if (this.#waitingFor !== error.message)
