@@ -53,7 +53,8 @@ export function withTarget<Result>(
   return withRestoreErrors(async () => {
     const wanted = parseWanted(flags);
     const listed = await storages.list(paths);
-    const files = listed.map((file) => ({ ...file, isArgument: paths.includes(file.path) }));
+    const given = new Set(paths);
+    const files = listed.map((file) => ({ ...file, isArgument: given.has(file.path) }));
     const finder = new BackupFinder(files, wanted, warn);
     for (let target = await finder.find(); ; ) {
       try {
@@ -103,6 +104,8 @@ export async function restoreToFile(
   const taken = new UsageError(`${path} already exists`);
   if ((await disk.exists(path)) && !(await disk.exists(staging))) throw taken;
   return withStaging(staging, { disk }, async (folder) => {
+    const downloadBytes = controls.usesScratch ? 0 : sizesOf(target.chain).remoteBytes;
+    await requireSpace(folder, mergedBytes(target.chain) + downloadBytes, controls);
     const staged = join(folder, "snapshot");
     const merged = await mergeInto(staged, storages, target, controls);
     // A run that was killed after its rename has left the same contents.
@@ -110,7 +113,7 @@ export async function restoreToFile(
       const existing = await storedHash(disk, path).catch(() => undefined);
       if (existing !== (await storedHash(disk, staged))) throw taken;
     }
-    // The file records its time. This is for listings, and for earlier releases.
+    // Only listings and earlier releases use the modification time, so a failure is harmless.
     const time = new Date(timeOfTarget(target));
     await utimes(staged, time, time).catch(() => {});
     await disk.rename(staged, path);
@@ -128,12 +131,7 @@ async function mergeInto(
   const { remoteBytes } = sizesOf(target.chain);
   const isApart = controls.usesScratch && remoteBytes > 0;
   const downloads = isApart ? await storages.scratch.newPath() : path;
-  await requireSpace(
-    dirname(path),
-    mergedBytes(target.chain) + (isApart ? 0 : remoteBytes),
-    controls,
-  );
-  await requireSpace(dirname(downloads), remoteBytes, controls);
+  if (isApart) await requireSpace(dirname(downloads), remoteBytes, controls);
   let copies = 0;
   const request = { ...target, path, time: timeOfTarget(target) };
   return mergeStored(
