@@ -23,7 +23,7 @@ export class UnreadableBackupError extends BackupError {
   override readonly name = "UnreadableBackupError";
 }
 
-/** Tells a damaged or missing backup from an outage or an archived one, whose remedy loses nothing. */
+/** Returns true for a damaged or missing backup, and false for an outage or an archived backup. */
 export function isDamage(error: unknown): boolean {
   return error instanceof BackupError && !(error instanceof UnreadableBackupError);
 }

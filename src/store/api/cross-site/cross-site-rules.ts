@@ -21,7 +21,7 @@ import { writesOfTxn } from "../../../wire/txn-writes.ts";
 import type { RpcPath } from "../rpc-methods.ts";
 import type { KeyWrite } from "./protected-keys.ts";
 
-/** What one request can change. */
+/** Describes the changes that one request can make. */
 export type Effect =
   | "administration"
   | { readonly revokes: bigint }
