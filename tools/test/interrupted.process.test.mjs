@@ -11,7 +11,10 @@ import { root, run } from "../support.mjs";
 if (process.env.PORTAL_TEST_HANG) {
   test("passes", () => {});
   test("fails", () => expect(1).toBe(2));
-  test("hangs", async () => {
+  test("hangs", async ({ annotate }) => {
+    // Vitest sends results in batches, and holds a batch until the next event if its timer fires a
+    // millisecond early. An annotation sends the batch at once.
+    await annotate("The test is about to hang.");
     // Imitate the worker of a dead agent, which is an orphan in its own process group.
     const orphan = ["-c", "sleep 600 >/dev/null 2>&1 & echo $!"];
     const { output } = await run("sh", orphan, { capture: true, detached: true });
