@@ -162,6 +162,23 @@ test("a full backup that has failed its test does not displace a sound one", asy
   expect(mock.count("delete")).toBe(0);
 });
 
+test("a chain that fails its test and becomes unreadable is replaced, and displaces none", async () => {
+  await backUp();
+  await portal.client.put("key", "second value");
+  await backUp("full");
+  const path = `prod/${fullName(3)}`;
+  mock.objects.get(path)?.bytes.write("damage", 2_000);
+  await portal.client.put("key", "third value");
+  await using command = keepBackingUp("--every=1s", "--test-every=1s", "--keep=2");
+  mock.fault = ({ key }) =>
+    key === path && command.err().includes("restore test failed")
+      ? refusal(403, "InvalidObjectState")
+      : undefined;
+  await expect.poll(() => command.out() + command.err()).toMatch(/test passed|backup failed/);
+  expect(mock.keys()).toContain(`prod/${fullName(4)}`);
+  expect(mock.count("delete")).toBe(0);
+});
+
 test("history that was compacted before its backup is counted", async () => {
   await backUp();
   for (const value of ["a", "b", "c"]) await portal.client.put("key", value);

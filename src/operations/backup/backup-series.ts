@@ -6,7 +6,13 @@ import { errorText } from "../../base/error-text.ts";
 import { Status } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
 import { PortalError } from "../../client/errors.ts";
-import { BackupError, HistoryCompactedError, isDamage, withBackupErrors } from "./backup-errors.ts";
+import {
+  BackupError,
+  HistoryCompactedError,
+  isDamage,
+  UnreadableBackupError,
+  withBackupErrors,
+} from "./backup-errors.ts";
 import type { LastBackup } from "./backup-metrics.ts";
 import { parseBackupName } from "./backup-names.ts";
 import { Catalog } from "./catalog.ts";
@@ -133,7 +139,11 @@ export class BackupSeries {
 
   async #backUp(client: Client): Promise<CurrentChain> {
     // A damaged full backup must not count towards --keep.
-    if (this.#needsNewChain && this.currentFull) await this.#provesDamaged(this.currentFull);
+    if (this.#needsNewChain && this.currentFull) {
+      await this.#provesDamaged(this.currentFull).catch((error: unknown) => {
+        if (!(error instanceof UnreadableBackupError)) throw error;
+      });
+    }
     const from = await this.#continuation(client);
     if (from === undefined) return this.#startChain(client);
     if (this.#needsNewChain || (await this.#isFullDue(client, from.chain))) {

@@ -13,6 +13,8 @@ export class Catalog {
   readonly #warn: (message: string) => void;
   #files: readonly StoredFile[] = [];
   #known = new Map<string, Backup | DamagedBackup>();
+  /** The keys of the files that were archived or denied, even if their metadata was read earlier. */
+  readonly #unreadable = new Set<string>();
 
   constructor(storage: Storage, folder: string, warn: (message: string) => void) {
     this.#storage = storage;
@@ -41,8 +43,8 @@ export class Catalog {
 
   /** Makes the next call try the files again that were archived or denied. */
   forgetUnreadable(): void {
-    for (const [key, known] of this.#known)
-      if ("error" in known && !isDamage(known.error)) this.#known.delete(key);
+    for (const key of this.#unreadable) this.#known.delete(key);
+    this.#unreadable.clear();
   }
 
   /** Like `all`, but omits the increments that precede the full backup with the highest revision. */
@@ -63,7 +65,10 @@ export class Catalog {
     const file = this.#files.find((listed) => listed.path === path);
     if (file === undefined) return false;
     const result = await readBackup(file, { verify: true });
-    if ("error" in result && !isDamage(result.error)) throw result.error;
+    if ("error" in result && !isDamage(result.error)) {
+      this.#unreadable.add(keyOf(file));
+      throw result.error;
+    }
     return !("error" in this.#remember(file, result));
   }
 
@@ -78,6 +83,8 @@ export class Catalog {
 
   #remember(file: StoredFile, result: Backup | DamagedBackup): Backup | DamagedBackup {
     if ("error" in result && !file.mayBeForeign) this.#warn(result.error.message);
+    if ("error" in result && !isDamage(result.error)) this.#unreadable.add(keyOf(file));
+    else this.#unreadable.delete(keyOf(file));
     this.#known.set(keyOf(file), result);
     return result;
   }
