@@ -7,7 +7,6 @@
 
 import { join } from "node:path";
 import type { Readable } from "node:stream";
-import { text as readText } from "node:stream/consumers";
 import { type PutObjectRequest, S3Client } from "@aws-sdk/client-s3";
 import { externalDataInterceptor, getHomeDir, parseKnownFiles } from "@smithy/core/config";
 import { errorText } from "../../../base/error-text.ts";
@@ -43,6 +42,8 @@ export interface S3ClientOptions extends S3Settings {
 type Profile = Readonly<Record<string, string | undefined>>;
 
 const addressingStyles = ["auto", "path", "virtual"];
+/** A page of a listing has at most 1,000 keys of 1 KiB, which escaping can make six times as long. */
+const maxXmlMebibytes = 16;
 
 /** Rejects with an OperationError if the configuration is invalid. It sends no request. */
 export async function connectS3(options: S3ClientOptions): Promise<S3Connection> {
@@ -112,14 +113,28 @@ function trimResponses(client: S3Client): void {
   client.middlewareStack.add(
     (next, context) => async (input) => {
       const result = await next(input);
-      if (context.commandName === "GetObjectCommand") return result;
-      const response = result.response as { body: Readable | Buffer };
-      const xml = await readText(response.body as Readable);
+      const response = result.response as { statusCode: number; body: Readable | Buffer };
+      if (context.commandName === "GetObjectCommand" && response.statusCode < 300) return result;
+      const xml = await readXml(response.body as Readable);
       response.body = Buffer.from(xml.replace(/^\s*<\?xml.*?\?>/, "").trim());
       return result;
     },
     { step: "deserialize", priority: "low" },
   );
+}
+
+async function readXml(body: AsyncIterable<Buffer>): Promise<string> {
+  const chunks: Buffer[] = [];
+  let sizeBytes = 0;
+  for await (const chunk of body) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > maxXmlMebibytes * 2 ** 20) {
+      const hint = "check that AWS_ENDPOINT_URL names the server's S3 API";
+      throw invalid(`the server's response exceeds ${maxXmlMebibytes} MiB`, hint);
+    }
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
 }
 
 function oneOf<Value extends string>(name: string, choices: readonly Value[]): Value | undefined {

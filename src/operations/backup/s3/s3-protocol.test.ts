@@ -106,6 +106,14 @@ test.each([
   expect(open).toThrow(Object.keys(variables)[0]);
 });
 
+test.each([
+  ["put", 200],
+  ["get", 500],
+] as const)("an oversized response to %s with status %d is refused", async (operation, status) => {
+  mock.failNext(operation, { status, body: Buffer.alloc(17 * 2 ** 20, " ") });
+  await expect(upload(single)).rejects.toThrow("exceeds 16 MiB");
+});
+
 describe.each([
   [single, "put", "put"],
   [multipart, "start", "finish"],
