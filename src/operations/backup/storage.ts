@@ -14,9 +14,8 @@ import { type BackupName, hasBackupSuffix } from "./backup-names.ts";
 export interface StoredFile {
   readonly storage: Storage;
   readonly path: string;
-  /** Changes if the file is replaced. A listing may omit the version, the size and the time. */
+  /** Changes if the file is replaced. A listing may omit the version and the time. */
   readonly version?: string;
-  readonly sizeBytes?: number | undefined;
   readonly modifiedMs?: number | undefined;
   /** True if the file may belong to another program, so that it is no fault if it is not a backup. */
   readonly mayBeForeign?: boolean;

@@ -260,10 +260,10 @@ describe("a read", () => {
     await read([700_001, 3], 1_200_000);
   });
 
-  test("reports its progress towards the listed size", async () => {
+  test("reports its progress, and the listing has the time of the object", async () => {
     mock.objects.set(`p/${name}`, { bytes: contents.subarray(0, 2_500), modifiedMs: 7_000 });
     const listed = await storage.list("s3://bucket/p");
-    expect(listed).toMatchObject([{ sizeBytes: 2_500, modifiedMs: 7_000 }]);
+    expect(listed).toMatchObject([{ modifiedMs: 7_000 }]);
     const onBytes = vi.fn();
     await storage.fetch(url, async () => join(folder, "copy"), onBytes);
     expect(onBytes.mock.calls).toEqual([[1_000], [1_000], [500]]);

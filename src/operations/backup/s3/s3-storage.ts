@@ -71,7 +71,6 @@ export class S3Storage implements Storage {
         storage: this,
         path: this.pathIn(path, name),
         version: `${ETag} ${Size}`,
-        sizeBytes: Size,
         modifiedMs: LastModified?.getTime(),
         mayBeForeign: parseBackupName(name) === undefined,
       });
