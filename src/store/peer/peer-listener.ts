@@ -22,6 +22,7 @@ import {
   observeHandshakes,
   peerCertificateOf,
   plainAddress,
+  type RejectedConnection,
 } from "../../io/net/tls-accept.ts";
 import { setServerContext, trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -143,7 +144,7 @@ export class PeerListener {
     trustIntermediates(this.#http, options.tls?.options ?? {});
     observeHandshakes(this.#http, {
       onHandshake: () => this.#tls?.onHandshake?.(),
-      onRejected: (rejected) => this.#rejections.report(rejected),
+      onRejected: (rejected) => this.#reportLost(rejected),
     });
   }
 
@@ -188,11 +189,16 @@ export class PeerListener {
     await closed;
   }
 
+  /** Logs a connection that ended before its first request, unless `close` ended it. */
+  #reportLost(connection: RejectedConnection): void {
+    if (this.#http.listening) this.#rejections.report(connection);
+  }
+
   #admit(socket: TLSSocket): void {
     this.#unusedSockets.add(socket);
     socket.once("close", () => {
       if (this.#unusedSockets.has(socket))
-        this.#rejections.report(describeRejected(socket, certificateRejectedReason));
+        this.#reportLost(describeRejected(socket, certificateRejectedReason));
     });
     const refuses = this.#tls?.refuses;
     if (refuses === undefined) return;

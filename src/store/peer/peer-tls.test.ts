@@ -1,8 +1,12 @@
+import { once } from "node:events";
+import net from "node:net";
+import tls from "node:tls";
 import { afterEach, beforeAll, expect, test } from "vitest";
 import { disableTimeouts } from "../../../test/support/disable-timeouts.ts";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { silentConnection } from "../../../test/support/silent-connection.ts";
 import { silentLogger } from "../../base/log/logger.ts";
+import { recordingLogger } from "../../base/testing/recording-logger.ts";
 import { MessageType } from "../raft/message.ts";
 import { PeerListener, type PeerListenTls } from "./peer-listener.ts";
 import { aMessage } from "./testing/any-message.ts";
@@ -149,4 +153,28 @@ test("a pending handshake does not keep the listener from closing", async () => 
   const closing = listener.close();
   expect(accepted.destroyed).toBe(true);
   await Promise.all([closing, closed]);
+});
+
+test.each([
+  ["peer", 2],
+  ["listener", 0],
+])("two new connections that the %s closes cause %d warnings", async (closer, count) => {
+  const { logger: log, lines } = recordingLogger();
+  const host = "127.0.0.1";
+  const options = { host, tls: listenTls(ours, [ours]), server: undefined, log };
+  const listener = await PeerListener.open(options);
+  const { port } = listener;
+  const inHandshake = net.connect(port, host).on("error", () => {});
+  await new Promise((resolve) => inHandshake.write("\x16", resolve));
+  const unused = tls.connect({ host, port, ...dialTls(ours, [ours]) }).on("error", () => {});
+  // The server sends a session ticket when it has finished the handshake.
+  await once(unused.resume(), "session");
+  if (closer === "peer") {
+    for (const socket of [inHandshake, unused]) socket.destroy();
+    await expect.poll(() => lines("rejected")).toHaveLength(count);
+  }
+  await listener.close();
+  // The sockets emit their last events after the listener has closed.
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  expect(lines("rejected")).toHaveLength(count);
 });
