@@ -96,6 +96,8 @@ export type EventsResult =
 /** The fixed CPU cost of an event, expressed as the number of bytes that take as long to copy. */
 const eventCostBytes = 32;
 
+const noValues: ValueSource = { load: () => undefined };
+
 /** Implements `HoldableHistory.eventsSince` (watch/watch-event.ts). */
 export function eventsSince(
   state: StoreState,
@@ -105,8 +107,8 @@ export function eventsSince(
   isHeld = false,
 ): EventsResult {
   if (state.unapplied) throw state.unapplied.error;
-  if (revision < (isHeld ? state.intactRevision : state.compactRevision))
-    return { error: "compacted" };
+  const oldest = isHeld ? state.intactRevision : state.compactRevision;
+  if (revision < oldest) return { error: "compacted" };
   const events: Event[] = [];
   const last = sub ? revision : state.currentRevision;
   let nextRevision = Math.max(revision, last + 1);
@@ -122,7 +124,10 @@ export function eventsSince(
       }
     }
     bytes += end - start + eventCostBytes;
-    events.push(change instanceof Change ? change : pastEvent(state, change, source, start, end));
+    // The versions that the oldest revision replaced are compacted, even if they are still stored.
+    if (change.main === oldest) events.push(pastEvent(noValues, change, source, start, end));
+    else if (change instanceof Change) events.push(change);
+    else events.push(pastEvent(state.reader, change, source, start, end));
     return undefined;
   };
   walkHistory(state, revision, last, visit, sub);
@@ -171,7 +176,7 @@ class PastEvent implements Event {
 }
 
 function pastEvent(
-  state: StoreState,
+  values: ValueSource,
   change: Parameters<ChangeVisitor>[0],
   source: Buffer,
   start: number,
@@ -183,5 +188,5 @@ function pastEvent(
   const kv = change.isTombstone
     ? encodeDeleted(keyText, change.main)
     : Buffer.from(source.subarray(start, end));
-  return new PastEvent(type, keyText, change.main, change.sub, kv, change.replaced(), state.reader);
+  return new PastEvent(type, keyText, change.main, change.sub, kv, change.replaced(), values);
 }

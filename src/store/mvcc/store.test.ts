@@ -83,6 +83,23 @@ describe("Store", () => {
     expect(batches[0]?.events[0]?.prevKv).toBeUndefined();
   });
 
+  it.each(["memtable", "backend"])(
+    "hides a compacted previous value that is still in the %s, unless it is held",
+    async (place) => {
+      const store = Store.open({}, { backend: new MemoryBackend() });
+      for (const value of ["1", "2", "3"]) put(store, "a", value);
+      if (place === "backend") await store.flush(10);
+      store.hold(2);
+      store.compact(3);
+      const lacksPrevious = (isHeld: boolean) => {
+        const result = store.eventsSince(3, 1_000, 0, isHeld);
+        return "events" in result && result.events.map((event) => event.replaces && !event.prevKv);
+      };
+      expect(lacksPrevious(false)).toEqual([true, false]);
+      expect(lacksPrevious(true)).toEqual([false, false]);
+    },
+  );
+
   it("calls onLeaseChange only when a key's lease changes", () => {
     const store = Store.open({}, { backend: new MemoryBackend() });
     const changes: string[] = [];
