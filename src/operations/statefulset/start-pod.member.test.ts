@@ -1,8 +1,10 @@
 import { rmSync } from "node:fs";
 import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
+import net from "node:net";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { pipeline } from "node:stream";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { flipBit } from "../../../tools/cluster/flip-bit.mjs";
 import { Client } from "../../client/client.ts";
@@ -60,6 +62,24 @@ async function logs(ordinal: number, text: string): Promise<void> {
 }
 
 describe("the pods of a StatefulSet", () => {
+  it("are not ready until the running peers can reach their new address", async () => {
+    await install(3);
+    await set.stop(1, 2);
+    set.movedPeerUrl = set.peerUrlOf(3);
+    const starting = set.start(2);
+    await Promise.race([starting, logs(2, "until the peers can reach this pod")]);
+    await hasKey(0);
+    expect((await fetch(`${set.clientUrlOf(2)}/readyz`)).status).toBe(503);
+    expect((await fetch(`${set.clientUrlOf(2)}/livez`)).status).toBe(200);
+    const forwarder = net.createServer((socket) =>
+      pipeline(socket, net.connect(ports[3] as number, "127.0.0.1"), socket, () => {}),
+    );
+    onTestFinished(() => void forwarder.close());
+    forwarder.listen(ports[2], "127.0.0.1");
+    await starting;
+    expect(set.logOf(2)).not.toContain("serving although");
+  });
+
   it("keep a repaired member, which then manages the membership again", async () => {
     const voters = await install(2);
     await call(1, (client) => client.maintenance.defragment());

@@ -27,6 +27,7 @@ import {
   type StartOptions,
   startServer,
 } from "../../store/server/start-server.ts";
+import { awaitInbound } from "./await-inbound.ts";
 import type { ControlPlane } from "./kubernetes-api.ts";
 import { nextStart, type Start } from "./next-start.ts";
 import { maxPods, ordinalsOf } from "./pod-names.ts";
@@ -244,7 +245,7 @@ class PodStart {
 
   async #launch({ member, checkIdentity }: Launch): Promise<RunningServer> {
     const { config } = this.#options;
-    const { log, signal } = this.#dependencies;
+    const { clock, log, signal } = this.#dependencies;
     let opened: { readonly replica: Replica; readonly network: PeerNetwork } | undefined;
     const peerExtension: PeerExtension = {
       ...this.#reporting(() => (opened ? stateOf(opened.replica) : { kind: "starting" })),
@@ -254,6 +255,7 @@ class PodStart {
         opened = { replica, network };
         await this.#awaitAuthentication(replica);
       },
+      onCaughtUp: (network, ended) => awaitInbound(network, { clock, log: this.#log }, ended),
     };
     // A learner whose pod is down must not use up the only place for learners.
     const settings = { ...config.member, maxLearners: maxPods, ...member };

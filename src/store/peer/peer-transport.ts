@@ -156,6 +156,10 @@ export class PeerTransport implements Transport {
     return this.#peers.get(id)?.streams ?? 0;
   }
 
+  outboundOnlyPeers(): readonly bigint[] {
+    return [...this.#peers.values()].filter((peer) => peer.isOutboundOnly).map(({ id }) => id);
+  }
+
   /** Sets the TLS options for new outgoing connections. */
   setTls(tls: PeerDialTls | undefined): void {
     this.#dialer.setTls(tls);

@@ -145,6 +145,11 @@ export class Peer {
     return all.filter((one) => one.isConnected).length;
   }
 
+  /** True if this member has connected to the peer, but the peer has not connected to this member. */
+  get isOutboundOnly(): boolean {
+    return this.#readers.some((one) => one.isConnected) && !this.#writers.message.isConnected;
+  }
+
   health(): PeerHealth {
     return {
       id: this.id,

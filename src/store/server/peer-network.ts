@@ -50,6 +50,8 @@ export interface PeerExtension {
    * Clients are served only after it has resolved. The replica may close without waiting for it.
    */
   onOpened?(replica: Replica, network: PeerNetwork): Promise<void>;
+  /** Like `onOpened`, but called when the replica has caught up. `ended` aborts when it closes. */
+  onCaughtUp?(network: PeerNetwork, ended: AbortSignal): Promise<void>;
 }
 
 export class PeerNetwork {
@@ -138,6 +140,11 @@ export class PeerNetwork {
 
   get metrics(): PeerMetrics | undefined {
     return this.#transport?.metrics;
+  }
+
+  /** Returns the ids of the peers that this member has reached, but that have not connected to it. */
+  outboundOnlyPeers(): readonly bigint[] {
+    return this.#transport?.outboundOnlyPeers() ?? [];
   }
 
   /** Verifies the other members' certificates against `name` instead of the hosts in their URLs. */

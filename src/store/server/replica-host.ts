@@ -122,6 +122,7 @@ export class ReplicaHost implements RepairingMemberHandler {
     ended.throwIfAborted();
     this.#takeover = opened.finishTakeover();
     await this.#takeover;
+    if (network) await peerExtension?.onCaughtUp?.(network, ended);
     ended.throwIfAborted();
     const maintenance = this.createMaintenance(replica);
     maintenance.start();

@@ -99,6 +99,11 @@ export const steps = {
       await sleep(1000);
     }
     assert.deepEqual(await settled(3), ids);
+    // A pod stays ready for three failed probes, so only its log shows a shorter loss of the quorum.
+    for (const name of podNames(3)) {
+      const outage = /linearizable_read failed: etcdserver: request timed out|serving although/;
+      assert.doesNotMatch(await shop.sh(`kubectl logs ${name}`), outage);
+    }
   },
 
   async "founds no second cluster when every volume is deleted, and advises a restore"() {

@@ -28,6 +28,8 @@ export class TestSet {
   readonly folder: string;
   rootPasswordFile = "";
   peerHost = "127.0.0.1";
+  /** If this is set, a pod that starts listens here, as if DNS had an outdated address for it. */
+  movedPeerUrl: string | undefined;
   leaveTimeoutMs = Number.POSITIVE_INFINITY;
   /** Called synchronously with each line that any pod logs. */
   onLog: (line: string) => void = () => {};
@@ -100,7 +102,7 @@ export class TestSet {
       name: nameOf(own),
       "data-dir": this.volumeOf(own),
       "listen-client-urls": this.clientUrlOf(own),
-      "listen-peer-urls": this.peerUrlOf(own),
+      "listen-peer-urls": this.movedPeerUrl ?? this.peerUrlOf(own),
       "initial-advertise-peer-urls": this.peerUrlOf(own),
       "heartbeat-interval": "20",
       "election-timeout": "200",
