@@ -50,7 +50,11 @@ export const steps = {
     }
     await eventually(async () => assert.equal((await three.record()).forming, "true"));
     const { clusterId } = await three.record();
-    await three.deploy("--wait");
+    await eventually(async () =>
+      assert.match(await three.sh("kubectl get pod portal-0"), /CrashLoopBackOff/),
+    );
+    // Helm 4's default strategy gives up as soon as it sees a crash loop, even in an outdated pod.
+    await three.deploy("--wait=legacy");
     await three.updated(3);
     await eventually(async () => assert.deepEqual(await three.record(), { clusterId }));
   },
