@@ -1,5 +1,5 @@
 // Serves each replica that a member opens, at its start and after every repair. The
-// listeners and the gate outlive the replicas. Everything else is built anew for each replica and
+// listeners and the gate outlive the replicas. Everything else is rebuilt for each replica and
 // released when it fails, so that no cache or stream carries the damaged state over.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
