@@ -6,6 +6,8 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
+import { BackupSeries } from "../../operations/backup/backup-series.ts";
+import { Catalog } from "../../operations/backup/catalog.ts";
 import { MockS3, refusal } from "../../operations/backup/s3/testing/mock-s3.ts";
 import { Portal } from "../../portal.ts";
 import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts";
@@ -151,7 +153,18 @@ test("a damaged full backup is not mistaken for that of another server", async (
   expect(await backUp()).toEqual({ code: 0, text: expect.stringContaining("Full backup") });
 });
 
-test("a full backup that has failed its test does not displace a sound one", async () => {
+test("a full backup that fails its test during a round does not displace a sound one", async () => {
+  using reading = vi.spyOn(Catalog.prototype, "recent");
+  using failing = vi.spyOn(BackupSeries.prototype, "startNewChain");
+  // Delay the test's result until the next round reads the catalog.
+  failing.mockImplementation(function (this: BackupSeries) {
+    const fail = () => this.startNewChain();
+    failing.mockRestore();
+    reading.mockImplementationOnce(function (this: Catalog) {
+      fail();
+      return this.recent();
+    });
+  });
   await backUp();
   await portal.client.put("key", "second value");
   await backUp("full");
@@ -162,7 +175,7 @@ test("a full backup that has failed its test does not displace a sound one", asy
   expect(mock.count("delete")).toBe(0);
 });
 
-test("a chain that fails its test and becomes unreadable is replaced, and displaces none", async () => {
+test("a failed chain that becomes unreadable is replaced, and older chains are kept", async () => {
   await backUp();
   await portal.client.put("key", "second value");
   await backUp("full");

@@ -138,15 +138,17 @@ export class BackupSeries {
   }
 
   async #backUp(client: Client): Promise<CurrentChain> {
+    // A restore test may fail during this round, and the next round then handles that.
+    const needsNewChain = this.#needsNewChain;
     // A damaged full backup must not count towards --keep.
-    if (this.#needsNewChain && this.currentFull) {
+    if (needsNewChain && this.currentFull) {
       await this.#provesDamaged(this.currentFull).catch((error: unknown) => {
         if (!(error instanceof UnreadableBackupError)) throw error;
       });
     }
     const from = await this.#continuation(client);
     if (from === undefined) return this.#startChain(client);
-    if (this.#needsNewChain || (await this.#isFullDue(client, from.chain))) {
+    if (needsNewChain || (await this.#isFullDue(client, from.chain))) {
       return this.#startChain(client).catch(async (error: unknown) => {
         // A member whose disk has no room for a snapshot can still provide increments.
         await this.#extendChain(client, from).catch(() => {});
