@@ -1,7 +1,7 @@
 import { crc32c as native } from "@node-rs/crc32";
 import { expect, test } from "vitest";
 import { Random } from "../random.ts";
-import { updateCrc32c, updateCrc32cView } from "./crc32c.ts";
+import { concatCrc32c, updateCrc32c, updateCrc32cView } from "./crc32c.ts";
 
 test("produces the standard's check value", () => {
   expect(updateCrc32c(0, Buffer.from("123456789"))).toBe(0xe306_9283);
@@ -28,4 +28,18 @@ test("an incremental checksum equals the checksum of the whole", () => {
   for (let at = 0; at < 1000; at += 77)
     crc = updateCrc32c(crc, source, at, Math.min(1000, at + 77));
   expect(crc).toBe(updateCrc32c(0, source));
+});
+
+test.each([0, 1, 400, 8191, 8192, 8193, 3_000_001])(
+  "concatenates a checksum of %i bytes",
+  (bytes) => {
+    const [a, b] = [updateCrc32c(0, Buffer.from("first")), Buffer.alloc(bytes, "second")];
+    expect(concatCrc32c(a, updateCrc32c(0, b), bytes)).toBe(updateCrc32c(a, b));
+  },
+);
+
+test("concatenates checksums of more than 4 GiB", () => {
+  let stepwise = 12_345;
+  for (let part = 0; part < 2000; part++) stepwise = concatCrc32c(stepwise, 0, 3_000_001);
+  expect(concatCrc32c(12_345, 0, 2000 * 3_000_001)).toBe(stepwise);
 });

@@ -17,7 +17,11 @@ export const hasNativeCrc32c = native !== undefined;
 /** Inputs of at least this length go to `longCrc32c`. */
 const longBytes = 400;
 const longCrc32c = native?.crc32c ?? portableCrc32c;
+const polynomial = 0x82f6_3b78 | 0;
 const table = makeTable();
+/** The tables of `shiftsFor`, which are built on first use. */
+const shiftTables: Int32Array[] = [];
+const shiftBase = 8192;
 
 /** Extends the checksum `crc` with source[start, end). Pass 0 to start a new checksum. */
 export function updateCrc32c(
@@ -77,6 +81,38 @@ export function updateCrc32cView(crc: number, view: DataView, start: number, end
   return ~c >>> 0;
 }
 
+/** Returns the checksum of `a` followed by `b`, given their checksums and the length of `b`. */
+export function concatCrc32c(a: number, b: number, bytesOfB: number): number {
+  let shifted = a | 0;
+  for (let rest = bytesOfB, place = 0; rest > 0; rest = Math.floor(rest / shiftBase), place++) {
+    shiftTables[place] ??= shiftsFor(place);
+    shifted = multiply(shifted, shiftTables[place]?.[rest % shiftBase] as number);
+  }
+  return (shifted ^ b) >>> 0;
+}
+
+/**
+ * Appending n bytes multiplies a checksum by the polynomial x^(8n). Returns that factor for each
+ * digit of n at one place, in base `shiftBase`. The extra last entry is the next place's unit.
+ */
+function shiftsFor(place: number): Int32Array {
+  const unit = shiftTables[place - 1]?.[shiftBase] ?? 1 << (31 - 8);
+  const shifts = new Int32Array(shiftBase + 1);
+  shifts[0] = 1 << 31;
+  for (let n = 1; n <= shiftBase; n++) shifts[n] = multiply(unit, shifts[n - 1] as number);
+  return shifts;
+}
+
+/** Multiplies two polynomials modulo the CRC's. The highest bit is the coefficient of x^0. */
+function multiply(a: number, b: number): number {
+  let product = 0;
+  for (; a !== 0; a <<= 1) {
+    product ^= b & (a >> 31);
+    b = (b >>> 1) ^ (polynomial & -(b & 1));
+  }
+  return product;
+}
+
 /** Replaces the addon where it is missing. */
 function portableCrc32c(source: Uint8Array, crc: number): number {
   const view = new DataView(source.buffer, source.byteOffset, source.length);
@@ -99,7 +135,7 @@ function makeTable(): Int32Array {
   const made = new Int32Array(16 * 256);
   for (let i = 0; i < 256; i++) {
     let c = i;
-    for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ 0x82f6_3b78 : c >>> 1;
+    for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ polynomial : c >>> 1;
     made[i] = c;
   }
   for (let i = 256; i < made.length; i++) {

@@ -10,17 +10,17 @@ import { ChunkReader } from "./tables/history-chunk.ts";
 import { chunkKeyOf, walkChunks } from "./tables/history-table.ts";
 import { compareRevisions, type Location } from "./tables/row-codec.ts";
 
+export interface PastChange extends Location {
+  readonly isTombstone: boolean;
+  replaced(): Location | undefined;
+}
+
 /**
  * Receives a change and its encoded KeyValue at source[start, end), both valid only during the
  * call. Returns false to stop the walk.
  */
 export type ChangeVisitor = (
-  change: {
-    readonly main: number;
-    readonly sub: number;
-    readonly isTombstone: boolean;
-    replaced(): Location | undefined;
-  },
+  change: PastChange,
   source: Buffer,
   start: number,
   end: number,
@@ -177,7 +177,7 @@ class PastEvent implements Event {
 
 function pastEvent(
   values: ValueSource,
-  change: Parameters<ChangeVisitor>[0],
+  change: PastChange,
   source: Buffer,
   start: number,
   end: number,

@@ -290,6 +290,7 @@ function checkEvents(store: Store, model: StoreModel, revision: number): void {
 
 function checkHash(store: Store, model: StoreModel, revision: number): void {
   const result = store.hashKv(revision);
+  expect(store.hashKv(revision, "digests")).toEqual(result);
   if (revision > 0 && revision < model.compactRevision) {
     if ("error" in result) expect(result.error).toBe("compacted");
     return;

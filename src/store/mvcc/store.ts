@@ -12,11 +12,11 @@ import { asBuffer, encodeUint64, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import { MvccCompactor } from "./compaction/mvcc-compactor.ts";
+import { HashWalk, HashWalks } from "./hash-walk.ts";
 import { type EventsResult, eventsSince } from "./history.ts";
 import {
   type HashFailure,
-  HashWalk,
-  HashWalks,
+  type HashSource,
   hashStoredHistory,
   type KeyValueHash,
 } from "./history-hash.ts";
@@ -93,7 +93,7 @@ export class Store {
     this.#state = new StoreState(backend, metadata, stepKeys, foldedBytes, cacheBytes);
     this.#txn = new WriteTxn(this.#state, packAfterBytes, (changes) => this.#finish(changes));
     this.#compactor = this.#openCompactor(metadata);
-    this.#hashWalks = new HashWalks(this.#state, () => this.#compactor.finishedRevision);
+    this.#hashWalks = new HashWalks(this.#state);
     this.#flusher = new Flusher(this.#state, {
       runSteps: (steps) => this.runSteps(steps),
       onFlushed: (memtable) => this.#state.cache.invalidate(memtable),
@@ -381,12 +381,9 @@ export class Store {
     return this.#compactor.takeFailure();
   }
 
-  /**
-   * Returns etcd's HashKV of all changes up to `revision` (0 for the current one). It reads the
-   * whole history in one call.
-   */
-  hashKv(revision: number): KeyValueHash | HashFailure {
-    const walk = this.hashWalk(revision);
+  /** Returns etcd's HashKV of all changes up to `revision` (0 for the current one), in one step. */
+  hashKv(revision: number, source?: HashSource): KeyValueHash | HashFailure {
+    const walk = this.hashWalk(revision, source);
     if (!(walk instanceof HashWalk)) return walk;
     while (walk.step());
     return walk.result as KeyValueHash;
@@ -396,9 +393,9 @@ export class Store {
    * Like `hashKv`, but returns a walk to run in steps, unless a compaction has already computed the
    * hash.
    */
-  hashWalk(revision: number): HashWalk | KeyValueHash | HashFailure {
+  hashWalk(revision: number, source: HashSource = "values"): HashWalk | KeyValueHash | HashFailure {
     const known = this.#compactor.hashes.find((hash) => hash.revision === revision);
-    return known ?? this.#hashWalks.get(revision);
+    return known ?? this.#hashWalks.get(revision, source);
   }
 
   /** Revision of the last compaction that has finished removing its data. */

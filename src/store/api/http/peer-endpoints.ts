@@ -121,7 +121,7 @@ export class PeerEndpoints {
     const revision = readRevision(body);
     if (revision === undefined) return textReply(400, "error unmarshalling request");
     const { store } = this.#source.replica;
-    const result = await hashKvIncrementally(store, revision);
+    const result = await hashKvIncrementally(store, revision, undefined, "digests");
     if ("error" in result) {
       return textReply(400, rangeErrorOf(result).message.replace("etcdserver: ", ""));
     }

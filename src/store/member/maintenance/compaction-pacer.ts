@@ -5,6 +5,7 @@
 import { Backoff } from "../../../base/async/backoff.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
+import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 
@@ -26,6 +27,8 @@ export class CompactionPacer {
   readonly #waiters: (() => void)[] = [];
   #isStopped = false;
   #seenRevision = 0;
+  /** The cold data that the next step reads. */
+  #load: PendingLoad;
 
   constructor(options: PacerOptions, dependencies: PacerDependencies) {
     const { compactionSleepMs, compactionBatchLimit = maxDropsPerStep } = options;
@@ -72,6 +75,7 @@ export class CompactionPacer {
         .warn("failed to write a compaction; it will be retried", { error });
     const endedMs = clock.now();
     const again = () => this.#work(reporter, clock.now() - endedMs);
+    if (this.#load && !error) return void this.#load.then(again);
     clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });
   }
 
@@ -95,8 +99,10 @@ export class CompactionPacer {
     let due = Math.min(maxSliceSteps, Math.round(pausedMs / this.#pauseMs));
     let hasMore: boolean;
     try {
-      do hasMore = store.compactionStep();
-      while (hasMore && --due > 0 && clock.now() < endMs);
+      do {
+        hasMore = store.compactionStep();
+        this.#load = store.prefetcher.takePending();
+      } while (hasMore && !this.#load && --due > 0 && clock.now() < endMs);
     } catch (error) {
       if (!(error instanceof DatabaseDamagedError)) throw error;
       this.#dependencies.containment.compactionDamage = error;

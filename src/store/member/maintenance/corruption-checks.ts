@@ -5,7 +5,7 @@
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
-import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { HashSource, KeyValueHash } from "../../mvcc/history-hash.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
 import { formatId } from "../../peer/peer-protocol.ts";
 import { isDataLoss } from "../../storage/backend.ts";
@@ -61,7 +61,7 @@ export class CorruptionChecks {
     const local = { "local-member-id": formatId(replica.memberId) };
     const timeout = formatDuration(requestTimeoutMs);
     log.info("starting initial corruption check", { ...local, timeout });
-    const own = await this.#ownHash().catch((error: unknown) => {
+    const own = await this.#ownHash("values").catch((error: unknown) => {
       // A single member keeps running with a damaged block, unless repair is off.
       if (!isDataLoss(error) || replica.isStopped || replica.members().length > 1) throw error;
       log.warn("initial corruption check found a damaged block", { ...local, error });
@@ -105,10 +105,10 @@ export class CorruptionChecks {
   async periodic(): Promise<void> {
     const { replica, log } = this.#dependencies;
     const id = replica.memberId;
-    const before = await this.#ownHash();
+    const before = await this.#ownHash("digests");
     const peers = await this.#peerHashes(before.revision);
     await replica.readIndexAsync();
-    const after = await this.#ownHash();
+    const after = await this.#ownHash("digests");
     const currentRevision = Math.max(after.revision, replica.store.currentRevision);
     const findings = comparePeriodicHashes({ id, before, after, currentRevision }, peers);
     for (const { message, fields } of findings) log.warn(message, fields);
@@ -194,9 +194,9 @@ export class CorruptionChecks {
     return true;
   }
 
-  async #ownHash(): Promise<KeyValueHash> {
+  async #ownHash(source: HashSource): Promise<KeyValueHash> {
     const { replica, signal } = this.#dependencies;
-    const result = await hashKvIncrementally(replica.store, 0, signal);
+    const result = await hashKvIncrementally(replica.store, 0, signal, source);
     if ("error" in result) throw toStatusError(rangeErrorOf(result));
     return result;
   }

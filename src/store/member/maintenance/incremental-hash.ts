@@ -1,6 +1,7 @@
 // Hashes the store's history in small steps, so that the member keeps serving in between.
 
-import { type HashFailure, HashWalk, type KeyValueHash } from "../../mvcc/history-hash.ts";
+import { HashWalk } from "../../mvcc/hash-walk.ts";
+import type { HashFailure, HashSource, KeyValueHash } from "../../mvcc/history-hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 
 /**
@@ -11,10 +12,11 @@ export async function hashKvIncrementally(
   store: Pick<Store, "hashWalk" | "hold" | "prefetcher">,
   revision: number,
   signal?: AbortSignal,
+  source?: HashSource,
 ): Promise<KeyValueHash | HashFailure> {
   const stall = store.prefetcher.whenResponsive();
   if (stall) await stall;
-  const walk = store.hashWalk(revision);
+  const walk = store.hashWalk(revision, source);
   if (!(walk instanceof HashWalk)) return walk;
   while (walk.step()) {
     const { revisionToHold } = walk;

@@ -43,6 +43,8 @@ export async function restoreArchive(
     const lastRevision = Math.max(revision > 1 ? revision : 0, scheduledCompaction);
     raiseRevision(batch, bumpedRevision(lastRevision, edit.bumpRevision));
   }
+  // The check of an archive does not cover its digests, so the next compaction rebuilds them.
+  batch.delete("meta", metaKeys.digestedCompaction);
   await backend.commit(batch);
 }
 

@@ -7,7 +7,13 @@
 
 import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
-import { compareRevisions, type Location, RowArena, RowReader } from "../tables/row-codec.ts";
+import {
+  compareRevisions,
+  type Location,
+  type Revision,
+  RowArena,
+  RowReader,
+} from "../tables/row-codec.ts";
 
 /** Locations per run. This many can be sorted in a fraction of a millisecond. */
 const runLength = 1024;
@@ -31,7 +37,7 @@ export class GarbageList {
   }
 
   /** Yields the locations grouped by chunk, in revision order. */
-  *byChunk(): Generator<readonly Location[]> {
+  *byChunk(): Generator<readonly Location[], undefined> {
     let dead: Location[] = [];
     for (const location of this.inOrder()) {
       const first = dead[0] ?? location;
@@ -69,6 +75,6 @@ function* readRun(run: Buffer): Generator<Location> {
   }
 }
 
-export function byRevision(a: Location, b: Location): number {
+export function byRevision(a: Revision, b: Revision): number {
   return compareRevisions(a.main, a.sub, b.main, b.sub);
 }

@@ -6,16 +6,20 @@
 // Invariant: a change is never removed before the version that it replaced. A pass that starts
 // again after a restart therefore finds all remaining garbage.
 
-import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { HistoryHasher } from "../history-hash.ts";
+import { prefetchedValues } from "../prefetcher.ts";
+import type { StoreState } from "../store-state.ts";
+import { concatDigests, type Digest } from "../tables/chunk-digests.ts";
 import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
 import { chunkKeyOf, walkChunks } from "../tables/history-table.ts";
 import { isWorthPacking, packChunk, unpackChunk } from "../tables/packed-chunk.ts";
 import { type Location, revisionKey } from "../tables/row-codec.ts";
+import { versionAt } from "../tables/versions-table.ts";
+import type { DigestWriter } from "./digest-writer.ts";
 import { byRevision, GarbageList } from "./garbage-list.ts";
-import { bytesPerStep, type RemovalBatcher, type Work } from "./removal-batcher.ts";
+import type { RemovalBatcher, Work } from "./removal-batcher.ts";
 
 export interface CompactedSpan {
   readonly revision: number;
@@ -23,90 +27,116 @@ export interface CompactedSpan {
   readonly previous: number;
 }
 
-/**
- * Selects the garbage to drop. "old" is the versions up to the previous compaction's revision.
- * "young" is the later versions and the tombstones.
- */
-type Age = "old" | "young" | "all";
-
 /** The fixed cost of a change, in the unit of `weightOf`. */
 const changeCostBytes = 128;
+/**
+ * Multiplied by `stepKeys`, the number of versions marked before a sweep. With the default step,
+ * that is two million versions in about 16 MB.
+ */
+const marksPerStepKey = 4096;
 
 export class HistoryPasses {
+  readonly #state: StoreState;
   readonly #backend: Backend;
   readonly #span: CompactedSpan;
   readonly #removal: RemovalBatcher;
-  readonly #maxMarks: number;
+  readonly #digests: DigestWriter | undefined;
   readonly #chunk = new ChunkReader();
   readonly #plain = Buffer.allocUnsafe(maxChunkBytes);
+  readonly #chunkHasher = new HistoryHasher();
+  readonly #spanHasher = new HistoryHasher();
+  #garbage = new GarbageList();
 
-  /**
-   * `maxMarks` bounds memory: once that many versions are marked, they are swept before marking
-   * continues.
-   */
-  constructor(backend: Backend, span: CompactedSpan, removal: RemovalBatcher, maxMarks: number) {
-    this.#backend = backend;
+  /** Without `digests`, the passes hash nothing. */
+  constructor(
+    state: StoreState,
+    span: CompactedSpan,
+    removal: RemovalBatcher,
+    digests: DigestWriter | undefined,
+  ) {
+    this.#state = state;
+    this.#backend = state.backend;
     this.#span = span;
     this.#removal = removal;
-    this.#maxMarks = maxMarks;
+    this.#digests = digests;
   }
 
   /**
-   * Removes the garbage of the given age. The last removals stay in the batcher, and the caller
-   * must commit them before history is read again.
-   *
-   * `onHash` receives the hash of the history as it was before this pass. One walk serves both
-   * purposes, because the sweep removes only changes that the walk has already passed.
+   * Removes the garbage and commits. Returns the digest of the changes since the previous compaction,
+   * as they were before. With `isRebuilding`, it also creates the digests of all earlier chunks.
    */
-  *drop(age: Age, onHash?: (hash: number) => void): Work {
+  *drop(isRebuilding: boolean): Work<Digest> {
     const { revision, previous } = this.#span;
-    if (age === "old" && previous < 0) return;
-    let garbage = new GarbageList();
-    const hasher = onHash && new HistoryHasher();
-    const mark = (change: ChunkReader) => {
-      const { main, sub, chunkMain, chunkSub, isTombstone } = change;
-      if (hasher && !(isTombstone && main === previous)) {
-        const { source, keyValueStart, keyValueEnd } = change;
-        hasher.add(main, sub, isTombstone, source as Buffer, keyValueStart, keyValueEnd);
-      }
-      const replaced = main > previous ? change.replaced() : undefined;
-      if (replaced && age !== (replaced.main <= previous ? "young" : "old")) garbage.add(replaced);
-      const isDead = isTombstone && main >= previous && main < revision;
-      if (isDead && age !== "old") garbage.add({ main, sub, chunkMain, chunkSub });
-    };
-    for (const _ of this.#walk(hasher ? undefined : chunkKeyOf(this.#backend, previous), mark)) {
-      yield;
-      if (garbage.count < this.#maxMarks) continue;
-      yield* this.#sweep(garbage);
-      yield this.#removal.take();
-      garbage = new GarbageList();
-    }
-    if (hasher) onHash(hasher.finish());
-    yield* this.#sweep(garbage);
-  }
-
-  /** Visits the changes from the chunk with key `start` up to the compaction's revision. */
-  *#walk(start: Buffer | undefined, visit: (change: ChunkReader) => void): Steps {
-    const { revision } = this.#span;
-    for (;;) {
-      let bytes = 0;
-      const visitChunk = (chunk: ChunkReader) => {
-        let changes = 0;
-        for (; chunk.next() && chunk.main <= revision; changes++) visit(chunk);
-        bytes += weightOf(chunk.source.length, changes);
-        if (bytes < bytesPerStep) return true;
-        start = revisionKey(chunk.chunkMain, chunk.chunkSub + 1);
-        return false;
-      };
-      walkChunks(this.#backend, start, revision, visitChunk, this.#plain);
-      if (bytes < bytesPerStep) return;
-      yield;
-    }
-  }
-
-  *#sweep(garbage: GarbageList): Work {
     const removal = this.#removal;
+    let start = isRebuilding ? undefined : chunkKeyOf(this.#backend, previous);
+    do {
+      const first = start;
+      start = undefined;
+      const visit = (chunk: ChunkReader) => {
+        if (removal.charge(0, this.#mark(chunk, isRebuilding)))
+          start = revisionKey(chunk.chunkMain, chunk.chunkSub + 1);
+        return start === undefined;
+      };
+      walkChunks(this.#backend, first, revision, visit, this.#plain);
+      yield removal.isFull ? removal.take() : undefined;
+      // The sweep removes only changes that the walk has already passed.
+      if (!start || this.#garbage.count >= this.#state.stepKeys * marksPerStepKey)
+        yield* this.#sweep();
+    } while (start);
+    return this.#spanHasher.take();
+  }
+
+  /** Marks the garbage that a chunk's changes identify, and hashes them. Returns the cost of doing so. */
+  #mark(chunk: ChunkReader, isRebuilding: boolean): number {
+    const { revision, previous } = this.#span;
+    const hasher = this.#digests && this.#chunkHasher;
+    let earlier: Digest | undefined;
+    let changes = 0;
+    for (; chunk.next() && chunk.main <= revision; changes++) {
+      if (chunk.main > previous) {
+        earlier ??= hasher?.take();
+        if (chunk.replaces) this.#garbage.add(chunk.replaced() as Location);
+      }
+      if (chunk.isTombstone && chunk.main < revision) this.#garbage.add(versionAt(chunk, true));
+      hasher?.addCurrent(chunk);
+    }
+    let digest = this.#chunkHasher.take();
+    if (earlier) {
+      this.#spanHasher.addDigest(digest);
+      digest = concatDigests(earlier, digest);
+    }
+    if (chunk.main <= revision && (isRebuilding || chunk.main > previous))
+      this.#digests?.add(chunk, digest);
+    return weightOf(chunk.source.length, changes);
+  }
+
+  *#sweep(): Work {
+    const removal = this.#removal;
+    const garbage = this.#garbage;
+    this.#garbage = new GarbageList();
+    if (this.#digests) yield* this.#digests.commit();
+    let chunks: (readonly Location[])[] = [];
     for (const dead of garbage.byChunk()) {
+      if (chunks.push(dead) < prefetchedValues) continue;
+      yield* this.#rewriteAll(chunks);
+      chunks = [];
+    }
+    yield* this.#rewriteAll(chunks);
+    if (this.#digests) yield* this.#digests.commit();
+    else yield removal.take();
+  }
+
+  *#rewriteAll(chunks: readonly (readonly Location[])[]): Work {
+    const { prefetcher } = this.#state;
+    const removal = this.#removal;
+    if (prefetcher.isCold) {
+      // The walk has just read the later chunks, but the earlier ones lie all over the database.
+      const earlier = chunks
+        .map((dead) => dead[0] as Location)
+        .filter(({ main }) => main <= this.#span.previous);
+      yield* prefetcher.wait(prefetcher.loadValues(earlier));
+    }
+    for (const dead of chunks) {
       if (removal.charge(dead.length, this.#rewrite(dead))) yield;
       if (removal.isFull) yield removal.take();
     }
@@ -130,6 +160,7 @@ export class HistoryPasses {
         this.#removal.dropped++;
         continue;
       }
+      if (this.#digests) this.#chunkHasher.addCurrent(chunk);
       // The kept changes fit in `#plain`, because an oversized chunk has only one change, the dead
       // one. Bytes only move toward the front, so copying in place is safe.
       keptBytes = copyRange(bytes, chunk.entryStart, chunk.keyValueEnd, this.#plain, keptBytes);
@@ -143,6 +174,7 @@ export class HistoryPasses {
       const row = packs ? packChunk(left, chunkMain) : left;
       batch.put("history", key, row === left ? Buffer.from(left) : row, stored.length);
     }
+    this.#digests?.replace(dead[0] as Location, this.#chunkHasher.take());
     return weightOf(bytes.length, changes);
   }
 }

@@ -12,19 +12,23 @@ import { encodeUint64 } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
 import { walkHistory } from "../history.ts";
-import { isAnyLive, type KeyValueHash } from "../history-hash.ts";
+import {
+  addChanges,
+  addDigests,
+  HistoryHasher,
+  isAnyLive,
+  type KeyValueHash,
+  startOfHistory,
+} from "../history-hash.ts";
 import type { StoreState } from "../store-state.ts";
+import { hasDigestsAt } from "../tables/chunk-digests.ts";
 import { metaKeys, readMetadata } from "../tables/meta-table.ts";
+import { DigestWriter } from "./digest-writer.ts";
 import { type CompactedSpan, HistoryPasses } from "./history-passes.ts";
 import { maxDropsPerStep, RemovalBatcher, type Work } from "./removal-batcher.ts";
 import { dropVersions } from "./versions-pass.ts";
 
 const maxHashes = 10;
-/**
- * Multiplied by `stepKeys`, the number of versions marked before a sweep. With the default step,
- * that is two million versions in about 16 MB.
- */
-const marksPerStepKey = 4096;
 
 interface Job extends CompactedSpan {
   /**
@@ -103,26 +107,41 @@ export class MvccCompactor {
   }
 
   *#run(job: Job): Work {
-    const { backend, reader, stepKeys } = this.#state;
     const removal = this.#removal;
-    const history = new HistoryPasses(backend, job, removal, stepKeys * marksPerStepKey);
-    // etcd's compaction hash covers every revision since the previous compaction, plus only those
-    // older versions that are still live. If the compaction keeps no version at all, the hash
-    // covers everything.
-    const dropsOldFirst = job.canHash && (yield* keepsAny(this.#state, job.revision));
-    if (dropsOldFirst) {
-      yield* history.drop("old");
-      yield removal.take();
-    }
-    const keepHash = (hash: number) => {
-      const taken = { hash, revision: job.revision, compactRevision: job.previous };
-      this.hashes = [...this.hashes, taken].slice(-maxHashes);
-    };
-    yield* history.drop(dropsOldFirst ? "young" : "all", job.canHash ? keepHash : undefined);
-    yield* dropVersions(reader, job.revision, removal);
-    removal.batch.put("meta", metaKeys.finishedCompaction, encodeUint64(job.revision));
+    if (job.canHash) yield* this.#dropAndHash(job);
+    else yield* new HistoryPasses(this.#state, job, removal, undefined).drop(false);
+    yield* dropVersions(this.#state.reader, job.revision, removal);
+    const revision = encodeUint64(job.revision);
+    removal.batch.put("meta", metaKeys.finishedCompaction, revision);
+    if (job.canHash) removal.batch.put("meta", metaKeys.digestedCompaction, revision);
     this.#isLastBatch = true;
     yield removal.take();
+  }
+
+  /**
+   * etcd's compaction hash covers every revision since the previous compaction, plus only those
+   * earlier versions that are still live. Those are the ones that the sweep leaves. If the compaction
+   * keeps no version at all, the hash covers the other earlier versions too.
+   */
+  *#dropAndHash(job: Job): Work {
+    const { revision, previous } = job;
+    const state = this.#state;
+    const hasher = new HistoryHasher();
+    const digests = new DigestWriter(state.backend, this.#removal);
+    const keepsNone = !(yield* keepsAny(state, revision));
+    if (keepsNone)
+      yield* addChanges(hasher, state, startOfHistory, previous, (one) => one.isTombstone);
+    const isRebuilding = !hasDigestsAt(state.backend, previous);
+    if (isRebuilding) yield* digests.deleteAll();
+    const span = yield* new HistoryPasses(state, job, this.#removal, digests).drop(isRebuilding);
+    if (!keepsNone) {
+      const rest = yield* addDigests(hasher, state, previous);
+      yield* addChanges(hasher, state, rest, previous);
+    }
+    hasher.addDigest(span);
+    const hash = { hash: hasher.finish(), revision, compactRevision: previous };
+    this.hashes = [...this.hashes, hash].slice(-maxHashes);
+    yield* digests.mergePages();
   }
 
   #commit(batch: WriteBatch, isLast: boolean): void {

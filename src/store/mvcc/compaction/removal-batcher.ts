@@ -6,11 +6,11 @@ import { WriteBatch } from "../../storage/backend.ts";
 /**
  * Like Steps, but it may yield a batch, which the caller must commit before resuming the generator.
  */
-export type Work = Generator<WriteBatch | undefined, void, undefined>;
+export type Work<Result = void> = Generator<WriteBatch | undefined, Result, undefined>;
 
 /** Limits on one step, which keep it to a fraction of a millisecond. */
 export const maxDropsPerStep = 32;
-export const bytesPerStep = 16 * 1024;
+const bytesPerStep = 16 * 1024;
 /** Many steps share one commit, because WAL writes have to wait behind each commit's syncs. */
 const stepsPerCommit = 256;
 const bytesPerCommit = 4 * 1024 * 1024;

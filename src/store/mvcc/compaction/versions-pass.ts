@@ -6,6 +6,7 @@
 // put that precedes it would resurrect that put.
 
 import type { Reader } from "../reader.ts";
+import { isFolded } from "../tables/folded-keys.ts";
 import { RowArena } from "../tables/row-codec.ts";
 import type { KeyVersion, VersionRows, VersionSection } from "../tables/versions-table.ts";
 import { byRevision } from "./garbage-list.ts";
@@ -16,9 +17,14 @@ export function* dropVersions(reader: Reader, revision: number, removal: Removal
   let lastName = "";
   for (let start: Buffer | undefined = Buffer.alloc(0); start; ) {
     const page: VersionRows = reader.versions.rowsUpTo(revision, start, maxDropsPerStep);
-    for (const { key, name, sections, bytes } of page.rows) {
+    for (const [at, { key, name, sections, bytes }] of page.rows.entries()) {
       if (removal.isFull && name !== lastName) yield removal.take();
       lastName = name;
+      // The key's next row starts at or before `revision`, so it supersedes this one.
+      if (page.rows[at + 1]?.name === name && !isFolded(name)) {
+        removal.batch.delete("versions", key, bytes);
+        continue;
+      }
       const kept: VersionSection[] = [];
       let isChanged = false;
       for (const section of sections) {

@@ -13,6 +13,8 @@ export interface Location {
   readonly chunkSub: number;
 }
 
+export type Revision = Pick<Location, "main" | "sub">;
+
 /** The metadata of a live key, available without reading its value. */
 export interface KeyMeta extends Location {
   /** Main revision at which the key was last created. */
