@@ -6,6 +6,8 @@
 // commands are idempotent, so they are repeated as soon as a loss is likely. The earlier attempts
 // stay in flight, because they may only be slow.
 
+import { StatusError } from "../../../base/status.ts";
+import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import type { LoggedCommand, StateMachine } from "../apply/state-machine.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { RaftLoop } from "../loop/raft-loop.ts";
@@ -58,7 +60,10 @@ async function proposeUntilApplied(
     await new Promise<void>((endAttempt, reject) => {
       endLatestAttempt = endAttempt;
       replica.proposeAsync(field, message).then(onApplied, (error: unknown) => {
-        if (replica.isStopped || loop.isSingleMember) reject(error);
+        // The replay can leave so many unflushed changes that writes are refused until a flush.
+        const isBusy =
+          error instanceof StatusError && isEtcdError(error, EtcdErrors.tooManyRequests);
+        if (replica.isStopped || (loop.isSingleMember && !isBusy)) reject(error);
         else void leadership.changed(retryMs).then(endAttempt);
       });
       // An installed snapshot may include the entry, whose result is then never reported.
