@@ -11,7 +11,7 @@ import { CommandField } from "../replica-types.ts";
 import { CommandView } from "./command.ts";
 
 /** One call examines no further entry once it has seen this many entries or keys. */
-const maxLookahead = 64;
+const maxLookahead = 256;
 
 export class EntryPrefetch {
   readonly #prefetcher: Prefetcher;

@@ -101,6 +101,21 @@ test("loaded pages are loaded again after the kernel has evicted one of them", a
   }
 });
 
+test("a file that is newer than all files with misses needs no loads until it has a miss", async () => {
+  const { cold, file, becomeCold } = await setUp();
+  becomeCold();
+  const [older, newer] = [
+    { ...file, id: 2 },
+    { ...file, id: 3 },
+  ];
+  const prefetch = (one: typeof file) => cold.prefetch(() => cold.admit(one, 0, 1, 0), false);
+  expect([older, newer].map(prefetch)).toEqual([undefined, undefined]);
+  cold.readNow(newer, Buffer.alloc(1), 1, 0);
+  const loads = [older, newer].map(prefetch);
+  expect(loads).not.toContain(undefined);
+  await Promise.all(loads);
+});
+
 test("a slow disk gets two loads at a time, and urgent loads go first", async () => {
   const { cache, prefetch, becomeCold } = await setUp({ missMs: 8 });
   becomeCold();

@@ -11,6 +11,8 @@
 // makes a dry run of it. If the dry run needs a block that is not known to be cached, it is
 // aborted, `PageLoader` loads the block, and the dry run is repeated. The real read then finds
 // everything cached. A loaded page counts as cached until a read of such a page waits for the disk.
+// So does a file that is newer than every file with a miss, because writing it has cached it. Keys
+// that change often therefore need no loads, even if most of the database is cold.
 //
 // The database also counts as cold while the disk is slow or hung, because one miss could then
 // block for any length of time.
@@ -76,6 +78,7 @@ export class ColdReads {
   #readsSinceMiss = 0;
   #blockedMs = 0;
   #coldUntilMs: number | undefined;
+  #newestMissedId: number | undefined;
   #dryRun: "none" | "normal" | "urgent" = "none";
   /** The load for which the last dry run was aborted, or undefined if it could not be queued. */
   #awaited: Promise<void> | undefined;
@@ -91,8 +94,11 @@ export class ColdReads {
   get isCold(): boolean {
     if (this.#coldUntilMs !== undefined && this.#clock.now() >= this.#coldUntilMs)
       this.#coldUntilMs = undefined;
-    const isDiskWell = (this.#diskMonitor?.state ?? "well") === "well";
-    return this.#coldUntilMs !== undefined || this.#isAlwaysCold || !isDiskWell;
+    return this.#coldUntilMs !== undefined || this.#mustNotBlock;
+  }
+
+  get #mustNotBlock(): boolean {
+    return this.#isAlwaysCold || (this.#diskMonitor?.state ?? "well") !== "well";
   }
 
   /** Implements `Backend.prefetch`. */
@@ -108,6 +114,7 @@ export class ColdReads {
    */
   admit(file: LoadableFile, position: number, length: number, aheadBytes: number): void {
     if (this.#dryRun === "none" || this.#loader.has(file, position, length)) return;
+    if (file.id > (this.#newestMissedId ?? file.id) && !this.#mustNotBlock) return;
     this.#awaited = this.#loader.load(
       file,
       position,
@@ -127,6 +134,7 @@ export class ColdReads {
       if (this.#coldUntilMs === undefined) this.#readsSinceMiss++;
     } else if (this.#isMiss(tookMs)) {
       if (this.#loader.has(file, position, length)) this.#loader.forget();
+      this.#newestMissedId = Math.max(file.id, this.#newestMissedId ?? 0);
       this.#loader.noteDiskRead(tookMs);
       this.#noteMiss(tookMs);
     }

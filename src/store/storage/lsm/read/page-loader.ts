@@ -8,7 +8,7 @@
 import type { DiskFile } from "../../../../io/disk/disk.ts";
 
 export interface LoadableFile {
-  /** A number that no other file of the database has. */
+  /** A number that no other file of the database has. Files that are opened later have higher ones. */
   readonly id: number;
   readonly handle: DiskFile;
   readonly isClosed: boolean;
