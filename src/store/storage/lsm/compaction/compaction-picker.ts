@@ -7,7 +7,8 @@
 //
 // Size-tiered compaction alone would leave garbage in old runs and tombstones that slow down scans.
 // Separate rules therefore trigger a full compaction of a table when it has too much garbage, or
-// when scans have wasted too much work.
+// when scans have wasted too much work. `history` holds nearly all bytes, so it is also cleaned:
+// after a large MVCC compaction, only its SSTables with the most garbage are rewritten.
 
 import { type TableName, tableNames } from "../../backend.ts";
 import {
@@ -15,13 +16,12 @@ import {
   filesOf,
   garbageOf,
   type SortedRun,
-  type SSTable,
   sstableOf,
   sumOf,
   type Version,
 } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
-import type { MergeInput } from "./merge-runs.ts";
+import type { MergeInput, MergeOutput } from "./merge-runs.ts";
 
 export interface TableCompaction extends MergeInput {
   readonly table: TableName;
@@ -38,6 +38,8 @@ export interface PickerState {
    * `maxLeftoverShare`.
    */
   readonly due: ReadonlySet<TableName>;
+  /** The garbage that the last compaction of the oldest `history` run left in place. */
+  readonly sparedBytes: number;
   /** Whether a series of deletes, such as an MVCC compaction, is in progress. */
   readonly isDeleting: boolean;
   /** Whether the disk has too little free space to let garbage accumulate. */
@@ -68,6 +70,10 @@ const maxDeferredShare = 0.5;
  * undo a compaction's benefit.
  */
 const maxLeftoverShare = 0.005;
+/** Cleaning copies the rows that shadow spared garbage, so it waits until that grows by this share. */
+const minGrowthShare = 1 / 8;
+/** Cleaning aims to free more than the new garbage, because it can only estimate what it frees. */
+const cleaningMargin = 1.25;
 const minTombstoneBytes = 8;
 
 /**
@@ -114,13 +120,35 @@ export function pickCompaction(state: PickerState): TableCompaction | undefined 
   const fullCompactions = pickFullCompactions(state).sort(
     (a, b) => garbageOf(b.runs) - garbageOf(a.runs),
   );
+  const history = fullCompactions.find(({ table }) => table === "history");
+  if (history && isCleaningDue(history.runs, state)) {
+    const wantedBytes = cleaningMargin * (garbageOf(history.runs) - state.sparedBytes);
+    return { ...history, sparing: { minShare: usualShareOf(state), wantedBytes } };
+  }
   if (exceedsGarbageLimit(garbageOf(fullCompactions.flatMap(({ runs }) => runs)), state))
     return fullCompactions[0];
   return (
     fullCompactions.find(({ table, runs }) => state.due.has(table) && hasLeftovers(runs, state)) ??
     fullCompactions.find(({ table }) => isSlowToScan(table, state)) ??
-    tableNames.map((table) => pickTier(table, state)).find((compaction) => compaction !== undefined)
+    pickAnyTier(state)
   );
+}
+
+export function pickAnyTier(state: PickerState): TableCompaction | undefined {
+  return tableNames.map((table) => pickTier(table, state)).find((tier) => tier !== undefined);
+}
+
+/** Returns whether runs of `history` have much new garbage, but too little for a full compaction. */
+export function isCleaningDue(runs: readonly SortedRun[], state: PickerState): boolean {
+  const { sparedBytes, isDeleting, due, tuning } = state;
+  const bytes = garbageOf(runs);
+  if (isDeleting || due.has("history") || isWorthFullCompaction(bytes, state)) return false;
+  return bytes - sparedBytes > Math.max(2 * tuning.targetFileBytes, minGrowthShare * sparedBytes);
+}
+
+/** Returns whether this much garbage is worth copying all live data, however much space is free. */
+export function isWorthFullCompaction(bytes: number, state: PickerState): boolean {
+  return exceedsGarbageLimit(bytes, { ...state, isSpaceScarce: false });
 }
 
 /**
@@ -146,16 +174,21 @@ function hasLeftovers(runs: readonly SortedRun[], { version, tuning }: PickerSta
 export function applyCompaction(
   version: Version,
   compaction: TableCompaction,
-  output: readonly SSTable[],
+  output: MergeOutput,
 ): Version {
   const { table, runs, isOldest } = compaction;
-  const segments = output.map((sstable) => sstableOf(sstable, sstable.fileBytes));
+  const segments = output.flat();
   const freed = sumOf(runs, "bytes") - sumOf([{ segments }], "bytes");
   const left = runs.reduce((sum, run) => sum + run.garbageBytes, 0) - Math.max(0, freed);
-  const garbageBytes = isOldest
-    ? 0
-    : Math.max(left, sumOf([{ segments }], "tombstones") * minTombstoneBytes);
-  const merged = segments.length > 0 ? [{ segments, isFresh: false, garbageBytes }] : [];
+  const garbageBytes =
+    isOldest && output.length < 2
+      ? 0
+      : Math.max(left, sumOf([{ segments }], "tombstones") * minTombstoneBytes);
+  const merged = output.map((sstables, age) => ({
+    segments: sstables.map((sstable) => sstableOf(sstable, sstable.fileBytes)),
+    isFresh: false,
+    garbageBytes: age === 0 ? garbageBytes : 0,
+  }));
   const at = version[table].indexOf(runs[0] as SortedRun);
   return { ...version, [table]: version[table].toSpliced(at, runs.length, ...merged) };
 }
@@ -170,16 +203,19 @@ function pickTier(table: TableName, { version, busy }: PickerState): TableCompac
     }
     if (isFree) tier.push(run);
   }
-  return tier.length >= minTierRuns ? compactionOf(version, table, tier) : undefined;
+  if (tier.length < minTierRuns) return undefined;
+  const sparing = { minShare: maxGarbageShare, wantedBytes: Number.POSITIVE_INFINITY };
+  return { ...compactionOf(version, table, tier), ...(table === "history" && { sparing }) };
 }
 
-export function exceedsGarbageLimit(
-  bytes: number,
-  { version, tuning, isDeleting, isSpaceScarce }: PickerState,
-): boolean {
-  const usualShare = isSpaceScarce ? maxScarceShare : maxGarbageShare;
-  const share = isDeleting ? maxDeferredShare : usualShare;
+export function exceedsGarbageLimit(bytes: number, state: PickerState): boolean {
+  const { version, tuning, isDeleting } = state;
+  const share = isDeleting ? maxDeferredShare : usualShareOf(state);
   return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
+}
+
+function usualShareOf({ isSpaceScarce }: PickerState): number {
+  return isSpaceScarce ? maxScarceShare : maxGarbageShare;
 }
 
 /**

@@ -8,12 +8,11 @@ import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import { installation } from "../../../../io/installation.ts";
 import { readEnvironment } from "../../../../io/runtime/environment.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import type { SSTable } from "../format/version.ts";
-import type { MergeJob } from "./merge-runs.ts";
+import type { MergeJob, MergeOutput } from "./merge-runs.ts";
 
 export type WorkerRequest = { job: MergeJob } | { abort: number } | { bytesPerSecond: number };
 export type JobResult =
-  | { outputs: SSTable[][] }
+  | { outputs: MergeOutput[] }
   | { damage: [file: string, offsetBytes: number, what: string] }
   | { failure: Pick<NodeJS.ErrnoException, "message" | "code" | "errno"> };
 
@@ -53,7 +52,7 @@ export class CompactionWorker {
   }
 
   /** Runs `mergeRuns` on the thread. If this rejects, the job has already stopped writing. */
-  async run(job: MergeJob, signal: AbortSignal): Promise<SSTable[][]> {
+  async run(job: MergeJob, signal: AbortSignal): Promise<MergeOutput[]> {
     signal.throwIfAborted();
     clearTimeout(this.#idleTimer);
     const abort = () => this.#send({ abort: job.number });

@@ -3,8 +3,9 @@
 // which deletes old revisions through ordinary commits.
 //
 // One L0 compaction and two other compactions may run at once, so that a compaction that takes
-// minutes does not block the small ones. A failed compaction changes nothing and is retried with
-// backoff. A run with a damaged block stays as it is, and the runs on either side are still merged.
+// minutes does not block the small ones. If both are long and runs pile up, a third merges those.
+// A failed compaction changes nothing and is retried with backoff.
+// A run with a damaged block stays as it is, and the runs on either side are still merged.
 //
 // Invariant: no run is an input of two compactions at the same time.
 
@@ -31,15 +32,24 @@ import {
   applyCompaction,
   countL0Commits,
   exceedsGarbageLimit,
+  isCleaningDue,
   isL0CompactionDue,
+  isWorthFullCompaction,
   type PickerState,
+  pickAnyTier,
   pickCompaction,
   pickFullCompactions,
   pickL0Compaction,
   type TableCompaction,
 } from "./compaction-picker.ts";
 import type { CompactionWorker } from "./compaction-worker.ts";
-import { bytesToCopy, type MergeDependencies, type MergeJob, mergeRuns } from "./merge-runs.ts";
+import {
+  bytesToCopy,
+  type MergeDependencies,
+  type MergeJob,
+  type MergeOutput,
+  mergeRuns,
+} from "./merge-runs.ts";
 
 export interface LsmCompactorDependencies extends Pick<MergeDependencies, "freeBytes"> {
   readonly versions: VersionSet;
@@ -73,8 +83,9 @@ export class LsmCompactor {
   readonly #damaged = new WeakSet<SortedRun>();
   readonly #wasted = new Map<TableName, number>();
   readonly #due = new Set<TableName>();
-  /** Garbage that full compactions have removed since `reclaim` last had work to do. */
+  /** Garbage that full compactions have removed since the last call of `reclaim`. */
   #compactedGarbageBytes = 0;
+  #sparedBytes = 0;
   /**
    * The compactions in progress, except for the L0 compaction. A promise rejects if its compaction
    * fails.
@@ -129,26 +140,29 @@ export class LsmCompactor {
 
   deferReclaim(): void {
     this.#isDeleting = true;
+    this.#due.clear();
   }
 
   /**
    * Ends a series of deletes and compacts away the remaining garbage. It does so only if the series
    * produced much garbage, so it costs no more than the compactions that this garbage has already
-   * caused.
+   * caused. A smaller amount may still start the cleaning of `history`.
    */
   async reclaim(): Promise<void> {
     this.#isDeleting = false;
     const { versions, freeBytes } = this.#dependencies;
     const totalBytes = sumOf(allRuns(versions.current), "bytes");
     this.#isSpaceScarce = (await freeBytes(versions.folder)) < minFreeRatio * totalBytes;
-    const leftBytes = garbageOf(allRuns(versions.current));
-    if (!exceedsGarbageLimit(this.#compactedGarbageBytes + leftBytes, this.#pickerState())) return;
+    const state = this.#pickerState();
+    const bytes = this.#compactedGarbageBytes + garbageOf(allRuns(state.version));
+    this.#compactedGarbageBytes = 0;
+    if (!exceedsGarbageLimit(bytes, state) && !isCleaningDue(state.version.history, state)) return;
     // An L0 compaction in progress may not include the last commit, so wait for it and run another.
     // `#onFailed` logs any failures.
     await Promise.allSettled(this.#inProgress);
     await Promise.allSettled([this.#l0Compaction ?? this.#startL0Compaction()]);
     this.#compactedGarbageBytes = 0;
-    for (const table of tableNames) this.#due.add(table);
+    if (isWorthFullCompaction(bytes, state)) for (const table of tableNames) this.#due.add(table);
     this.maybeSchedule();
   }
 
@@ -199,6 +213,7 @@ export class LsmCompactor {
       busy: { has: (run) => this.#busy.has(run) || this.#damaged.has(run) },
       wasted: this.#wasted,
       due: this.#due,
+      sparedBytes: this.#sparedBytes,
       isDeleting: this.#isDeleting,
       isSpaceScarce: this.#isSpaceScarce,
       tuning: this.#tuning,
@@ -210,10 +225,13 @@ export class LsmCompactor {
     const state = this.#pickerState();
     if (this.#l0Compaction === undefined && isL0CompactionDue(state))
       void this.#startL0Compaction();
-    while (this.#compactions.size < maxConcurrentCompactions && !this.#isCompactingAll) {
-      const compaction = pickCompaction(state);
+    const isUrgent = this.#debt() > 1;
+    const maxCompactions = maxConcurrentCompactions + (isUrgent ? 1 : 0);
+    while (this.#compactions.size < maxCompactions && !this.#isCompactingAll) {
+      const isExtra = this.#compactions.size === maxConcurrentCompactions;
+      const compaction = isExtra ? pickAnyTier(state) : pickCompaction(state);
       if (compaction === undefined) return;
-      void this.#startCompaction([compaction]);
+      void this.#startCompaction([{ ...compaction, isUrgent }]);
     }
   }
 
@@ -246,7 +264,7 @@ export class LsmCompactor {
   ): Promise<void> {
     const runs = compactions.flatMap((compaction) => compaction.runs);
     for (const run of runs) this.#busy.add(run);
-    for (const compaction of compactions.filter(({ isOldest }) => isOldest)) {
+    for (const compaction of compactions.filter(({ isOldest, sparing }) => isOldest && !sparing)) {
       this.#wasted.delete(compaction.table);
       if (!this.#due.delete(compaction.table))
         this.#compactedGarbageBytes += garbageOf(compaction.runs);
@@ -276,21 +294,24 @@ export class LsmCompactor {
     signal.throwIfAborted();
     if (inputs.length === 0) return;
     const { versions } = this.#dependencies;
+    let outputs: MergeOutput[] = [];
     await versions.change(async (number) => {
-      const outputs = await this.#merge(
+      outputs = await this.#merge(
         { folder: versions.folder, number, inputs, tuning: this.#tuning },
         signal,
       );
       return (version) =>
         inputs.reduce(
-          (next, compaction, at) => applyCompaction(next, compaction, outputs[at] as SSTable[]),
+          (next, compaction, at) => applyCompaction(next, compaction, outputs[at] as MergeOutput),
           version,
         );
     });
+    const oldest = outputs[inputs.findIndex((one) => one.isOldest && one.table === "history")];
+    if (oldest) this.#sparedBytes = oldest[1] ? garbageOf(versions.current.history.slice(-2)) : 0;
     await versions.removeUnused();
   }
 
-  async #merge(job: MergeJob, signal: AbortSignal): Promise<SSTable[][]> {
+  async #merge(job: MergeJob, signal: AbortSignal): Promise<MergeOutput[]> {
     const { worker, disk, diskMonitor, freeBytes } = this.#dependencies;
     const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);

@@ -3,9 +3,11 @@
 //
 // A large SSTable that overlaps no other input is moved to the output without being rewritten. The
 // `history` table grows only at its end, so its rows are rewritten just a few times however large
-// it gets. MVCC compaction often deletes them before the second rewrite.
+// it gets. MVCC compaction often deletes them before the second rewrite. spared-sstables.ts
+// extends this to SSTables of which other inputs shadow only a few rows.
 
 import type { Disk } from "../../../../io/disk/disk.ts";
+import { rowKey } from "../../row.ts";
 import { FileWriter } from "../format/file-writer.ts";
 import { SSTableWriter } from "../format/sstable-writer.ts";
 import { filesOf, type SortedRun, type SSTable, sstableOf, sumOf } from "../format/version.ts";
@@ -13,6 +15,7 @@ import { MergingIterator } from "../read/merging-iterator.ts";
 import { OpenFiles } from "../read/open-files.ts";
 import { compareKeys, RunCursor } from "../read/run-cursor.ts";
 import { minMovedBytes, type Tuning } from "../tuning.ts";
+import { arrangeRuns, chooseSpared, gapOf, type Sparing } from "./spared-sstables.ts";
 
 export interface MergeInput {
   /** Adjacent runs of one table, newest first. */
@@ -22,7 +25,14 @@ export interface MergeInput {
    * are dropped.
    */
   readonly isOldest: boolean;
+  /** Without this, the output is a single run. */
+  readonly sparing?: Sparing | undefined;
+  /** Whether to finish soon, instead of also combining files of a medium size. */
+  readonly isUrgent?: boolean;
 }
+
+/** The SSTables of each output run, newest run first. */
+export type MergeOutput = SSTable[][];
 
 export interface MergeJob {
   readonly folder: string;
@@ -62,10 +72,10 @@ const rowWeightBytes = 100;
 export async function mergeRuns(
   job: MergeJob,
   dependencies: MergeDependencies,
-): Promise<SSTable[][]> {
+): Promise<MergeOutput[]> {
   const merge = new Merge(job, dependencies);
   try {
-    const outputs: SSTable[][] = [];
+    const outputs: MergeOutput[] = [];
     for (const input of job.inputs) outputs.push(await merge.run(input));
     return outputs;
   } finally {
@@ -95,12 +105,16 @@ function isWorthMoving(sstable: SSTable, input: MergeInput, tuning: Tuning): boo
   // The size threshold grows with the input, to keep the number of files small.
   const wantedBytes = Math.min(
     targetFileBytes / 3,
-    sumOf(input.runs, "bytes") / targetSSTableCount,
+    input.isUrgent ? 0 : sumOf(input.runs, "bytes") / targetSSTableCount,
   );
   return (
     sstable.bytes >= Math.max(minMovedBytes(tuning), wantedBytes) ||
     3 * sstable.rows >= maxSSTableRows
   );
+}
+
+function weightOf(row: RunCursor): number {
+  return row.keyLength + row.valueEnd - row.valueStart + rowWeightBytes;
 }
 
 export class Merge {
@@ -112,6 +126,7 @@ export class Merge {
   readonly #freeBytes: MergeDependencies["freeBytes"];
   #spareBytes: number | undefined;
   #filesWritten = 0;
+  #spared: readonly SSTable[] = [];
 
   constructor(job: MergeJob, { disk, throttle: rest, freeBytes }: MergeDependencies) {
     const { folder, tuning } = job;
@@ -124,13 +139,15 @@ export class Merge {
     this.#file.begin(`${job.number}-0`);
   }
 
-  async run(input: MergeInput): Promise<SSTable[]> {
+  async run(input: MergeInput): Promise<MergeOutput> {
     await this.#files.open(filesOf(input.runs));
+    this.#spared = await this.#chooseSpared(input);
     const rows = new MergingIterator(1);
     for (const [age, { segments }] of input.runs.entries()) {
       const cursor = new RunCursor(this.#files);
       cursor.age = age;
-      if (cursor.seek(segments, 1, undefined)) rows.add(cursor);
+      const rest = segments.filter((one) => !this.#spared.includes(one));
+      if (cursor.seek(rest, 1, undefined)) rows.add(cursor);
     }
     const output: SSTable[] = [];
     for (let row = rows.row; row !== undefined; row = rows.row) {
@@ -144,18 +161,50 @@ export class Merge {
         rows.skipSSTable();
         continue;
       }
-      await this.#throttle(this.#copySlice(rows, input.isOldest));
+      const gap = this.#gapOf(row);
+      await this.#throttle(this.#copySlice(rows, input.isOldest && gap !== undefined, gap));
       if (this.#file.isFull) await this.#requireFreeSpace();
-      if (this.#isFileFull) await this.#endFile(output);
+      if (this.#isFileFull || this.#gapOf(rows.row) !== gap) await this.#endFile(output);
       else if (this.#file.isFull) await this.#file.drain();
     }
     await this.#endFile(output);
-    return output;
+    return arrangeRuns(this.#spared, output);
   }
 
   async close(): Promise<void> {
     await this.#file.abandon();
     await this.#files.close();
+  }
+
+  async #chooseSpared(input: MergeInput): Promise<SSTable[]> {
+    const { runs, sparing, isOldest } = input;
+    if (!sparing) return [];
+    const cursor = new RunCursor(this.#files);
+    // A medium file in the oldest run may have no neighbour to join, and would be copied every time.
+    const isSettled = (run: SortedRun): boolean => isOldest && run === runs.at(-1);
+    return chooseSpared(runs, sparing, {
+      isLargeEnough: (one, run) =>
+        isWorthMoving(one, isSettled(run) ? { ...input, isUrgent: true } : input, this.#job.tuning),
+      countRows: async (newer, { firstKey, lastKey }) => {
+        let [count, bytes] = [0, 0];
+        for (const { segments } of newer) {
+          let hasRow = cursor.seek(segments, 1, firstKey);
+          for (; hasRow && compareKeys(rowKey(cursor), lastKey) <= 0; hasRow = cursor.next()) {
+            count++;
+            bytes += weightOf(cursor);
+            if (bytes < sliceBytes) continue;
+            await this.#throttle(bytes);
+            bytes = 0;
+          }
+        }
+        await this.#throttle(bytes);
+        return count;
+      },
+    });
+  }
+
+  #gapOf(row: RunCursor | undefined): number | undefined {
+    return row && this.#spared.length > 0 ? gapOf(this.#spared, rowKey(row)) : 0;
   }
 
   /**
@@ -171,18 +220,18 @@ export class Merge {
   }
 
   /**
-   * Copies at least one row, and stops at the end of a slice, of the output file or of an input
-   * SSTable. Returns the cost in bytes.
+   * Copies at least one row, and stops at the end of a slice, of the output file, of `gap` or of an
+   * input SSTable. Returns the cost in bytes.
    */
-  #copySlice(rows: MergingIterator, isOldest: boolean): number {
+  #copySlice(rows: MergingIterator, dropsTombstones: boolean, gap: number | undefined): number {
     let bytes = 0;
     let row = rows.row;
     while (row !== undefined && bytes < sliceBytes) {
-      if (!(isOldest && row.isTombstone)) this.#writer.add(row);
-      bytes += row.keyLength + row.valueEnd - row.valueStart + rowWeightBytes;
+      if (!(dropsTombstones && row.isTombstone)) this.#writer.add(row);
+      bytes += weightOf(row);
       rows.next();
       row = rows.row;
-      if (row?.isAtSSTableEdge || this.#isFileFull) break;
+      if (row?.isAtSSTableEdge || this.#isFileFull || this.#gapOf(row) !== gap) break;
     }
     return bytes;
   }

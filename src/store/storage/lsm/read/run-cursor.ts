@@ -173,7 +173,7 @@ export class RunCursor implements Row {
  * Returns the index of the first SSTable whose last key is at or above `key`, or the number of
  * SSTables if there is none.
  */
-function sstableIndexOf(segments: readonly SSTable[], key: Uint8Array): number {
+export function sstableIndexOf(segments: readonly SSTable[], key: Uint8Array): number {
   let low = 0;
   let high = segments.length;
   while (low < high) {

@@ -1,0 +1,121 @@
+// Tests that compactions of a large `history` table copy little and do not block each other.
+
+import { expect, onTestFinished, test, vi } from "vitest";
+import { MemoryDisk } from "../../../../io/testing/memory-disk.ts";
+import { WriteBatch } from "../../backend.ts";
+import { tinyTuning } from "../../testing/tiny-tuning.ts";
+import { filesOf, sumOf } from "../format/version.ts";
+import { LsmDatabaseFiles } from "../lsm-database-files.ts";
+import { Merge } from "./merge-runs.ts";
+
+const valueBytes = 100;
+const key = (row: number) => Buffer.from(String(row).padStart(8, "0"));
+const range = (from: number, to: number, step = 1) =>
+  Array.from({ length: Math.ceil((to - from) / step) }, (_, at) => from + at * step);
+
+/** Opens a database with 2,400 rows in 50 SSTables, and a model of its contents. */
+async function setUp() {
+  const disk = new MemoryDisk(1);
+  const databases = new LsmDatabaseFiles(
+    { ...tinyTuning, blockBytes: 1024, minWastedRows: 1e9 },
+    { disk },
+  );
+  const backend = await databases.open("/m/db");
+  onTestFinished(() => backend.close());
+  const model = new Map<number, number>();
+  /** Fills the rows with `byte`, or deletes them. */
+  const write = (rows: number[], byte?: number) => {
+    const batch = new WriteBatch();
+    for (const row of rows) {
+      const replaced = model.delete(row) ? valueBytes : undefined;
+      if (byte === undefined) batch.delete("history", key(row), replaced ?? 0);
+      else batch.put("history", key(row), Buffer.alloc(valueBytes, byte), replaced);
+      if (byte !== undefined) model.set(row, byte);
+    }
+    return backend.commit(batch);
+  };
+  const runs = () => backend.versions.current.history;
+  await write(range(0, 2400), 0);
+  await backend.defragment();
+  const first = [...filesOf(runs()).keys()];
+  const rewritten = () => first.filter((name) => !filesOf(runs()).has(name)).length;
+  const checkAfterRestart = async () => {
+    await backend.close();
+    const reopened = await databases.open("/m/db");
+    const found: unknown[] = [];
+    reopened.scan("history", {}, (name, value) => found.push([Number(name), value[0]]) > 0);
+    await reopened.close();
+    expect(found).toEqual([...model].sort(([a], [b]) => a - b));
+  };
+  return { backend, databases, write, runs, rewritten, checkAfterRestart };
+}
+
+test.each([1e9, 400_000])(
+  "frees dense garbage without rewriting the SSTables with sparse garbage (%i bytes free)",
+  async (freeBytes) => {
+    const { backend, databases, write, rewritten, checkAfterRestart } = await setUp();
+    vi.spyOn(databases, "freeBytes").mockResolvedValue(freeBytes);
+    const { totalBytes } = backend.size();
+    for (const round of [1, 2, 3]) {
+      const recent = range(3000 * round, 3000 * round + 400);
+      await write(recent, round);
+      backend.deferReclaim();
+      await write([...range(round, 2400, 48), ...recent]);
+      backend.reclaim();
+      await expect
+        .poll(() => backend.size().totalBytes, { interval: 2 })
+        .toBeLessThan(1.02 * totalBytes);
+    }
+    expect(rewritten()).toBe(0);
+    expect(backend.size().inUseBytes).toBeLessThan(0.97 * totalBytes);
+    await backend.defragment();
+    expect(backend.size().totalBytes).toBeLessThan(0.95 * totalBytes);
+    await checkAfterRestart();
+  },
+);
+
+test("a tier that includes scattered deletes keeps the SSTables that they shadow", async () => {
+  const { write, runs, rewritten, checkAfterRestart } = await setUp();
+  await write(range(0, 2400, 48));
+  for (let row = 2400; sumOf(runs().slice(-1), "rows") === 2400; row += 96)
+    await write(range(row, row + 96), 1);
+  expect(rewritten()).toBe(0);
+  await checkAfterRestart();
+});
+
+test.each([1, 2, 3])(
+  "keeps the newest rows when only some SSTables are spared (seed %i)",
+  async (seed) => {
+    const { backend, write, checkAfterRestart } = await setUp();
+    let state = seed;
+    const below = (limit: number) => {
+      state = (state * 48_271) % 2_147_483_647;
+      return state % limit;
+    };
+    for (let round = 1; round < 60; round++) {
+      const [from, step] = [below(3000), below(2) ? 1 : 37];
+      await write(range(from, from + step * (1 + below(80)), step), below(2) ? round : undefined);
+      if (round % 5 === 0) backend.reclaim();
+    }
+    await checkAfterRestart();
+  },
+);
+
+test("commits continue while two long compactions are running", async () => {
+  const { write, checkAfterRestart } = await setUp();
+  const { run } = Merge.prototype;
+  const held: (() => void)[] = [];
+  const spy = vi.spyOn(Merge.prototype, "run").mockImplementation(async function (
+    this: Merge,
+    input,
+  ) {
+    if (!input.runs[0]?.isFresh && held.length < 2)
+      await new Promise<void>((resume) => held.push(resume));
+    return run.call(this, input);
+  });
+  onTestFinished(() => spy.mockRestore());
+  for (const row of range(2400, 3600, 3)) await write(range(row, row + 3), 1);
+  expect(held).toHaveLength(2);
+  for (const resume of held) resume();
+  await checkAfterRestart();
+});
