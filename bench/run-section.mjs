@@ -5,7 +5,8 @@
 //
 //     title          the heading of its tables
 //     run(context)   measures one server once, and reports each row to `context.record`
-//     prepare()      optional; installs what it needs, or returns the reason to skip the section
+//     prepare(job)   optional; installs what it needs, or returns the reason to skip the section
+//     maxRounds      optional; limits the rounds of a long section
 //     isConcurrent   optional; true if both servers run at once, under a light load or in turns
 //     isPortalOnly   optional; true if the section measures an option that only Portal has
 //     baseline       optional; the name of a baseline other than etcd, which the section starts
@@ -26,7 +27,7 @@ process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetri
 // The exit handlers kill the servers, and a signal's default action would skip them.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-const skipReason = await section.prepare?.();
+const skipReason = await section.prepare?.(job);
 if (skipReason) {
   console.log(`${job.section}: skipped. ${skipReason}`);
   save(`Skipped. ${skipReason}`);
@@ -39,7 +40,7 @@ const only = section.isPortalOnly ? "portal" : job.server;
 const servers = only ? [{ baseline, portal }[only]] : [baseline, portal];
 const results = new Results(baseline.name, portal.name);
 
-for (let round = 1; round <= job.rounds; round += 1) {
+for (let round = 1; round <= Math.min(job.rounds, section.maxRounds ?? Infinity); round += 1) {
   // The order alternates, because a server can be slowed by the one that ran before it.
   const order = round % 2 === 1 ? servers : servers.toReversed();
   if (section.isConcurrent) await Promise.all(order.map((server) => runOnce(server, round)));

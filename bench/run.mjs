@@ -23,7 +23,7 @@ const defaultSections = [
   "single-key",
   "failover",
 ];
-const extraSections = ["maintenance", "native", "repair", "writes"];
+const extraSections = ["large-cluster", "maintenance", "native", "repair", "writes"];
 /** Benchmarks that are separate programs with their own options. */
 const programs = ["large", "rpc", "start"];
 const cache = join(root, "bench/.cache");

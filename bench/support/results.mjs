@@ -7,6 +7,7 @@ import { formatNumber, formatRatio, median, table } from "./report.mjs";
  * compared with all of the baseline's threads.
  */
 const layouts = {
+  Load: [["amount", ""]],
   Speed: [
     ["rate", "per second"],
     ["p99Ms", "p99, ms"],
@@ -22,6 +23,12 @@ const layouts = {
   "Lower is better": [
     ["value", ""],
     ["worst", "worst"],
+  ],
+  "Over time": [
+    ["writeP99Ms", "p99, ms"],
+    ["cores", "cores"],
+    ["peakMiB", "own memory, MiB"],
+    ["diskGb", "disk, GB"],
   ],
 };
 
