@@ -20,7 +20,7 @@ export const tableNames = [
   "counts", // lower bound of a key range -> number of live keys up to the next bound
   "lease", // lease id -> encoded leasepb.Lease
   "leaseKeys", // lease id + user key -> empty value
-  "meta", // consistent index, term, conf state, MVCC compaction revisions, members, alarms
+  "meta", // consistent index, term, conf state, MVCC compaction revisions and digests, members, alarms
   "auth", // this table and the next two mirror etcd's buckets of the same names
   "authUsers",
   "authRoles",
