@@ -2,8 +2,9 @@
 // Each section runs in a process of its own (run-section.mjs), so a failure loses no other section.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
+import { imageNodeVersion, installed } from "../test/platforms/downloads.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { buildCommit } from "../tools/build-commit.mjs";
 import { fail, formatDuration, root, say } from "../tools/support.mjs";
@@ -19,6 +20,7 @@ const defaultSections = [
   "etcd-tool",
   "quiet",
   "history",
+  "upkeep",
   "many-keys",
   "single-key",
   "failover",
@@ -39,14 +41,16 @@ Other sections:   ${extraSections.join(" ")}
   --quick        short for --rounds 1 --scale 0.1
   --server NAME  measure only "portal" or only the "baseline"
   --limit-mb N   limit Portal's memory, including the page cache (requires root)
+  --this-node    measure on the Node.js that runs this command, instead of ${imageNodeVersion}
   --out FILE     where to write the tables (default bench/.cache/results.md)`;
 
 if (programs.includes(process.argv[2])) {
   await import(`./${process.argv[2]}.mjs`);
   process.exit();
 }
-const { sections, revision, out, settings } = readArguments();
+const { sections, revision, out, settings, keepsNode } = readArguments();
 ensureBuilt();
+if (!keepsNode) restartOnImageNode();
 const checkout = revision && buildCommit(revision);
 const startedMs = performance.now();
 const parts = [
@@ -62,6 +66,15 @@ for (const section of sections) {
 }
 console.log(`\n${parts.join("\n\n")}\n`);
 say(`the benchmark took ${formatDuration(performance.now() - startedMs)} and wrote ${out}`);
+
+/** Runs this command again, with the image's Node.js for the servers and the load, and exits. */
+function restartOnImageNode() {
+  const name = `node-linux-${process.arch}`;
+  const bin = join(installed([`${name}@${imageNodeVersion}`]), name, "bin");
+  const env = { ...process.env, PATH: bin + delimiter + process.env.PATH };
+  const args = [...process.argv.slice(1), "--this-node"];
+  process.exit(spawnSync(join(bin, "node"), args, { env, stdio: "inherit" }).status ?? 1);
+}
 
 /** Runs a section and returns its Markdown, which is incomplete if the section failed. */
 function runSection(section) {
@@ -86,7 +99,7 @@ function readArguments() {
   try {
     parsed = parseArgs({
       allowPositionals: true,
-      options: { ...options, quick: flag, help: flag },
+      options: { ...options, quick: flag, "this-node": flag, help: flag },
     });
   } catch (error) {
     fail(`${error.message}\n\n${usage}`);
@@ -115,6 +128,7 @@ function readArguments() {
   return {
     sections: positionals.length > 0 ? positionals : fallback,
     revision,
+    keepsNode: values["this-node"],
     out: values.out ?? join(cache, isCommit ? "commit.md" : "results.md"),
     settings: {
       rounds: Math.ceil(number("rounds", values.quick ? 1 : 3)),

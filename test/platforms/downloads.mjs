@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { root } from "../../tools/support.mjs";
 
 export const cacheFolder = join(root, "node_modules/.cache/portal/platforms");
+/** A release of the Node.js version that the container image ships. */
+export const imageNodeVersion = "24.23.0";
 
 /**
  * Returns a directory in which `make` has run. The result is reused for the same `key`, so callers
