@@ -79,7 +79,9 @@ test("reads only the changed chunks for a compaction and a hash, also after a re
       return visit(key, value);
     }),
   );
+  const view = vi.spyOn(backend, "view");
   await compact(store);
+  expect(view.mock.calls.filter(([table]) => table === "history")).toEqual([]);
   write(store, every(299, 10));
   store.hashKv(0, "digests");
   expect(chunks).toBeLessThan(60);

@@ -4,6 +4,7 @@
 
 import type { Backend } from "../../storage/backend.ts";
 import {
+  type ChunkSize,
   type Digest,
   DigestPage,
   deletePage,
@@ -26,17 +27,17 @@ export class DigestWriter {
   }
 
   /** Adds the chunk that ends with the change `last`. It must follow all chunks that have a digest. */
-  add(last: Location, digest: Digest): void {
+  add(last: Location, digest: Digest, size: ChunkSize): void {
     this.#page ??= new DigestPage();
-    this.#page.add(last, digest);
+    this.#page.add(last, digest, size);
     if (this.#page.chunks === maxPageChunks) this.#endPage();
   }
 
-  /** Updates the digest of the chunk that held a removed change, if that chunk has one. */
-  replace(removed: Location, digest: Digest): void {
-    if (this.#page && byRevision(removed, this.#page) > 0) this.#endPage();
-    this.#page ??= DigestPage.read(this.#backend, removed);
-    this.#page?.replace(removed, digest);
+  /** Opens the page that covers a change, if there is one. The caller may edit it until the next call. */
+  pageOf(change: Location): DigestPage | undefined {
+    if (this.#page && byRevision(change, this.#page) > 0) this.#endPage();
+    this.#page ??= DigestPage.read(this.#backend, change);
+    return this.#page;
   }
 
   *commit(): Work {

@@ -11,7 +11,7 @@ import type { Backend } from "../../storage/backend.ts";
 import { HistoryHasher } from "../history-hash.ts";
 import { prefetchedValues } from "../prefetcher.ts";
 import type { StoreState } from "../store-state.ts";
-import { concatDigests, type Digest } from "../tables/chunk-digests.ts";
+import { concatDigests, type Digest, type DigestPage } from "../tables/chunk-digests.ts";
 import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
 import { chunkKeyOf, walkChunks } from "../tables/history-table.ts";
 import { isWorthPacking, packChunk, unpackChunk } from "../tables/packed-chunk.ts";
@@ -46,6 +46,8 @@ export class HistoryPasses {
   readonly #chunkHasher = new HistoryHasher();
   readonly #spanHasher = new HistoryHasher();
   #garbage = new GarbageList();
+  /** How many of the last group of chunks the sweep had to read, which predicts the next group. */
+  #reads = 0;
 
   /** Without `digests`, the passes hash nothing. */
   constructor(
@@ -72,8 +74,8 @@ export class HistoryPasses {
     do {
       const first = start;
       start = undefined;
-      const visit = (chunk: ChunkReader) => {
-        if (removal.charge(0, this.#mark(chunk, isRebuilding)))
+      const visit = (chunk: ChunkReader, _: Buffer, storedBytes: number) => {
+        if (removal.charge(0, this.#mark(chunk, storedBytes, isRebuilding)))
           start = revisionKey(chunk.chunkMain, chunk.chunkSub + 1);
         return start === undefined;
       };
@@ -87,7 +89,7 @@ export class HistoryPasses {
   }
 
   /** Marks the garbage that a chunk's changes identify, and hashes them. Returns the cost of doing so. */
-  #mark(chunk: ChunkReader, isRebuilding: boolean): number {
+  #mark(chunk: ChunkReader, storedBytes: number, isRebuilding: boolean): number {
     const { revision, previous } = this.#span;
     const hasher = this.#digests && this.#chunkHasher;
     let earlier: Digest | undefined;
@@ -106,7 +108,7 @@ export class HistoryPasses {
       digest = concatDigests(earlier, digest);
     }
     if (chunk.main <= revision && (isRebuilding || chunk.main > previous))
-      this.#digests?.add(chunk, digest);
+      this.#digests?.add(chunk, digest, { storedBytes, changes });
     return weightOf(chunk.source.length, changes);
   }
 
@@ -129,24 +131,46 @@ export class HistoryPasses {
   *#rewriteAll(chunks: readonly (readonly Location[])[]): Work {
     const { prefetcher } = this.#state;
     const removal = this.#removal;
-    if (prefetcher.isCold) {
+    if (prefetcher.isCold && this.#reads > prefetchedValues / 4) {
       // The walk has just read the later chunks, but the earlier ones lie all over the database.
       const earlier = chunks
         .map((dead) => dead[0] as Location)
         .filter(({ main }) => main <= this.#span.previous);
       yield* prefetcher.wait(prefetcher.loadValues(earlier));
     }
+    this.#reads = 0;
     for (const dead of chunks) {
-      if (removal.charge(dead.length, this.#rewrite(dead))) yield;
+      const page = this.#digests?.pageOf(dead[0] as Location);
+      const cost = page && this.#deleteUnread(dead, page) ? 0 : this.#rewrite(dead, page);
+      if (removal.charge(dead.length, cost)) yield;
       if (removal.isFull) yield removal.take();
     }
+  }
+
+  /**
+   * Deletes a chunk if all of its changes are dead, and returns whether it did. Counting them suffices,
+   * because a compaction with digests has not run before, so each dead version is still stored.
+   */
+  #deleteUnread(dead: readonly Location[], page: DigestPage): boolean {
+    const first = dead[0] as Location;
+    const size = page.sizeOf(first);
+    if (size?.changes !== dead.length) return false;
+    this.#removal.batch.delete(
+      "history",
+      revisionKey(first.chunkMain, first.chunkSub),
+      size.storedBytes,
+    );
+    this.#removal.dropped += dead.length;
+    page.replace(first, { crc: 0, bytes: 0 });
+    return true;
   }
 
   /**
    * Rewrites a chunk without the given versions, ignoring any that are already gone. Returns the
    * cost of doing so.
    */
-  #rewrite(dead: readonly Location[]): number {
+  #rewrite(dead: readonly Location[], page: DigestPage | undefined): number {
+    this.#reads++;
     const { chunkMain, chunkSub } = dead[0] as Location;
     const key = revisionKey(chunkMain, chunkSub);
     const stored = this.#backend.view("history", key);
@@ -160,21 +184,23 @@ export class HistoryPasses {
         this.#removal.dropped++;
         continue;
       }
-      if (this.#digests) this.#chunkHasher.addCurrent(chunk);
+      if (page) this.#chunkHasher.addCurrent(chunk);
       // The kept changes fit in `#plain`, because an oversized chunk has only one change, the dead
       // one. Bytes only move toward the front, so copying in place is safe.
       keptBytes = copyRange(bytes, chunk.entryStart, chunk.keyValueEnd, this.#plain, keptBytes);
       kept++;
     }
     const { batch } = this.#removal;
+    let storedBytes = stored.length;
     if (kept === 0) batch.delete("history", key, stored.length);
     else if (keptBytes < bytes.length) {
       const left = this.#plain.subarray(0, keptBytes);
       const packs = bytes !== stored && isWorthPacking(keptBytes, kept);
       const row = packs ? packChunk(left, chunkMain) : left;
       batch.put("history", key, row === left ? Buffer.from(left) : row, stored.length);
+      storedBytes = row.length;
     }
-    this.#digests?.replace(dead[0] as Location, this.#chunkHasher.take());
+    page?.replace(dead[0] as Location, this.#chunkHasher.take(), { storedBytes, changes: kept });
     return weightOf(bytes.length, changes);
   }
 }

@@ -2,11 +2,12 @@
 // can be concatenated, so a hash reads only the chunks that have changed since the last compaction.
 //
 // The digests are rows of the `meta` table. A page lists consecutive chunks, each as its key
-// (12 bytes), its CRC and its length (4 bytes each). A second row summarizes the page with its number
-// of chunks (4 bytes), its CRC (4 bytes) and its length (8 bytes). The keys of both rows end with the
-// last revision that the page covers.
+// (12 bytes), its CRC, its hashed and its stored length (4 bytes each) and its number of changes
+// (2 bytes). A second row summarizes the page with its number of chunks (4 bytes), its CRC (4 bytes)
+// and its hashed length (8 bytes). The keys of both rows end with the last revision that the page
+// covers.
 //
-// Invariant: if `digestedCompactRev` is the revision of the last compaction that has begun, the pages
+// Invariant: if `digestCompactRev` is the revision of the last compaction that has begun, the pages
 // match exactly the chunks that have no later change. A compaction writes that row in its last
 // commit. The pages are therefore never trusted after a compaction that was interrupted, or that
 // was run by a release that does not maintain them.
@@ -36,12 +37,18 @@ export interface Digest {
   readonly bytes: number;
 }
 
+/** What a compaction must know to delete a whole chunk without reading it. */
+export interface ChunkSize {
+  readonly storedBytes: number;
+  readonly changes: number;
+}
+
 export interface PageSummary extends Digest, Revision {
   readonly chunks: number;
 }
 
 export const maxPageChunks = 128;
-const entryBytes = revisionKeyBytes + 8;
+const entryBytes = revisionKeyBytes + 14;
 const summaryBytes = 16;
 const summariesPerScan = 256;
 const pagePrefix = latin1Bytes("digestPage/");
@@ -115,23 +122,30 @@ export class DigestPage {
   }
 
   /** Appends the chunk that ends with the change `last`. */
-  add(last: Location, digest: Digest): void {
+  add(last: Location, digest: Digest, size: ChunkSize): void {
     ({ main: this.main, sub: this.sub } = last);
     writeRevisionKey(this.#entries, this.#length, last.chunkMain, last.chunkSub);
-    this.#setDigest(this.#length, digest);
+    this.#set(this.#length, digest, size);
     this.#length += entryBytes;
   }
 
-  /** Replaces the digest of the chunk that holds a change. An empty digest removes the chunk. */
-  replace({ chunkMain, chunkSub }: Location, digest: Digest): void {
-    const entries = this.#entries;
-    for (let at = 0; at < this.#length; at += entryBytes) {
-      if (subOfKey(entries, at) !== chunkSub || mainOfKey(entries, at) !== chunkMain) continue;
-      if (digest.bytes > 0) return this.#setDigest(at, digest);
-      entries.copyWithin(at, at + entryBytes, this.#length);
-      this.#length -= entryBytes;
-      return;
-    }
+  /** Returns the size of the chunk that holds a change, if the page lists it. */
+  sizeOf(change: Location): ChunkSize | undefined {
+    const at = this.#find(change) + revisionKeyBytes;
+    if (at > this.#length) return undefined;
+    return {
+      storedBytes: readUint32(this.#entries, at + 8),
+      changes: this.#entries.readUInt16BE(at + 12),
+    };
+  }
+
+  /** Replaces the entry of the chunk that holds a change. An empty digest removes it. */
+  replace(change: Location, digest: Digest, size?: ChunkSize): void {
+    const at = this.#find(change);
+    if (at === this.#length) return;
+    if (digest.bytes > 0) return this.#set(at, digest, size);
+    this.#entries.copyWithin(at, at + entryBytes, this.#length);
+    this.#length -= entryBytes;
   }
 
   digest(): Digest {
@@ -158,9 +172,18 @@ export class DigestPage {
     batch.put("meta", keyOf(summaryPrefix, this), summary, stored && summaryBytes);
   }
 
-  #setDigest(at: number, { crc, bytes }: Digest): void {
-    writeUint32(this.#entries, at + revisionKeyBytes, crc);
-    writeUint32(this.#entries, at + revisionKeyBytes + 4, bytes);
+  /** Returns the offset of a chunk's entry, or the page's length if there is none. */
+  #find({ chunkMain, chunkSub }: Location): number {
+    const entries = this.#entries;
+    for (let at = 0; at < this.#length; at += entryBytes)
+      if (subOfKey(entries, at) === chunkSub && mainOfKey(entries, at) === chunkMain) return at;
+    return this.#length;
+  }
+
+  #set(entry: number, { crc, bytes }: Digest, size: ChunkSize | undefined): void {
+    const entries = this.#entries;
+    const at = writeUint32(entries, writeUint32(entries, entry + revisionKeyBytes, crc), bytes);
+    if (size) entries.writeUInt16BE(size.changes, writeUint32(entries, at, size.storedBytes));
   }
 }
 

@@ -27,7 +27,7 @@ export function walkChunks(
   backend: Pick<Backend, "scan">,
   start: Buffer | undefined,
   lastMain: number,
-  visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
+  visit: (chunk: ChunkReader, key: Buffer, storedBytes: number) => boolean | undefined,
   plain: Buffer = Buffer.allocUnsafe(maxChunkBytes),
 ): void {
   const reader = new ChunkReader();
@@ -38,6 +38,6 @@ export function walkChunks(
   backend.scan("history", range, (key, stored) => {
     const main = mainOfKey(key);
     const bytes = unpackChunk(stored, main, plain);
-    return visit(reader.reset(bytes, 0, bytes.length, main, subOfKey(key)), key);
+    return visit(reader.reset(bytes, 0, bytes.length, main, subOfKey(key)), key, stored.length);
   });
 }

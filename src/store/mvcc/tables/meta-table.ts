@@ -9,7 +9,7 @@ export const metaKeys = {
   revision: latin1Bytes("revision"),
   scheduledCompaction: latin1Bytes("scheduledCompactRev"),
   finishedCompaction: latin1Bytes("finishedCompactRev"),
-  digestedCompaction: latin1Bytes("digestedCompactRev"),
+  digestedCompaction: latin1Bytes("digestCompactRev"),
 } as const;
 
 /** The values in the `meta` table that describe the state a database holds. */
