@@ -24,6 +24,7 @@ const defaultSections = [
   "many-keys",
   "single-key",
   "failover",
+  "replacement",
 ];
 const extraSections = ["large-cluster", "maintenance", "native", "repair", "writes"];
 /** Benchmarks that are separate programs with their own options. */

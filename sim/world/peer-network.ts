@@ -314,6 +314,34 @@ export class SimulatedTransport implements Transport {
     return this.#world.random.chance(0.6);
   }
 
+  /** Some peers decline at once, as etcd does. An invitation can outlast the leader's patience. */
+  invite(message: Message): Promise<boolean> {
+    const peer = this.#peers.get(message.to);
+    if (peer === undefined || this.#world.random.chance(0.3)) return Promise.resolve(false);
+    return new Promise<boolean | "declined">((resolve) => {
+      this.#world.queue.schedule(snapshotTimeoutMs, () => this.#life.deliver(() => resolve(false)));
+      const fate = this.#world.send(this.#machine.name, peer, async (to) => {
+        const outcome = await this.#world.transportOf(to.name)?.receiveInvitation(message);
+        const answer = () => this.#life.deliver(() => resolve(outcome ?? false));
+        this.#world.send(to.name, this.#machine.name, answer);
+      });
+      this.#world.onMessage(message, fate);
+    }).then((outcome) => {
+      if (outcome !== "declined") this.#handler?.onSnapshotSent(message.to, outcome);
+      return outcome !== "declined";
+    });
+  }
+
+  async receiveInvitation(message: Message): Promise<boolean | "declined" | undefined> {
+    if (message.to !== this.memberId) return false;
+    return this.#handler
+      ?.onInvitation?.(message, () => {})
+      .then(
+        (hasPulled) => hasPulled || "declined",
+        () => false,
+      );
+  }
+
   sendSnapshot(message: Message, file: SnapshotFile): void {
     const peer = this.#peers.get(message.to);
     const { queue, random } = this.#world;

@@ -16,6 +16,7 @@ export function diskWithoutSync(disk: Disk): Disk {
     makeFolder: (folder) => disk.makeFolder(folder),
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
+    link: disk.link,
     freeBytes: disk.freeBytes,
     async open(path, mode) {
       return unsyncedFile(await disk.open(path, plainModes[mode] ?? mode));

@@ -3,7 +3,7 @@
 // test/contracts/disk.test.ts runs against both implementations.
 
 import * as fs from "node:fs";
-import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
+import { link, mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { resolve as absolutePath, dirname } from "node:path";
 import { platform } from "../platform/platform.ts";
 import { systemClock } from "../time/clock.ts";
@@ -72,6 +72,8 @@ export interface Disk {
    * in a directory that it renames. A file that is open may be renamed.
    */
   rename(from: string, to: string): Promise<void>;
+  /** Creates a hard link. Some file systems reject that. */
+  readonly link?: ((from: string, to: string) => Promise<void>) | undefined;
   /**
    * Removes a file, or a directory and its contents. Does nothing if the path does not exist. On
    * Windows, an open file may keep its name, and so its directory, until it is closed.
@@ -136,6 +138,7 @@ const plainDisk: Disk = {
   modifiedAt: (path) => stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(undefined)),
   createdAt,
   watchOnce,
+  link,
   rename: (from, to) => rename(from, to),
   remove: (path) => rm(path, { recursive: true, force: true }),
   removeGently(path) {

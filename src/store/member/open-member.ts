@@ -19,6 +19,7 @@ import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { Transport } from "../peer/types.ts";
 import { LogStorage } from "../raft/log-storage.ts";
 import type { RaftConfig } from "../raft/raft-config.ts";
+import type { LogPosition } from "../raft/raft-log.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { logDiscard } from "../wal/log-discard.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
@@ -36,14 +37,17 @@ import {
   DamageContainment,
   type DamageContainmentDependencies,
 } from "./repair/damage-containment.ts";
+import { DonorSearch } from "./repair/database/donor-search.ts";
 import { connectMissingVoters } from "./repair/log/missing-voters.ts";
 import { RepairStatus } from "./repair/repair-status.ts";
 import { Scrubber } from "./repair/scrub/scrubber.ts";
 import { MemberReplica } from "./replica.ts";
+import { DatabaseDownload } from "./snapshot/database-download.ts";
 import { ensurePlaceholder } from "./snapshot/db-placeholder.ts";
 import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
 import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
+import { SnapshotPuller } from "./snapshot/snapshot-puller.ts";
 
 export type { MemberDependencies, MemberOptions, TransportIdentity } from "./member-options.ts";
 
@@ -202,6 +206,7 @@ function buildReplica(
       calls: peerCallsOver(dependencies.peerClient ?? noPeerClient),
       snapshots,
       snapshotFiles: files,
+      puller: openPuller(options, dependencies, state, raw, () => replica),
       log,
       catchUps: openCatchUps(options, dependencies, state, raw, storage),
       store,
@@ -274,6 +279,26 @@ function openCatchUps(
   });
   storage.backlog = catchUps;
   return catchUps;
+}
+
+function openPuller(
+  options: MemberOptions,
+  dependencies: MemberDependencies,
+  { memberId, clusterId, databases, knownMembers }: OpenedState,
+  raw: RawNode,
+  replica: () => MemberReplica,
+): SnapshotPuller | undefined {
+  if (options.dataDir === undefined) return undefined;
+  const { clock, disk, logger = silentLogger } = dependencies;
+  const download = new DatabaseDownload(join(options.dataDir, "member"), { disk, databases });
+  const readIndex = () => replica().readIndexAsync();
+  const searchDonors = (committed: LogPosition) => {
+    const request = { memberId, clusterId, committed, isInvited: true };
+    const search = new DonorSearch(options, dependencies, request, replica().membership);
+    for (const one of knownMembers) if (!replica().membership.get(one.ID)) search.add(one);
+    return search;
+  };
+  return new SnapshotPuller({ clock, logger, raw, download, readIndex, searchDonors });
 }
 
 /** Creates the object that writes and installs this member's snapshot files. */

@@ -23,7 +23,7 @@ import type { PeerCalls } from "./membership/peer-calls.ts";
 import type { DamageContainment } from "./repair/damage-containment.ts";
 import type { Scrubber } from "./repair/scrub/scrubber.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
-import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
+import type { Puller, SnapshotFiles } from "./snapshot/snapshot-files.ts";
 
 export interface ReplicaOptions extends ApplierOptions {
   readonly clusterId: bigint;
@@ -91,6 +91,7 @@ export interface ReplicaDependencies {
   readonly calls: PeerCalls;
   readonly snapshots: SnapshotExchange;
   readonly snapshotFiles: SnapshotFiles;
+  readonly puller: Puller | undefined;
   readonly log: Log;
   readonly catchUps: CatchUps;
   readonly store: Store;

@@ -368,7 +368,7 @@ export class MemberReplica implements Replica {
     this.#loop.stop();
     this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
     await this.#dependencies.transport.close();
-    await this.#dependencies.snapshots.close();
+    await Promise.all([this.#dependencies.puller?.close(), this.#dependencies.snapshots.close()]);
     await this.#dependencies.scrubber.stop();
     await this.#housekeeping.stop();
     await this.diskProbe.close();

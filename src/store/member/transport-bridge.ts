@@ -2,6 +2,7 @@
 // the Raft loop, and keeps the transport's peers in sync with the applied membership.
 
 import type { TransportHandler } from "../peer/types.ts";
+import type { Message } from "../raft/message.ts";
 import type { DiskHealth } from "./disk-health.ts";
 import { failOverFrom } from "./leadership/fast-failover.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
@@ -12,7 +13,7 @@ import { SnapshotRetries } from "./snapshot/snapshot-retries.ts";
 export interface TransportBridgeDependencies
   extends Pick<
     ReplicaDependencies,
-    "clock" | "raw" | "catchUps" | "transport" | "membership" | "snapshots"
+    "clock" | "raw" | "catchUps" | "transport" | "membership" | "snapshots" | "puller"
   > {
   readonly memberId: bigint;
   readonly loop: RaftLoop;
@@ -55,6 +56,7 @@ export class TransportBridge {
     transport.start(this.#handler());
     for (const { id, urls } of peers) transport.addPeer(id, urls);
     for (const { ID, peerURLs } of this.#others()) transport.addPeer(ID, peerURLs);
+    this.#dependencies.puller?.discard("when caught up");
     snapshots.start({
       appliedIndex: () => raw.applied,
       onBuilt: (id, sizeBytes) => catchUps.onSnapshotBuilt(id, sizeBytes),
@@ -116,7 +118,12 @@ export class TransportBridge {
   }
 
   #handler(): TransportHandler {
-    const { loop, snapshots, membership, diskHealth, catchUps } = this.#dependencies;
+    const { loop, snapshots, membership, diskHealth, catchUps, puller } = this.#dependencies;
+    const onSnapshot = async (message: Message, path: string): Promise<void> => {
+      await snapshots.received(message, path);
+      diskHealth.onSnapshotSaved();
+      loop.receive([message]);
+    };
     return {
       onMessages: (messages) => (this.divert ? this.divert(messages) : loop.receive(messages)),
       offerDatabase: this.#dependencies.offerDatabase,
@@ -131,12 +138,13 @@ export class TransportBridge {
       },
       isRemoved: (id) => membership.isRemoved(id),
       onRemovedFromCluster: () => this.#dependencies.onRemoved(),
-      snapshotPath: (index) => snapshots.pathFor(index),
-      onSnapshot: async (message, path) => {
-        await snapshots.received(message, path);
-        diskHealth.onSnapshotSaved();
-        loop.receive([message]);
+      snapshotPath: (index) => {
+        puller?.discard("now");
+        return snapshots.pathFor(index);
       },
+      onSnapshot,
+      onInvitation: async (message, onProgress) =>
+        puller?.pull(message, onProgress, onSnapshot) ?? false,
       onSnapshotFailed: (error) => diskHealth.onSnapshotFailed(error),
     };
   }

@@ -1,8 +1,10 @@
-// Both ends of POST /raft/database, which streams a member's database to a damaged peer. The request
-// and the offer are each a list of integers in one header, and the reply's body is the archive.
+// Both ends of POST /raft/database, which streams a member's database to a damaged or lagging peer.
+// The request and the offer are each a list of integers in one header. The request's body is the JSON
+// of the bytes that the peer holds, and the reply's body is the delta.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { orAborted } from "../../base/async/abort.ts";
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { serverVersion } from "../../base/versions.ts";
@@ -23,7 +25,7 @@ const maxStallMs = 60_000;
 export async function requestDatabase(
   dialer: PeerDialer,
   url: string,
-  { committed, isProbe, ...ids }: DatabaseRequest,
+  { committed, isProbe, isInvited = false, held = {}, ...ids }: DatabaseRequest,
   signal: AbortSignal,
 ): Promise<DatabaseOffer> {
   const address = parsePeerUrl(url);
@@ -32,13 +34,13 @@ export async function requestDatabase(
   const headers = {
     ...identityHeaders({ ...ids, serverVersion, peerUrls: [] }),
     [archiveHeader.name]: archiveHeader.value,
-    [fieldsHeader]: [committed.index, committed.term, Number(isProbe)].join(),
+    [fieldsHeader]: [committed.index, committed.term, Number(isProbe), Number(isInvited)].join(),
     Connection: "close",
   };
   const request = dialer.open(address, { method: "POST", path: paths.database, headers });
   signal.addEventListener("abort", () => request.destroy(), { once: true });
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request.on("error", reject).on("response", resolve).end();
+    request.on("error", reject).on("response", resolve).end(JSON.stringify(held));
   });
   if (response.statusCode === 404)
     throw new StatusError(Status.UNIMPLEMENTED, "it runs etcd or another release of Portal");
@@ -51,15 +53,19 @@ export async function requestDatabase(
 
 /** Answers a request whose cluster id has been checked. Never rejects. */
 export async function serveDatabase(
-  { clock, handler, identity }: PeerContext,
+  { clock, handler, identity, metrics }: PeerContext,
   request: IncomingMessage,
+  body: string,
   response: ServerResponse,
 ): Promise<void> {
   const refuse = (status: number, text: string) =>
     void response.writeHead(status, { "Content-Type": "text/plain; charset=utf-8" }).end(text);
   const memberId = parseId(header(request.headers, "x-server-from"));
-  const [index = 0, term = 0, probes] = fieldsOf(request);
-  if (memberId === undefined || probes === undefined) return refuse(400, "malformed request");
+  const [index = 0, term = 0, probes, invited] = fieldsOf(request);
+  const held = tryParseJson(body) as DatabaseRequest["held"];
+  const areOffsets = held && Object.values(held).every((at) => at === at >>> 0);
+  if (memberId === undefined || invited === undefined || !areOffsets)
+    return refuse(400, "malformed request");
   if (header(request.headers, archiveHeader.name) !== archiveHeader.value)
     return refuse(404, "unsupported archive format");
   if (!handler.offerDatabase) return refuse(503, "it has no database to offer");
@@ -67,12 +73,14 @@ export async function serveDatabase(
   response.once("close", () => ended.abort());
   const timer = new IdleTimer(clock, maxStallMs, () => response.destroy());
   try {
-    const asked = { ...identity, memberId, committed: { index, term }, isProbe: probes === 1 };
+    const flags = { isProbe: probes === 1, isInvited: invited === 1 };
+    const asked = { ...identity, ...flags, memberId, committed: { index, term }, held };
     const offer = await handler.offerDatabase(asked, ended.signal);
     const fields = [offer.index, offer.raftTerm, Number(offer.isLeader), offer.sizeBytes];
     response.writeHead(200, { [fieldsHeader]: fields.join() });
     for await (const chunk of offer.chunks) {
       await orAborted(new Promise((resolve) => response.write(chunk, resolve)), ended.signal);
+      metrics.of(memberId).sentBytes.value += chunk.length;
       timer.touch();
     }
     response.end();

@@ -12,7 +12,9 @@ export const paths = {
    * database file.
    */
   archive: "/raft/archive",
-  /** A Portal extension, from which a damaged member downloads an archive. */
+  /** A Portal extension, which takes a MsgSnap without a file. Status 404 asks for the file. */
+  invitation: "/raft/invitation",
+  /** A Portal extension, from which a damaged or lagging member downloads a database. */
   database: "/raft/database",
   streamPrefix: "/raft/stream/",
 } as const;

@@ -3,6 +3,7 @@
 // status and text as etcd.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { repeat } from "../../base/async/repeat.ts";
 import { gracePeriod } from "../../base/log/grace-period.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { serveDatabase } from "./database-transfer.ts";
@@ -16,6 +17,8 @@ import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { StreamKind } from "./stream/stream-encoder.ts";
 
 const streamPath = /^\/raft\/stream\/(message|msgapp)\/([^/]+)$/;
+/** Enough to list the files of several terabytes. */
+const maxHeldListBytes = 16 << 20;
 
 export class PeerServer {
   readonly #transport: PeerTransport;
@@ -45,8 +48,8 @@ export class PeerServer {
     if (!this.#transport.isStarted) replyError(response, 503, "the member is starting or stopping");
     else if (path === paths.probing) this.#onProbe(response);
     else if (path === paths.raft) void this.#onMessage(request, response);
-    else if (path === paths.snapshot || path === paths.archive)
-      void this.#onSnapshot(request, response);
+    else if (path === paths.snapshot || path === paths.archive || path === paths.invitation)
+      void this.#onSnapshot(request, response, path === paths.invitation);
     else if (path === paths.database) void this.#onDatabase(request, response);
     else if (path.startsWith(paths.streamPrefix)) this.#onStream(request, response, path);
     else replyError(response, 404, "404 page not found");
@@ -120,11 +123,21 @@ export class PeerServer {
     response.writeHead(204).end();
   }
 
-  async #onSnapshot(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #onSnapshot(
+    request: IncomingMessage,
+    response: ServerResponse,
+    isInvitation: boolean,
+  ): Promise<void> {
     if (!isMethod(request, response, "POST")) return;
     if (!this.#isCompatible(request, response)) return;
     this.#learnRemote(parseId(header(request.headers, "x-server-from")), request);
-    const { status, text } = await this.#snapshots.receive(request);
+    const { clock, limits } = this.#context;
+    // Interim replies let the leader tell a long download from a hung connection.
+    const keepAlive = isInvitation
+      ? repeat(clock, limits.snapshotIdleTimeoutMs / 6, () => response.writeProcessing())
+      : undefined;
+    const { status, text } = await this.#snapshots.receive(request, isInvitation);
+    keepAlive?.cancel();
     if (response.destroyed) return;
     if (status === 204) response.writeHead(204).end();
     else if (status === 403) replyJsonError(response, status, text);
@@ -134,7 +147,9 @@ export class PeerServer {
   async #onDatabase(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!isMethod(request, response, "POST")) return;
     if (!this.#isCompatible(request, response)) return;
-    await serveDatabase(this.#context, request, response);
+    const limits = { ...this.#context.limits, maxMessageBytes: maxHeldListBytes };
+    const body = await readBody(this.#context.clock, request, limits);
+    await serveDatabase(this.#context, request, String(body), response);
   }
 
   /**

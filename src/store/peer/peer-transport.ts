@@ -102,9 +102,13 @@ export class PeerTransport implements Transport {
     for (const peer of touched) peer.flush();
   }
 
+  async invite(message: Message): Promise<boolean> {
+    return this.#peers.get(message.to)?.sendSnapshot(message) ?? false;
+  }
+
   sendSnapshot(message: Message, file: SnapshotFile): void {
     const peer = this.#peers.get(message.to);
-    if (peer !== undefined) peer.sendSnapshot(message, file);
+    if (peer !== undefined) void peer.sendSnapshot(message, file);
     else this.#reportSnapshotSent(message.to, false);
   }
 

@@ -92,8 +92,8 @@ export class Peer {
     if (dropped > 0) this.#onDropped(dropped);
   }
 
-  sendSnapshot(message: Message, file: SnapshotFile): void {
-    this.#snapshots.send(message, file);
+  sendSnapshot(message: Message, file?: SnapshotFile): Promise<boolean> {
+    return this.#snapshots.send(message, file);
   }
 
   /**

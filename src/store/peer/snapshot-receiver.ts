@@ -1,6 +1,6 @@
 // Receives a snapshot, which is a MsgSnap followed by a database file in one request body. The file
 // is streamed to a temporary path and renamed once it is complete and durable. If the transfer
-// fails, the temporary file is removed.
+// fails, the temporary file is removed. An invitation has no file, and the member pulls a database.
 
 import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
@@ -33,14 +33,14 @@ export class SnapshotReceiver {
   }
 
   /** Receives a snapshot and passes it to the member. Never rejects. */
-  async receive(request: IncomingMessage): Promise<SnapshotReply> {
+  async receive(request: IncomingMessage, isInvitation: boolean): Promise<SnapshotReply> {
     if (this.#inFlight >= this.#context.limits.maxSnapshotReceives) {
       return { status: 503, text: "too many concurrent snapshot transfers" };
     }
     this.#inFlight++;
     const body = new BodyReader(this.#context, request);
     try {
-      return await this.#receive(body);
+      return await this.#receive(body, isInvitation);
     } catch (error) {
       const text = `failed to decode raft message (${(error as Error).message})`;
       return { status: 400, text };
@@ -50,7 +50,7 @@ export class SnapshotReceiver {
     }
   }
 
-  async #receive(body: BodyReader): Promise<SnapshotReply> {
+  async #receive(body: BodyReader, isInvitation: boolean): Promise<SnapshotReply> {
     const head = await body.read(8);
     const length = readUint32(head, 0) * 2 ** 32 + readUint32(head, 4);
     if (length > maxSnapshotMessageBytes) {
@@ -65,26 +65,36 @@ export class SnapshotReceiver {
     if (rejection !== undefined) return rejection;
     const { handler, log, clock, metrics } = this.#context;
     const index = message.snapshot?.metadata.index ?? 0;
-    const path = handler.snapshotPath(index);
-    if (path === undefined) return { status: 503, text: "the member cannot accept a snapshot now" };
+    const path = isInvitation ? undefined : handler.snapshotPath(index);
+    if (path === undefined && !isInvitation)
+      return { status: 503, text: "the member cannot accept a snapshot now" };
     const from = { "remote-snapshot-sender-id": formatId(message.from), "snapshot-index": index };
     const counters = metrics.of(message.from);
     const startMs = clock.now();
     log.info("receiving database snapshot", from);
     counters.snapshotReceivesInFlight++;
     counters.snapshotReceiveDoneBytes = 0;
+    let reportedMs = startMs;
+    let sizeBytes = 0;
+    const onProgress = (bytes: number): void => {
+      counters.receivedBytes.value += bytes;
+      counters.snapshotReceiveDoneBytes = sizeBytes += bytes;
+      if (clock.now() - reportedMs < progressIntervalMs) return;
+      reportedMs = clock.now();
+      log.info("receiving database snapshot: progress", { done: sizeBytes });
+    };
     try {
-      const sizeBytes = await this.#save(body, path, (done) => {
-        counters.receivedBytes.value += done - counters.snapshotReceiveDoneBytes;
-        counters.snapshotReceiveDoneBytes = done;
-      });
+      if (path !== undefined) await this.#save(body, path, onProgress);
+      else if (!(await handler.onInvitation?.(message, onProgress)))
+        return { status: 404, text: "the member cannot pull a database" };
       const tookMs = clock.now() - startMs;
+      metrics.snapshotSaveSeconds.observe(tookMs / 1000);
       log.info("received and saved database snapshot", {
         ...from,
         "incoming-snapshot-size-bytes": sizeBytes,
         "took-ms": tookMs,
       });
-      await handler.onSnapshot(message, path, sizeBytes);
+      if (path !== undefined) await handler.onSnapshot(message, path, sizeBytes);
       counters.snapshotsReceived.value++;
       counters.snapshotReceiveSeconds.observe((clock.now() - startMs) / 1000);
       return { status: 204, text: "" };
@@ -110,17 +120,15 @@ export class SnapshotReceiver {
     return undefined;
   }
 
-  /** Streams the rest of the body to `path`. Resolves to the file's size once it is durable. */
-  async #save(body: BodyReader, path: string, onProgress: (done: number) => void): Promise<number> {
+  /** Streams the rest of the body to `path`. Resolves once the file is durable. */
+  async #save(body: BodyReader, path: string, onProgress: (bytes: number) => void): Promise<void> {
     const { disk, random, clock, metrics } = this.#context;
-    const startMs = clock.now();
     const temporaryPath = `${path}.${random.uint32().toString(16)}.part`;
     await disk.makeFolder(dirname(path));
     const file = await disk.open(temporaryPath, "create-exclusive");
     try {
-      let sizeBytes: number;
       try {
-        sizeBytes = await this.#copy(body, file, onProgress);
+        await this.#copy(body, file, onProgress);
         const syncMs = clock.now();
         await file.datasync();
         metrics.snapshotSyncSeconds.observe((clock.now() - syncMs) / 1000);
@@ -129,8 +137,6 @@ export class SnapshotReceiver {
       }
       await disk.rename(temporaryPath, path);
       await disk.syncFolder(dirname(path));
-      metrics.snapshotSaveSeconds.observe((clock.now() - startMs) / 1000);
-      return sizeBytes;
     } catch (error) {
       await disk.remove(temporaryPath).catch(() => undefined);
       throw error;
@@ -140,27 +146,23 @@ export class SnapshotReceiver {
   async #copy(
     body: BodyReader,
     file: DiskFile,
-    onProgress: (done: number) => void,
-  ): Promise<number> {
-    const { limits, clock, log } = this.#context;
+    onProgress: (bytes: number) => void,
+  ): Promise<void> {
+    const { limits } = this.#context;
     let at = 0;
     let syncedAt = 0;
-    let reportedMs = clock.now();
     for (;;) {
       const chunk = await body.next();
-      if (chunk === undefined) return at;
+      if (chunk === undefined) return;
       if (at + chunk.length > limits.maxSnapshotBytes)
         throw new Error(`the snapshot exceeds the limit of ${limits.maxSnapshotBytes} bytes`);
       await file.write(chunk, 0, chunk.length, at);
       at += chunk.length;
-      onProgress(at);
+      onProgress(chunk.length);
       if (at - syncedAt >= syncEveryBytes) {
         await file.datasync();
         syncedAt = at;
       }
-      if (clock.now() - reportedMs < progressIntervalMs) continue;
-      reportedMs = clock.now();
-      log.info("receiving database snapshot: progress", { done: at });
     }
   }
 }

@@ -1,6 +1,7 @@
 // Sends snapshots to one peer, one at a time. The request body is a MsgSnap followed by the
 // database file, which is streamed in chunks so that memory use does not depend on its size. The
-// outcome of each snapshot is reported exactly once.
+// outcome of each snapshot is reported exactly once. An invitation is the same request without the
+// file, and lasts until the peer has pulled a database.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -18,10 +19,14 @@ import type { SnapshotFile } from "./types.ts";
 
 const chunkBytes = 128 << 10;
 const progressIntervalMs = 5000;
+const declined = Symbol("the peer has declined the invitation");
+
+/** The reason for a failure, or undefined once the peer has accepted the snapshot. */
+type Outcome = string | typeof declined | undefined;
 
 export class SnapshotSender {
   readonly #link: PeerLink;
-  #transfer: Promise<void> | undefined = undefined;
+  #transfer: Promise<boolean> | undefined = undefined;
   #request: ClientRequest | undefined = undefined;
   #closed = false;
 
@@ -29,15 +34,19 @@ export class SnapshotSender {
     this.#link = link;
   }
 
-  /** Starts a transfer. If another one is in progress, the new one is reported as failed. */
-  send(message: Message, file: SnapshotFile): void {
+  /**
+   * Runs a transfer. If another one is in progress, the new one is reported as failed. Resolves to
+   * false, without a report, if the peer declines an invitation.
+   */
+  async send(message: Message, file?: SnapshotFile): Promise<boolean> {
     if (this.#closed || this.#transfer !== undefined) {
       this.#link.context.reportSnapshotSent(this.#link.peerId, false);
-      return;
+      return true;
     }
     this.#transfer = this.#run(message, file).finally(() => {
       this.#transfer = undefined;
     });
+    return this.#transfer;
   }
 
   /** Aborts any transfer in progress and resolves when its file is closed. */
@@ -47,13 +56,13 @@ export class SnapshotSender {
     await this.#transfer;
   }
 
-  async #run(message: Message, file: SnapshotFile): Promise<void> {
+  async #run(message: Message, file: SnapshotFile | undefined): Promise<boolean> {
     const { clock, log } = this.#link.context;
     const counters = this.#link.counters;
     const fields = {
       "remote-peer-id": formatId(this.#link.peerId),
       "snapshot-index": message.snapshot?.metadata.index,
-      bytes: file.sizeBytes,
+      bytes: file?.sizeBytes,
     };
     const startMs = clock.now();
     log.info("sending database snapshot", fields);
@@ -61,6 +70,7 @@ export class SnapshotSender {
     counters.snapshotSendDoneBytes = 0;
     const failure = await this.#attempt(message, file, fields).catch((error) => String(error));
     counters.snapshotSendsInFlight--;
+    if (failure === declined) return false;
     if (failure === undefined) {
       this.#link.status.activate();
       counters.snapshotsSent.value++;
@@ -74,53 +84,51 @@ export class SnapshotSender {
       this.#link.context.reportUnreachable(this.#link.peerId);
     }
     this.#link.context.reportSnapshotSent(this.#link.peerId, failure === undefined);
+    return true;
   }
 
-  /**
-   * Sends the snapshot. Resolves to the reason for failure, or to undefined once the peer has
-   * accepted it.
-   */
   async #attempt(
     message: Message,
-    file: SnapshotFile,
+    file: SnapshotFile | undefined,
     fields: Readonly<Record<string, unknown>>,
-  ): Promise<string | undefined> {
+  ): Promise<Outcome> {
     const address = this.#link.picker.current;
     if (address === undefined) return "the peer has no valid URL";
-    const source = await this.#link.context.disk.open(file.path, "read");
+    const source = file && (await this.#link.context.disk.open(file.path, "read"));
     try {
-      if ((await source.size()) !== file.sizeBytes)
+      if ((await source?.size()) !== file?.sizeBytes)
         return "the snapshot file does not have the expected size";
       if (this.#closed) return "stopped";
       const failure = await this.#post(address, message, file, source, fields);
-      if (failure !== undefined) this.#link.picker.failed(address);
+      if (typeof failure === "string") this.#link.picker.failed(address);
       return failure;
     } finally {
-      await source.close();
+      await source?.close();
     }
   }
 
   async #post(
     address: PeerAddress,
     message: Message,
-    file: SnapshotFile,
-    source: DiskFile,
+    file: SnapshotFile | undefined,
+    source: DiskFile | undefined,
     fields: Readonly<Record<string, unknown>>,
-  ): Promise<string | undefined> {
+  ): Promise<Outcome> {
     const head = Buffer.allocUnsafe(8 + messageSize(message));
     writeUint64(head, 0, head.length - 8);
     writeMessage(head, 8, message);
+    const filePath = file?.isArchive ? paths.archive : paths.snapshot;
     const exchange = new SnapshotExchange(
       this.#link.context,
       address,
-      file.isArchive ? paths.archive : paths.snapshot,
-      head.length + file.sizeBytes,
+      file ? filePath : paths.invitation,
+      head.length + (file?.sizeBytes ?? 0),
     );
     this.#request = exchange.request;
     try {
       await exchange.write(head);
       let reportedMs = this.#link.context.clock.now();
-      for (let at = 0; at < file.sizeBytes && exchange.isOpen; ) {
+      for (let at = 0; file && source && at < file.sizeBytes && exchange.isOpen; ) {
         const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, file.sizeBytes - at));
         const count = await source.read(chunk, at);
         if (count < chunk.length)
@@ -138,7 +146,10 @@ export class SnapshotSender {
           percent,
         });
       }
-      const { status, text } = await exchange.finish();
+      const { limits } = this.#link.context;
+      const idleMs = file ? limits.snapshotReplyTimeoutMs : limits.snapshotIdleTimeoutMs;
+      const { status, text } = await exchange.finish(idleMs);
+      if (status === 404 && !file) return declined;
       if (status === 204) return undefined;
       if (isRemovalNotice(status, text)) this.#link.context.handler.onRemovedFromCluster();
       return `status ${status}: ${text.trim()}`;
@@ -188,6 +199,7 @@ class SnapshotExchange {
       });
     });
     this.#reply.catch(() => undefined); // finish() observes the rejection.
+    request.on("information", () => this.#timer.touch());
     request.on("drain", () => {
       this.#timer.touch();
       this.#wakeup.wake();
@@ -206,11 +218,11 @@ class SnapshotExchange {
   }
 
   /** Ends the body, unless the peer has already replied, and reads the reply. */
-  async finish(): Promise<{ readonly status: number; readonly text: string }> {
+  async finish(idleMs: number): Promise<{ readonly status: number; readonly text: string }> {
     if (this.isOpen) {
       this.request.end();
       this.#timer.cancel();
-      this.#timer = this.#startIdleTimer(this.#context.limits.snapshotReplyTimeoutMs);
+      this.#timer = this.#startIdleTimer(idleMs);
     }
     const response = await this.#reply;
     this.#timer.touch();

@@ -36,6 +36,11 @@ export interface TransportHandler {
    * settles.
    */
   onSnapshot(message: Message, path: string, sizeBytes: number): Promise<void>;
+  /**
+   * Downloads a database for a MsgSnap that came without a file, and reports each chunk's size.
+   * Resolves to false if the leader must send a file instead.
+   */
+  onInvitation?(message: Message, onProgress: (bytes: number) => void): Promise<boolean>;
   /** Reports that a snapshot could not be saved or that `onSnapshot` rejected. */
   onSnapshotFailed?(error: unknown): void;
   /** Reports a sender of this cluster that is not a known peer. */
@@ -47,7 +52,7 @@ export interface TransportHandler {
   offerDatabase?(request: DatabaseRequest, signal: AbortSignal): Promise<DatabaseOffer>;
 }
 
-/** A damaged member's request for a peer's database. */
+/** A damaged or lagging member's request for a peer's database. */
 export interface DatabaseRequest {
   readonly clusterId: bigint;
   /** The member that asks. */
@@ -56,6 +61,10 @@ export interface DatabaseRequest {
   readonly committed: { readonly index: number; readonly term: number };
   /** Asks only for the description, so that the offer has no chunks. */
   readonly isProbe: boolean;
+  /** True if the member asks because of an invitation, and not for a repair. */
+  readonly isInvited?: boolean;
+  /** The number of bytes that the member already has of each of the donor's files. */
+  readonly held?: Readonly<Record<string, number>> | undefined;
 }
 
 export interface DatabaseOffer {
@@ -64,9 +73,9 @@ export interface DatabaseOffer {
   /** The donor's current term. */
   readonly raftTerm: number;
   readonly isLeader: boolean;
-  /** The approximate size of the archive. */
+  /** The approximate size of the database. */
   readonly sizeBytes: number;
-  /** The bytes of the archive. A chunk is valid only until the next one is requested. */
+  /** The bytes of the delta. A chunk is valid only until the next one is requested. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
@@ -105,6 +114,11 @@ export interface Transport {
    * order while it stays connected. Messages to unknown members are ignored.
    */
   send(messages: readonly Message[]): void;
+  /**
+   * Sends a MsgSnap without a file, which invites the peer to pull a database. Resolves to false if
+   * the peer needs a file. Any other outcome is reported through `onSnapshotSent`.
+   */
+  invite?(message: Message): Promise<boolean>;
   /** Sends a MsgSnap and its file. The outcome is reported through `onSnapshotSent`. */
   sendSnapshot(message: Message, file: SnapshotFile): void;
   /**

@@ -168,11 +168,11 @@ export interface Backend {
    */
   reclaim?(): void;
 
-  /**
-   * Fills an empty database from the path or the stream of an archive. Rejects with a
-   * StatusError.
-   */
-  readArchive?(source: string | AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void>;
+  /** Fills an empty database from an archive. Rejects with a StatusError. */
+  readArchive?(path: string, signal?: AbortSignal): Promise<void>;
+
+  /** Fills an empty database from the closed one at `path`, with hard links where possible. */
+  copyDatabase?(path: string, signal?: AbortSignal): Promise<void>;
 
   /**
    * Reports the latency of a recent WAL write. The backend throttles its background work when this
@@ -224,14 +224,17 @@ export function scanRows(
 /** The read-only interface that a database, a snapshot and an archive have in common. */
 export type Tables = Pick<Backend, "get" | "scan">;
 
+/** The number of leading bytes that a receiver already has of each file, by the file's id. */
+export type HeldBytes = Readonly<Record<string, number>>;
+
 export interface BackendSnapshot extends Tables {
   /**
    * Copies the snapshot's files into one new archive file, on `disk` if one is given, and resolves
    * to the archive's size. Removes the partial file on failure.
    */
   writeArchive?(path: string, signal?: AbortSignal, disk?: Disk): Promise<number>;
-  /** Yields the bytes of an archive. A chunk is valid until the next one is requested. */
-  streamArchive?(signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Yields the files except for `held`. A chunk is valid until the next one is requested. */
+  streamDelta?(held: HeldBytes, signal: AbortSignal): AsyncIterable<Uint8Array>;
   close(): void;
 }
 

@@ -3,6 +3,7 @@
 // unusable file is rejected during the build, before anything depends on it. snapshot-exchange.ts
 // describes the whole protocol.
 
+import { join } from "node:path";
 import { assert } from "../../../base/assert.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
@@ -14,9 +15,11 @@ import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { isArchive } from "../../storage/lsm/archive.ts";
 import { buildDatabase } from "./build-database.ts";
+import { downloadFolderName } from "./database-download.ts";
 import {
   buildDatabasePart,
   completeDatabasePart,
+  databasePath,
   installNextDatabase,
   openNextDatabase,
 } from "./database-swap.ts";
@@ -115,6 +118,12 @@ export class DatabaseInstaller {
     await buildDatabasePart(databases, memberFolder, async (backend) => {
       if (backend.readArchive && (await isArchive(disk, path))) {
         await backend.readArchive(path, signal);
+        requireIndex(backend, point);
+      } else if (
+        backend.copyDatabase &&
+        path === databasePath(join(memberFolder, downloadFolderName))
+      ) {
+        await backend.copyDatabase(path, signal);
         requireIndex(backend, point);
       } else {
         await buildDatabase({ disk, path, backend, clock, point, signal });

@@ -1,14 +1,15 @@
 // Sends and installs the snapshots that members exchange. A follower needs one when the leader has
 // discarded the entries that it lacks.
 //
-// On the leader, the Raft core's snapshot message carries only metadata. The file is built on
-// demand and may be of a later index, so the message is updated to match it. Followers that need a
-// snapshot at about the same time share one file, which is removed after the last transfer.
+// On the leader, the Raft core's snapshot message carries only metadata. The leader first sends it
+// as an invitation to pull a database (snapshot-puller.ts). For a follower that declines, a file is
+// built on demand. It may be of a later index, so the message is updated to match it. Followers that
+// need a file at about the same time share one, which is removed after the last transfer.
 //
 // On the follower, installation has these steps:
 //
-// 1. The transport saves the file. `received` validates it and builds `db.part` from it while the
-//    member keeps running.
+// 1. The transport saves the file, or the puller downloads a database. `received` validates it and
+//    builds `db.part` from it while the member keeps running.
 // 2. Only then does the message reach the Raft core. If the core accepts it, `LogWriter` calls
 //    `install` in order with the other WAL writes, once the applier is idle.
 // 3. The durable `db.part` is renamed to `db.next`.
@@ -99,7 +100,7 @@ export class SnapshotExchange {
     this.#host = host;
   }
 
-  /** Builds a snapshot at the index in `message` or a later one, and passes it to the transport. */
+  /** Provides a follower with a snapshot at the index in `message` or a later one. */
   send(message: Message): void {
     this.#send(message).catch((error: unknown) => {
       if (this.#isClosed) return;
@@ -137,6 +138,8 @@ export class SnapshotExchange {
   async received(message: Message, path: string): Promise<void> {
     const { metadata } = message.snapshot as Snapshot;
     const { index } = metadata;
+    // A new download has replaced the previous one at the same path.
+    for (const [at, known] of this.#received) if (known === path) this.#received.delete(at);
     // Keep older files up to the limit. The core may have accepted several snapshots that are still
     // waiting for the disk.
     this.#received.delete(index);
@@ -218,6 +221,7 @@ export class SnapshotExchange {
   }
 
   async #send(message: Message): Promise<void> {
+    if (await this.#dependencies.transport.invite?.(message)) return;
     const file = await this.#fileFor(message);
     file.receivers.add(message.to);
     const { index, term, confState, sizeBytes, path, isArchive, v2Store } = file;

@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import type { Disk } from "../../../io/disk/disk.ts";
-import type { SnapshotMetadata } from "../../raft/message.ts";
+import type { Message, SnapshotMetadata } from "../../raft/message.ts";
 
 /** The last log entry that a snapshot includes, and the Raft configuration as of that entry. */
 export type SnapshotPoint = SnapshotMetadata;
@@ -43,6 +43,16 @@ export interface SnapshotFiles {
   /** Aborts the writes and builds in progress. */
   close(): Promise<void>;
 }
+
+/** The follower's side of invitations, which `SnapshotPuller` implements and describes. */
+export interface Puller {
+  pull(message: Message, onProgress: (bytes: number) => void, deliver: Deliver): Promise<boolean>;
+  discard(when: "now" | "when caught up"): void;
+  close(): Promise<void>;
+}
+
+/** Prepares the snapshot at `path`, and passes its message to the Raft core. */
+export type Deliver = (message: Message, path: string) => Promise<void>;
 
 /**
  * The format of a snapshot: etcd's bbolt file, or an archive of Portal's own database files. An

@@ -10,7 +10,7 @@ import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { withoutDeadline } from "../../lease/lease.ts";
 import { HistoryExport } from "../../mvcc/import-export/history-export.ts";
 import { readMetadata, type StoreMetadata } from "../../mvcc/tables/meta-table.ts";
-import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
+import type { BackendSnapshot, TableName, Tables } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";
 import { MetaKey } from "../apply/state-machine.ts";
@@ -59,7 +59,7 @@ export async function writeDatabaseFile(
     const marks = readMetadata(snapshot);
     const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
     const membership = new Membership(meta(MetaKey.members));
-    const point = pointOf(marks, meta, membership);
+    const point = pointOf(snapshot);
     await writeHistory(writer, snapshot, pace);
     await copyTable(writer, "lease", snapshot, pace);
     for (const table of authTables) await copyTable(writer, table, snapshot, pace);
@@ -87,21 +87,18 @@ async function writeArchiveFile(
 ): Promise<DatabaseFileInfo> {
   const { snapshot, disk, path, signal } = dependencies;
   if (snapshot.writeArchive === undefined) return writeDatabaseFile(dependencies);
-  const marks = readMetadata(snapshot);
-  const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
-  const point = pointOf(marks, meta, new Membership(meta(MetaKey.members)));
+  const point = pointOf(snapshot);
+  const { revision } = readMetadata(snapshot);
   const sizeBytes = await snapshot.writeArchive(path, signal, disk);
-  return { ...point, sizeBytes, revision: marks.revision, isArchive: true };
+  return { ...point, sizeBytes, revision, isArchive: true };
 }
 
 /** Returns the log position and the Raft configuration that the database has applied. */
-function pointOf(
-  { consistentIndex }: StoreMetadata,
-  meta: (key: string) => Buffer | undefined,
-  membership: Membership,
-): SnapshotPoint {
+export function pointOf(tables: Tables): SnapshotPoint {
+  const meta = (key: string) => tables.get("meta", latin1Bytes(key));
+  const membership = new Membership(meta(MetaKey.members));
   return {
-    index: consistentIndex,
+    index: readMetadata(tables).consistentIndex,
     term: Number(meta(MetaKey.term)?.toString() ?? 0),
     confState: storedConfState(meta(MetaKey.confState), membership.list()),
   };

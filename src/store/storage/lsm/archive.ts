@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { readUint32, writeUint32 } from "../../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
-import type { Tables } from "../backend.ts";
+import type { HeldBytes, Tables } from "../backend.ts";
 import { DatabaseDamagedError, readError } from "../errors.ts";
 import { rowKey, rowValue } from "../row.ts";
 import { checkSSTables } from "./check-sstables.ts";
@@ -19,6 +19,7 @@ import { allRuns, filesOf, type Version } from "./format/version.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { TableReader } from "./read/table-reader.ts";
 import { defaultTuning } from "./tuning.ts";
+import { tablesFolderOf } from "./version-set.ts";
 
 export interface ArchiveLocation {
   readonly disk: Disk;
@@ -38,9 +39,10 @@ interface FileExtent {
   readonly start: number;
 }
 
-const streamName = "the received archive";
+export const streamName = "the received database";
 const magicLine = "Portal archive\n";
 const headerBytes = magicLine.length + 4;
+const stampBytes = 8;
 const copyBufferBytes = 2 * 1024 * 1024;
 /**
  * An archive is padded to a multiple of this size, like an etcd snapshot. A client detects an
@@ -74,15 +76,12 @@ export function writeArchive(
 }
 
 /** Yields `version` as an archive without padding. A chunk is valid until the next is requested. */
-export async function* streamArchive(
+async function* streamArchive(
   version: Version,
   files: OpenFiles,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
-  const manifest = new ManifestEncoder().encode({ id: 0, version });
-  const head = Buffer.concat([Buffer.from(magicLine), Buffer.alloc(4), manifest]);
-  writeUint32(head, magicLine.length, manifest.length);
-  yield head;
+  yield headOf(version);
   for (const [name, bytes] of filesOf(allRuns(version))) {
     const { path, handle } = files.get(name);
     yield* verifiedChunks({ name, bytes, path, handle, start: 0 }, signal);
@@ -90,27 +89,86 @@ export async function* streamArchive(
 }
 
 /**
- * Extracts an archive file or stream into `folder` and syncs the files. The caller must sync the
- * directory. Rejects with a DatabaseDamagedError that names the archive if it is corrupt.
+ * Yields a delta, which is an archive without the bytes in `held`. Its manifest is followed by the
+ * time at which each file was written. That time is part of the file's id, because a member can
+ * reuse a name after a restart or a repair.
  */
-export function readArchive(
-  folder: string,
-  source: string | AsyncIterable<Uint8Array>,
+export async function* streamDelta(
+  version: Version,
+  files: OpenFiles,
+  held: HeldBytes,
   { disk, signal }: Omit<ArchiveLocation, "path">,
-): Promise<Version> {
-  const extract = async (archive: FileExtent["handle"], path: string, size: number) => {
-    const { version, spans } = await contentsOf(archive, path, size);
-    for (const span of spans) {
-      await withFile(disk, join(folder, span.name), "create-exclusive", async (file) => {
-        await writeChunks(file, verifiedChunks(span, signal));
-        await file.datasync();
-      });
-    }
+): AsyncGenerator<Uint8Array> {
+  const sizes = filesOf(allRuns(version));
+  const stamps = Buffer.alloc(stampBytes * sizes.size);
+  const extents: FileExtent[] = [];
+  for (const [name, bytes] of sizes) {
+    const { path, handle } = files.get(name);
+    const stamp = (await disk.modifiedAt?.(path)) ?? (await disk.createdAt?.(path));
+    if (stamp === undefined) throw new DatabaseDamagedError(path, 0, "the file is missing");
+    stamps.writeDoubleBE(stamp, stampBytes * extents.length);
+    extents.push({ name, bytes, path, handle, start: 0 });
+  }
+  yield Buffer.concat([headOf(version), stamps]);
+  for (const file of withIds(extents, stamps)) yield* verifiedChunks(file, signal, held[file.id]);
+}
+
+/** Reads the head of a delta. The caller must read the missing part of each file, in order. */
+export async function openDelta(
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<{ readonly manifest: Buffer; readonly files: ReturnType<typeof withIds> }> {
+  const stream = sequentialReader(chunks);
+  const { manifest, spans } = await contentsOf(stream, streamName, Number.POSITIVE_INFINITY);
+  const stamps = await readAt(stream, 0, stampBytes * spans.length);
+  return { manifest, files: withIds(spans, stamps) };
+}
+
+function withIds(files: FileExtent[], stamps: Buffer): (FileExtent & { readonly id: string })[] {
+  const stampAt = (i: number) => stamps.toString("hex", stampBytes * i, stampBytes * (i + 1));
+  return files.map((file, i) => ({ ...file, id: `${file.name}/${file.bytes}/${stampAt(i)}` }));
+}
+
+function headOf(version: Version): Buffer {
+  const manifest = new ManifestEncoder().encode({ id: 0, version });
+  const head = Buffer.concat([Buffer.from(magicLine), Buffer.alloc(4), manifest]);
+  writeUint32(head, magicLine.length, manifest.length);
+  return head;
+}
+
+/**
+ * Extracts an archive into `folder` and syncs the files. The caller must sync the directory. Rejects
+ * with a DatabaseDamagedError that names the archive if it is corrupt.
+ */
+export function readArchive(folder: string, from: ArchiveLocation): Promise<Version> {
+  return withFile(from.disk, from.path, "read", async (archive) => {
+    const { version, spans } = await contentsOf(archive, from.path, await archive.size());
+    for (const span of spans) await extract(span, folder, from);
     return version;
-  };
-  return typeof source === "string"
-    ? withFile(disk, source, "read", async (file) => extract(file, source, await file.size()))
-    : extract(sequentialReader(source), streamName, Number.POSITIVE_INFINITY);
+  });
+}
+
+/** Like `readArchive` for a closed database. It copies only the files that it cannot link. */
+export async function copyDatabase(folder: string, from: ArchiveLocation): Promise<Version> {
+  const { disk } = from;
+  const { id, version } = await withFile(disk, from.path, "read", async (file) =>
+    decodeManifest(await readAt(file, 0, await file.size()), from.path),
+  );
+  for (const [name, bytes] of filesOf(allRuns(version))) {
+    const path = join(tablesFolderOf(from.path, id), name);
+    const copy = () =>
+      withFile(disk, path, "read", (handle) =>
+        extract({ name, bytes, path, handle, start: 0 }, folder, from),
+      );
+    await (disk.link?.(path, join(folder, name)).catch(copy) ?? copy());
+  }
+  return version;
+}
+
+function extract(span: FileExtent, folder: string, from: ArchiveLocation): Promise<void> {
+  return withFile(from.disk, join(folder, span.name), "create-exclusive", async (file) => {
+    await writeChunks(file, verifiedChunks(span, from.signal));
+    await file.datasync();
+  });
 }
 
 /**
@@ -157,7 +215,7 @@ async function contentsOf(handle: FileExtent["handle"], path: string, size: numb
     start += bytes;
   }
   if (start > size) throw new DatabaseDamagedError(path, size, "the file is truncated");
-  return { version, spans };
+  return { manifest, version, spans };
 }
 
 /** Reads `from` sequentially, and yields whole blocks after verifying their checksums. */
@@ -169,7 +227,7 @@ export async function* verifiedChunks(
   const seed = seedOf(from.name);
   const damaged = (offset: number) =>
     new DatabaseDamagedError(from.path, from.start + offset, "a block's checksum is wrong");
-  let buffer = Buffer.allocUnsafe(Math.min(copyBufferBytes, from.bytes));
+  let buffer = Buffer.allocUnsafe(Math.min(copyBufferBytes, from.bytes - firstBlockOffset));
   for (let offset = firstBlockOffset, count = 0; offset < from.bytes; ) {
     signal?.throwIfAborted();
     count += await from.handle

@@ -38,6 +38,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import {
   type Backend,
   type BackendSnapshot,
+  type HeldBytes,
   type RowVisitor,
   type ScanRange,
   type ScanVisitor,
@@ -47,7 +48,7 @@ import {
 } from "../backend.ts";
 import { DatabaseDamagedError, writeError } from "../errors.ts";
 import { rowKey, rowValue, type ValueView } from "../row.ts";
-import { readArchive, streamArchive, writeArchive } from "./archive.ts";
+import { copyDatabase, readArchive, streamDelta, writeArchive } from "./archive.ts";
 import { BatchWriter } from "./batch-writer.ts";
 import { LsmCompactor, type LsmCompactorDependencies } from "./compaction/lsm-compactor.ts";
 import {
@@ -158,7 +159,7 @@ export class LsmBackend implements Backend {
           await disk.remove(path).catch(() => {}); // the next start removes any leftover
           throw writeError(this.#reportIfDamaged(error), path);
         }),
-      streamArchive: (signal) => this.#streamArchive(version, signal),
+      streamDelta: (held, signal) => this.#streamDelta(version, held, signal),
       close: () => {
         release?.();
         release = undefined;
@@ -166,24 +167,39 @@ export class LsmBackend implements Backend {
     };
   }
 
-  async *#streamArchive(version: Version, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *#streamDelta(
+    version: Version,
+    held: HeldBytes,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
     try {
-      yield* streamArchive(version, this.versions.files, signal);
+      yield* streamDelta(version, this.versions.files, held, {
+        disk: this.#dependencies.disk,
+        signal,
+      });
     } catch (error) {
       // After an abort, the files may have been closed or removed during the read.
       throw signal.aborted ? signal.reason : this.#reportIfDamaged(error);
     }
   }
 
-  readArchive(source: string | AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void> {
+  readArchive(path: string, signal?: AbortSignal): Promise<void> {
+    return this.#fill(readArchive, path, signal);
+  }
+
+  copyDatabase(path: string, signal?: AbortSignal): Promise<void> {
+    return this.#fill(copyDatabase, path, signal);
+  }
+
+  #fill(read: typeof readArchive, path: string, signal: AbortSignal | undefined): Promise<void> {
     const { versions, disk } = this.#dependencies;
     assert(
       !versions.isWritten && allRuns(versions.current).length === 0,
-      "an archive can only be read into an empty database",
+      "only an empty database can be filled",
     );
     return this.#wrapWriteError(
       versions.change(async () => {
-        const version = await readArchive(versions.folder, source, { disk, signal });
+        const version = await read(versions.folder, { disk, path, signal });
         return () => version;
       }),
     );

@@ -246,7 +246,7 @@ function numberOf(fileName: string): number {
   return Number.parseInt(fileName, 10);
 }
 
-function writeDurably(disk: Disk, path: string, bytes: Buffer): Promise<void> {
+export function writeDurably(disk: Disk, path: string, bytes: Buffer): Promise<void> {
   return withFile(disk, path, "create-exclusive-durable", (file) =>
     file.write(bytes, 0, bytes.length, 0),
   );

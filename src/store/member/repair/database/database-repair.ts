@@ -7,7 +7,6 @@
 import { basename, join } from "node:path";
 import { orAborted } from "../../../../base/async/abort.ts";
 import { closeAndThrow } from "../../../../base/async/close-all.ts";
-import { latin1Bytes } from "../../../../base/bytes.ts";
 import { errorText } from "../../../../base/error-text.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
@@ -20,10 +19,11 @@ import { finishRebuild } from "../../../wal/create-log.ts";
 import { toRefusedError, WalCorruptError } from "../../../wal/errors.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
 import { scanLog } from "../../../wal/scan-log.ts";
-import { MetaKey } from "../../apply/state-machine.ts";
 import type { MemberDependencies, MemberOptions, TransportIdentity } from "../../member-options.ts";
+import { encodeConfState } from "../../membership/conf-state.ts";
 import { NoTransport } from "../../no-peers.ts";
 import { appliedOf } from "../../open-state.ts";
+import { DatabaseDownload, maxReservedBytes } from "../../snapshot/database-download.ts";
 import { databasePath } from "../../snapshot/database-swap.ts";
 import { type OpenedLog, openLog } from "../log/open-log.ts";
 import { findOwnMember } from "../log/rejoin.ts";
@@ -55,8 +55,6 @@ const minRetryMs = 100;
 const maxRetryMs = 2000;
 const maxRecheckMs = 60_000;
 const rereadLogMs = 10_000;
-/** A download leaves its own size free for the WAL, but at most this much. */
-const maxReservedBytes = 128 * 1024 * 1024;
 /** The whole damaged database is kept only if this many times its size remains free. */
 const quarantineFreeFactor = 4;
 
@@ -65,6 +63,7 @@ export class DatabaseRepair {
   readonly #dependencies: DatabaseRepairDependencies;
   readonly #memberFolder: string;
   readonly #logFolder: string;
+  readonly #part: DatabaseDownload;
   readonly #abort = new AbortController();
   #start: LogPosition = { index: 0, term: 0 };
   /** The last database that the log did not continue. A concurrent append can cause that too. */
@@ -78,16 +77,17 @@ export class DatabaseRepair {
     this.#dependencies = dependencies;
     this.#memberFolder = join(options.dataDir ?? "", "member");
     this.#logFolder = options.walDir ?? join(this.#memberFolder, "wal");
+    this.#part = new DatabaseDownload(this.#memberFolder, dependencies);
   }
 
   /** Resolves when a sound database is in place. Rejects if the witness fails or no peer can ever help. */
   async run(): Promise<void> {
-    const { disk, replacement, record, repairLog } = this.#dependencies;
+    const { replacement, record, repairLog } = this.#dependencies;
     const peers = await this.#join();
     try {
       const fetched = await this.#fetch(peers);
       await (fetched ? this.#install(fetched) : replacement.unmark());
-      if (!fetched) await disk.remove(replacement.partFolder);
+      if (!fetched) await this.#part.discard();
       const outcome = fetched
         ? `the damaged files are in ${replacement.quarantine}`
         : "its own files are readable again";
@@ -206,12 +206,13 @@ export class DatabaseRepair {
   async #fetch(peers: DonorSearch): Promise<Fetched | undefined> {
     const { clock, disk, damage, record } = this.#dependencies;
     const { signal } = this.#abort;
+    await this.#part.recover(signal);
     for (let waitMs = minRetryMs; ; waitMs = Math.min(2 * waitMs, maxRetryMs)) {
       await orAborted(peers.discover(), signal);
       const candidates = await peers.probe(signal);
       signal.throwIfAborted();
       const outdated = this.#outdated;
-      const donor = await this.#choose(candidates);
+      const donor = await this.#choose(candidates, peers.eligible(candidates, this.#part));
       if (!donor && (await this.#hasRecovered())) return undefined;
       this.#checkSupported(candidates);
       // A peer whose log ends before the snapshot record may still have an older position.
@@ -244,12 +245,17 @@ export class DatabaseRepair {
     }
   }
 
-  async #choose(candidates: readonly Candidate[]): Promise<Candidate | undefined> {
+  async #choose(
+    candidates: readonly Candidate[],
+    eligible: readonly Candidate[],
+  ): Promise<Candidate | undefined> {
     const { donors } = this.#dependencies.damage;
     const reasons: string[] = [];
     for (const candidate of candidates) {
       const { id, name, offer, refusal } = candidate;
       if (!offer) reasons.push(`${name}: ${refusal}`);
+      else if (!eligible.includes(candidate))
+        reasons.push(`${name}: the download began with another member`);
       else if (donors?.includes(String(id)) === false)
         reasons.push(`${name}: its hash is unconfirmed`);
       else if (await this.#continues(offer.index)) return candidate;
@@ -279,11 +285,12 @@ export class DatabaseRepair {
   /** Resolves to undefined if it has only made room for the next attempt. */
   async #download(peers: DonorSearch, donor: Candidate): Promise<Fetched | undefined> {
     const { disk, databases, replacement, damage, progress } = this.#dependencies;
-    await disk.remove(replacement.partFolder);
+    if (donor.id !== this.#part.donor) await this.#part.discard();
     await replacement.mark(damage);
     const sizeBytes = donor.offer?.sizeBytes ?? 0;
     const reservedBytes = Math.min(sizeBytes, maxReservedBytes);
-    const spareBytes = async () => (await databases.freeBytes(this.#memberFolder)) - reservedBytes;
+    const spareBytes = async () =>
+      (await databases.freeBytes(this.#memberFolder)) + this.#part.doneBytes - reservedBytes;
     if ((await spareBytes()) < sizeBytes) await disk.remove(replacement.quarantine);
     const fits = (await spareBytes()) >= sizeBytes;
     if (!fits && (this.#hasShrunk || (await spareBytes()) < 0)) {
@@ -291,33 +298,28 @@ export class DatabaseRepair {
       throw unavailable(`the disk of ${this.#memberFolder} needs ${mebibytes} MiB of free space`);
     }
     this.#report(`${fits ? "fetching" : "verifying"} the database from ${donor.name}`, false);
+    progress.doneBytes = this.#part.doneBytes;
+    const count = (bytes: number): void => {
+      progress.doneBytes += bytes;
+      progress.totalBytes = Math.max(sizeBytes, progress.doneBytes);
+    };
+    const held = this.#part.heldFrom(donor.id);
     try {
-      return await peers.download(donor.url, this.#abort.signal, async (offer) => {
+      return await peers.download(donor.url, held, this.#abort.signal, async (offer) => {
         if (!(await this.#continues(offer.index))) throw unavailable("its database is too old");
-        if (fits) return { ...offer, point: await this.#build(counted(offer, progress)) };
+        if (fits) {
+          const point = await this.#part.receive(donor.id, offer.chunks, count);
+          return { ...offer, point: { ...point, confState: encodeConfState(point.confState) } };
+        }
         // Two databases do not fit. The donor verifies every block that it sends, so a complete
         // transfer proves that a sound copy exists.
-        for await (const _ of counted(offer, progress));
+        for await (const chunk of offer.chunks) count(chunk.length);
         await replacement.shrink(damage);
         this.#hasShrunk = true;
         return undefined;
       });
-    } catch (error) {
-      return await closeAndThrow(error, () => disk.remove(replacement.partFolder));
     } finally {
       progress.doneBytes = progress.totalBytes = 0;
-    }
-  }
-
-  async #build(chunks: AsyncIterable<Uint8Array>): Promise<WalSnapshot> {
-    const { databases, replacement } = this.#dependencies;
-    const backend = await databases.open(databasePath(replacement.partFolder));
-    try {
-      await backend.readArchive?.(chunks, this.#abort.signal);
-      const confState = backend.get("meta", latin1Bytes(MetaKey.confState)) ?? Buffer.alloc(0);
-      return { ...appliedOf(backend), confState };
-    } finally {
-      await backend.close();
     }
   }
 
@@ -326,17 +328,6 @@ export class DatabaseRepair {
     if (activity !== progress.activity)
       repairLog[isBlocked ? "warn" : "info"](`the repair is ${activity}`);
     Object.assign(progress, { activity, isBlocked });
-  }
-}
-
-async function* counted(
-  { chunks, sizeBytes }: DatabaseOffer,
-  progress: Damage,
-): AsyncGenerator<Uint8Array> {
-  for await (const chunk of chunks) {
-    progress.doneBytes += chunk.length;
-    progress.totalBytes = Math.max(sizeBytes, progress.doneBytes);
-    yield chunk;
   }
 }
 

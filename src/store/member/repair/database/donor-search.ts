@@ -1,5 +1,5 @@
-// Finds the peers of a member that cannot read its membership, and requests their databases. The
-// addresses come from the repair record, the flags, the peers' own lists and incoming connections.
+// Chooses a donor among a member's peers, and requests its database. A member that cannot read its
+// membership has addresses from the repair record, the flags, the peers' lists and incoming connections.
 
 import { anySignal, orAborted } from "../../../../base/async/abort.ts";
 import { errorText } from "../../../../base/error-text.ts";
@@ -7,9 +7,11 @@ import { Status, StatusError } from "../../../../base/status.ts";
 import type { Member } from "../../../../wire/generated/rpc.ts";
 import { formatId } from "../../../peer/peer-protocol.ts";
 import type { DatabaseOffer, DatabaseRequest, Transport } from "../../../peer/types.ts";
+import type { HeldBytes } from "../../../storage/backend.ts";
 import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
 import type { Membership } from "../../membership/membership.ts";
 import { unreachable } from "../../no-peers.ts";
+import type { DatabaseDownload } from "../../snapshot/database-download.ts";
 import { unavailable } from "./donor.ts";
 
 type Peer = Pick<Member, "ID" | "peerURLs"> & Partial<Member>;
@@ -30,6 +32,11 @@ const maxPeers = 64;
 const downloadIdleMs = 10_000;
 /** A follower that lags by fewer entries is preferred to the leader, which has more work. */
 const leaderPenaltyEntries = 5000;
+/**
+ * Another donor has other files, so a stalled download waits for its own. It waits about as long as a
+ * slow link would need to replace the bytes, because the cluster may need this member for a quorum.
+ */
+const donorWait = { bytesPerMs: 10_000, minElectionTimeouts: 3, maxMs: 60_000 };
 
 export class DonorSearch {
   readonly #options: MemberOptions;
@@ -41,6 +48,8 @@ export class DonorSearch {
   readonly #attempts = new Map<string, number>();
   #candidates: readonly Candidate[] = [];
   #transport: Transport | undefined;
+  /** The size of the download, and the time since when it has not grown. */
+  #stall = { donor: undefined as bigint | undefined, doneBytes: 0, sinceMs: 0 };
 
   constructor(
     options: MemberOptions,
@@ -104,7 +113,10 @@ export class DonorSearch {
     const ask = async ({ ID, name }: Peer, url: string): Promise<Candidate> => {
       const peer = { id: ID, name: name || `member ${formatId(ID)}`, url };
       try {
-        return { ...peer, offer: await this.#fetch(url, true, signal, async (offer) => offer) };
+        return {
+          ...peer,
+          offer: await this.#fetch(url, { isProbe: true }, signal, async (offer) => offer),
+        };
       } catch (error) {
         const isUnsupported = (error as StatusError).code === Status.UNIMPLEMENTED;
         return { ...peer, refusal: errorText(error), isUnsupported };
@@ -122,19 +134,35 @@ export class DonorSearch {
     return this.#candidates;
   }
 
+  /** Returns the candidates that the next attempt may use. Call it before each attempt. */
+  eligible(candidates: readonly Candidate[], download: DatabaseDownload): readonly Candidate[] {
+    const { donor, doneBytes } = download;
+    if (donor !== this.#stall.donor || doneBytes > this.#stall.doneBytes)
+      this.#stall = { donor, doneBytes, sinceMs: this.#dependencies.clock.now() };
+    const minMs = donorWait.minElectionTimeouts * this.#options.electionTimeoutMs;
+    const waitMs = Math.min(minMs + doneBytes / donorWait.bytesPerMs, donorWait.maxMs);
+    if (doneBytes === 0 || this.hasStalled(waitMs)) return candidates;
+    return candidates.filter(({ id }) => id === donor);
+  }
+
+  hasStalled(forMs: number = donorWait.maxMs): boolean {
+    return this.#dependencies.clock.now() - this.#stall.sinceMs >= forMs;
+  }
+
   /** Passes a peer's database to `use`. A failure of the peer or the network is UNAVAILABLE. */
   download<Result>(
     url: string,
+    held: HeldBytes,
     signal: AbortSignal,
     use: (offer: DatabaseOffer) => Promise<Result>,
   ): Promise<Result> {
     this.#attempts.set(url, (this.#attempts.get(url) ?? 0) + 1);
-    return this.#fetch(url, false, signal, use);
+    return this.#fetch(url, { isProbe: false, held }, signal, use);
   }
 
   async #fetch<Result>(
     url: string,
-    isProbe: boolean,
+    { isProbe, held }: Pick<DatabaseRequest, "isProbe" | "held">,
     outer: AbortSignal,
     use: (offer: DatabaseOffer) => Promise<Result>,
   ): Promise<Result> {
@@ -154,7 +182,7 @@ export class DonorSearch {
       }
     };
     try {
-      const request = { ...this.#request, isProbe };
+      const request = { ...this.#request, isProbe, held };
       const offer = await fromPeer(
         peerClient?.fetchDatabase?.(url, request, signal) ?? unreachable(),
       );

@@ -1,13 +1,16 @@
-// Offers a replica's database to damaged peers. The archive is streamed from a pinned version, so it
-// needs no disk space, and neither a leader nor a published member.
+// Offers a replica's database to damaged and lagging peers. It is streamed from a pinned version, so
+// it needs no disk space, and neither a leader nor a published member.
 
 import { anySignal, listenForAbort, orAborted } from "../../../../base/async/abort.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
+import { delay } from "../../../../io/time/delay.ts";
 import type { DatabaseOffer, DatabaseRequest } from "../../../peer/types.ts";
 import { AlarmType } from "../../apply/alarm-set.ts";
 import type { RaftLoop } from "../../loop/raft-loop.ts";
 import type { ReplicaDependencies } from "../../replica-options.ts";
 import type { Replica } from "../../replica-types.ts";
+
+const applyPollMs = 10;
 
 export class Donor {
   /** The revision at which this member last had the majority's hash under a CORRUPT alarm. */
@@ -26,12 +29,15 @@ export class Donor {
 
   /** Implements `TransportHandler.offerDatabase`. */
   async offer(request: DatabaseRequest, ended: AbortSignal): Promise<DatabaseOffer> {
-    const { store, membership, catchUps, logger } = this.#dependencies;
+    const { store, membership, catchUps, logger, raw, clock } = this.#dependencies;
     const { memberId, clusterId } = request;
     if (clusterId !== this.#replica.clusterId || !membership.get(memberId))
       throw new StatusError(Status.PERMISSION_DENIED, "it does not know this member");
-    catchUps.onRepairing(memberId);
+    if (!request.isInvited) catchUps.onRepairing(memberId);
     this.#loop.withCore((raw) => raw.learnCommit(request.committed));
+    // An invited member can use only a database that has reached the position.
+    const wanted = request.isInvited ? Math.min(request.committed.index, raw.commit) : 0;
+    while (raw.applied < wanted && !ended.aborted) await delay(clock, applyPollMs, ended);
     this.#checkHealthy();
     if (request.isProbe) return this.#describe(this.#replica.appliedIndex, noChunks());
     const transfer = new AbortController();
@@ -45,10 +51,10 @@ export class Donor {
     signal.throwIfAborted();
     const snapshot = store.snapshot();
     listenForAbort(signal, () => snapshot.close());
-    const chunks = snapshot.streamArchive?.(signal);
+    const chunks = snapshot.streamDelta?.(request.held ?? {}, signal);
     if (!chunks) throw new StatusError(Status.UNIMPLEMENTED, "it keeps its data in memory");
     const fields = { "remote-peer-id": memberId.toString(16) };
-    logger.named("repair/database").info("sending the database to a damaged member", fields);
+    logger.named("repair/database").info("sending the database to a member", fields);
     return this.#describe(store.consistentIndex, chunks);
   }
 

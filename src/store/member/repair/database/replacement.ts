@@ -2,7 +2,7 @@
 // member's directory are:
 //
 // 1. `db.damaged` marks the database, which is then no longer served.
-// 2. The new database is built in `fetched.part/`, which a crash discards.
+// 2. The new database is downloaded to `fetched.part/`, which resumes after a crash.
 // 3. That directory is renamed to `fetched/`. This is the commit point.
 // 4. The damaged files move to `quarantine/`, and the marker follows them.
 // 5. The new files move into place, and `fetched/` is removed.
@@ -13,6 +13,7 @@ import { join } from "node:path";
 import type { Disk } from "../../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../../io/disk/durable-folder.ts";
 import { withFile } from "../../../../io/disk/with-file.ts";
+import { downloadFolderName } from "../../snapshot/database-download.ts";
 import { encodeChecked, readChecked } from "../checked-file.ts";
 
 export interface DatabaseDamage {
@@ -35,7 +36,7 @@ export class Replacement {
   readonly #disk: Disk;
 
   constructor(memberFolder: string, disk: Disk) {
-    this.partFolder = join(memberFolder, "fetched.part");
+    this.partFolder = join(memberFolder, downloadFolderName);
     this.quarantine = join(memberFolder, "quarantine");
     this.#marker = join(memberFolder, markerName);
     this.#fetched = join(memberFolder, "fetched");

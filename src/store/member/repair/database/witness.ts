@@ -83,6 +83,7 @@ export class Witness {
       snapshotPath: () => undefined,
       onSnapshot: refuse,
       offerDatabase: refuse,
+      onInvitation: refuse,
     });
     peers.connect(transport);
   }
