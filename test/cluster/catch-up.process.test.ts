@@ -2,10 +2,12 @@
 // The leader must keep the entries that are written while the member installs a snapshot. Otherwise
 // the member needs one snapshot after another and never serves.
 import { randomBytes } from "node:crypto";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
-import { type Member, type MemberStatus, startCluster } from "../support/cluster.mjs";
+import { type Member, type MemberStatus, retry, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
 
 const writers = 16;
@@ -87,6 +89,47 @@ test("a learner needs only one snapshot although the writes during the transfer 
       (await readdir(join(dataDir, "member", "wal"))).filter((name) => name.endsWith(".wal"));
     for (const member of [leader, learner])
       await expect.poll(() => segments(member)).toHaveLength(1);
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test("a download resumes after a kill of either end and after a leader change", async () => {
+  const resumed: number[] = [];
+  const cluster = await startCluster({
+    kinds: ["portal", "portal"],
+    args: ["--snapshot-catchup-entries=5", "--log-level=info", ...electionFlags()],
+    onLine(_, line) {
+      if (line.includes("resumed-bytes")) resumed.push(JSON.parse(line)["resumed-bytes"]);
+    },
+  });
+  try {
+    const [leader, donor] = [await cluster.leader(), await cluster.follower()];
+    for (let i = 0; i < 60; i++)
+      await leader.client.call("put", { key: Buffer.from(`k${i}`), value: randomBytes(500_000) });
+    for (const { client } of [leader, donor]) await client.call("defragment");
+    const learner = await cluster.grow("portal", { isLearner: true, wait: false });
+    for (const { name } of [leader, donor])
+      cluster.network.setRule(name, learner.name, { bytesPerSecond: 3_000_000 });
+    const part = join(learner.dataDir, "member", "fetched.part", "tables", "0");
+    const partBytes = () =>
+      readdirSync(part).reduce((sum, name) => sum + statSync(join(part, name)).size, 0);
+    const restart = (member: Member) => member.kill().then(() => member.start({ wait: false }));
+    for (const interrupt of [
+      () => leader.client.call("moveLeader", { targetID: donor.id }),
+      () => restart(learner),
+      () => restart(donor),
+    ]) {
+      const minBytes = (resumed.at(-1) ?? 0) + 500_000;
+      await expect.poll(partBytes).toBeGreaterThan(minBytes);
+      await interrupt();
+      await expect.poll(() => resumed.at(-1)).toBeGreaterThan(minBytes);
+    }
+    cluster.network.heal();
+    await expect.poll(() => existsSync(part)).toBe(false);
+    const request = { key: Buffer.from("k59"), serializable: true };
+    const read = async ({ client }: Member) => (await client.call("range", request)).kvs;
+    expect(isDeepStrictEqual(await retry(() => read(learner)), await read(leader))).toBe(true);
   } finally {
     await cluster.stop();
   }

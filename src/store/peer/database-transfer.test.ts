@@ -1,6 +1,8 @@
 // Tests the download of a database between real transports on loopback.
 import { expect, onTestFinished, test } from "vitest";
 import { Status } from "../../base/status.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { requestDatabase } from "./database-transfer.ts";
 import { identityHeaders, paths } from "./peer-protocol.ts";
 import { requestPeer } from "./peer-request.ts";
@@ -12,6 +14,8 @@ const request = {
   memberId: 2n,
   committed: { index: 5, term: 2 },
   isProbe: false,
+  isInvited: true,
+  held: { file: 4096 },
 };
 const description = { index: 7, raftTerm: 3, isLeader: true, sizeBytes: 99 };
 
@@ -31,7 +35,7 @@ async function startDonor(chunks: () => AsyncIterable<Uint8Array>) {
 
 async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const parts: Uint8Array[] = [];
-  for await (const chunk of chunks) parts.push(chunk);
+  for await (const chunk of chunks) parts.push(Buffer.from(chunk));
   return Buffer.concat(parts);
 }
 
@@ -59,6 +63,17 @@ test("a donor's failure does not look like the end of the archive", async () => 
   await expect(download().then(({ chunks }) => collect(chunks))).rejects.toThrow();
 });
 
+test("a slow receiver buffers little", async () => {
+  const { download } = await startDonor(endless);
+  let totalBytes = 0;
+  for await (const { length } of (await download()).chunks) {
+    expect(length).toBeLessThan(2 << 20);
+    totalBytes += length;
+    if (totalBytes > 3 << 20) break;
+    await delay(systemClock, 30);
+  }
+});
+
 test("releases the database when the receiver leaves", async () => {
   const { download, calls, abort } = await startDonor(endless);
   await download();
@@ -70,11 +85,12 @@ test("releases the database when the receiver leaves", async () => {
 test("refuses another cluster, a GET, a web page and a malformed request", async () => {
   const { download, calls, dialer, identity, member } = await startDonor(endless);
   await expect(download({ ...request, clusterId: 9n })).rejects.toThrow("cluster ID mismatch");
+  await expect(download({ ...request, held: { file: -1 } })).rejects.toThrow("malformed");
   const statusOf = async (method: "GET" | "POST", more = {}) => {
     const headers = {
       ...identityHeaders(identity),
       "x-portal-archive": "2",
-      "x-portal-database": "0,0,0",
+      "x-portal-database": "0,0,0,0",
       ...more,
     };
     return (
@@ -82,6 +98,7 @@ test("refuses another cluster, a GET, a web page and a malformed request", async
         method,
         path: paths.database,
         headers,
+        body: Buffer.from("{}"),
         timeoutMs: 10_000,
       })
     ).status;

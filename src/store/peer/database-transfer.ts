@@ -4,6 +4,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { orAborted } from "../../base/async/abort.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -15,11 +16,13 @@ import type { PeerDialer } from "./peer-dialer.ts";
 import { archiveHeader, header, identityHeaders, parseId, paths } from "./peer-protocol.ts";
 import { readReply } from "./peer-request.ts";
 import { parsePeerUrl } from "./peer-url.ts";
+import { StreamInput } from "./stream/stream-input.ts";
 import type { DatabaseOffer, DatabaseRequest } from "./types.ts";
 
 const fieldsHeader = "x-portal-database";
 /** A receiver that accepts no chunk for this long is disconnected, because it pins files. */
 const maxStallMs = 60_000;
+const readAheadBytes = 1024 * 1024;
 
 /** Implements `PeerClient.fetchDatabase`. */
 export async function requestDatabase(
@@ -37,18 +40,65 @@ export async function requestDatabase(
     [fieldsHeader]: [committed.index, committed.term, Number(isProbe), Number(isInvited)].join(),
     Connection: "close",
   };
-  const request = dialer.open(address, { method: "POST", path: paths.database, headers });
+  const input = new StreamInput(readAheadBytes / 4);
+  const { onread } = input;
+  const request = dialer.open(address, { method: "POST", path: paths.database, headers, onread });
+  input.request = request;
   signal.addEventListener("abort", () => request.destroy(), { once: true });
+  let chunks: DatabaseOffer["chunks"] | undefined;
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request.on("error", reject).on("response", resolve).end(JSON.stringify(held));
+    request.on("error", reject).end(JSON.stringify(held));
+    request.on("response", (reply) => {
+      if (reply.statusCode === 200) chunks = readChunks(input, reply);
+      resolve(reply);
+    });
   });
   if (response.statusCode === 404)
     throw new StatusError(Status.UNIMPLEMENTED, "it runs etcd or another release of Portal");
   const [index = 0, raftTerm = 0, leads, sizeBytes] = fieldsOf(response);
-  if (response.statusCode === 200 && sizeBytes !== undefined)
-    return { index, raftTerm, isLeader: leads === 1, sizeBytes, chunks: response };
+  if (chunks && sizeBytes !== undefined)
+    return { index, raftTerm, isLeader: leads === 1, sizeBytes, chunks };
   const text = (await readReply(systemClock, response)).slice(0, 200).trim();
   throw new StatusError(Status.UNAVAILABLE, text || `status ${response.statusCode}`);
+}
+
+/**
+ * Reads a body into two alternating buffers. Node's HTTP client allocates a buffer for every read,
+ * and collecting those costs more CPU time than all the rest of a download.
+ */
+function readChunks(input: StreamInput, response: IncomingMessage): AsyncIterable<Uint8Array> {
+  const { socket } = response;
+  const wakeup = new Wakeup();
+  let [filling, lent] = [Buffer.alloc(0), Buffer.alloc(0)];
+  let count = 0;
+  let outcome: Error | "complete" | undefined;
+  const onEnd = (error?: Error): void => {
+    outcome ??= error ?? "complete";
+    wakeup.wake();
+  };
+  const onData = (data: Buffer): void => {
+    const end = count + data.length;
+    if (end > filling.length) filling = Buffer.concat([filling], end + readAheadBytes);
+    count += data.copy(filling, count);
+    if (count >= readAheadBytes) for (const stream of [response, socket]) stream.pause();
+    wakeup.wake();
+  };
+  input.takeBody(response.on("error", onEnd).on("end", onEnd), {
+    onData,
+    onEnd,
+    borrowsData: true,
+  });
+  return (async function* () {
+    for (;;) {
+      while (count === 0 && outcome === undefined) await wakeup.wait();
+      if (count === 0 && outcome === "complete") return;
+      if (count === 0) throw outcome;
+      const chunk = filling.subarray(0, count);
+      [filling, lent, count] = [lent, filling, 0];
+      for (const stream of [response, socket]) stream.resume();
+      yield chunk;
+    }
+  })();
 }
 
 /** Answers a request whose cluster id has been checked. Never rejects. */

@@ -95,6 +95,17 @@ test("transfers a snapshot file and reports success after the receiver has accep
   expect(two.transport.metrics.of(1n).snapshotsReceived.value).toBe(1);
 });
 
+test("an invitation outlasts the idle timeout, and a declined one is not reported", async () => {
+  const [one, two] = await startTwo();
+  expect(await one.transport.invite(snapshotMessage())).toBe(false);
+  Object.assign(two.handler, { onInvitation: () => delay(systemClock, 400).then(() => true) });
+  expect(await one.transport.invite(snapshotMessage())).toBe(true);
+  expect(one.handler.snapshotsSent).toEqual([[2n, true]]);
+  two.server.handle = () => true;
+  expect(await one.transport.invite(snapshotMessage())).toBe(true);
+  expect(one.handler.snapshotsSent[1]).toEqual([2n, false]);
+});
+
 test("transfers an empty file and fails a concurrent snapshot to the same peer", async () => {
   const [one, two] = await startTwo();
   const file = await databaseFile(0);

@@ -107,7 +107,6 @@ export class DatabaseDownload {
           this.#append(file, id, rest, onProgress),
         );
       }
-      await disk.syncFolder(this.#tables);
       await writeDurably(disk, this.path, manifest);
       const backend = await this.#databases.open(this.path);
       return await Promise.resolve(backend)
@@ -161,8 +160,8 @@ export class DatabaseDownload {
     onProgress: (bytes: number) => void,
   ): Promise<void> {
     let end = this.#held[id] ?? 0;
-    // A killed process may have left bytes that are not durable.
-    let synced = end > 0 ? markHandled(file.datasync()) : undefined;
+    // Neither the bytes that a killed process left nor a new file's name are durable yet.
+    let synced = markHandled(end > 0 ? file.datasync() : this.#disk.syncFolder(this.#tables));
     try {
       for await (const chunk of chunks) {
         await file.write(chunk, 0, chunk.length, end);

@@ -7,6 +7,7 @@
 // the entry is committed, since a later leader may have committed it.
 
 import { orAborted } from "../../../base/async/abort.ts";
+import { closeAndThrow } from "../../../base/async/close-all.ts";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { DatabaseRequest } from "../../peer/types.ts";
@@ -49,9 +50,12 @@ export class SnapshotPuller implements Puller {
       try {
         await this.#whenInstalled(signal);
         const metadata = await this.#fetch(message, onProgress, signal);
-        const data = new Uint8Array(0);
-        if (metadata) await deliver({ ...message, snapshot: { metadata, data } }, download.path);
-        return metadata !== undefined;
+        if (!metadata) return false;
+        const snapshot = { metadata, data: new Uint8Array(0) };
+        await deliver({ ...message, snapshot }, download.path).catch((error: unknown) =>
+          closeAndThrow(error, () => signal.aborted || download.discard()),
+        );
+        return true;
       } finally {
         if (!signal.aborted) this.discard("when caught up");
       }

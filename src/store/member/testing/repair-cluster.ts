@@ -1,5 +1,6 @@
 // A test fixture that runs repairing members with real LSM trees, on in-memory disks and a manual clock.
 
+import { orAborted } from "../../../base/async/abort.ts";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { Random } from "../../../base/random.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
@@ -128,6 +129,7 @@ export class ClusterMember {
   handler: TransportHandler | undefined;
   failure: Error | undefined;
   isCut = false;
+  exited = new AbortController();
   freeBytes = async () => Number.POSITIVE_INFINITY;
   readonly #cluster: RepairCluster;
   #process = { isDead: false };
@@ -152,6 +154,7 @@ export class ClusterMember {
     const { members: initialCluster, peerClient, clock: shared } = this.#cluster;
     const process = { isDead: false };
     this.#process = process;
+    this.exited = new AbortController();
     this.status = new RepairStatus();
     this.failure = undefined;
     const disk = new Proxy(this.disk, {
@@ -207,6 +210,7 @@ export class ClusterMember {
 
   cutPower(): void {
     this.#process.isDead = true;
+    this.exited.abort();
     this.running = this.serving = this.handler = undefined;
     this.disk.crash();
   }
@@ -249,6 +253,16 @@ export class ClusterMember {
       },
       send: (messages) => {
         for (const one of messages) queueMicrotask(() => reach(one.to)?.onMessages([one]));
+      },
+      invite: async (message) => {
+        const peer = reach(message.to);
+        const pulled = peer?.onInvitation?.(message, () => {}) ?? unreachable();
+        const { exited } = this.#cluster.members.find(({ id }) => id === message.to) ?? this;
+        const hasPulled = await orAborted(pulled, exited.signal).catch((error: unknown) =>
+          peer?.onSnapshotFailed?.(error),
+        );
+        if (hasPulled !== false) this.handler?.onSnapshotSent(message.to, hasPulled === true);
+        return hasPulled !== false;
       },
       sendSnapshot: ({ to }) => {
         this.#cluster.snapshotsSent++;

@@ -10,33 +10,37 @@ import type { OnReadOpts } from "node:net";
 import { ChunkedBody } from "./chunked-body.ts";
 
 export interface BodyHandler {
-  /** Receives the body's bytes from one read of the socket. The handler may keep the buffer. */
+  /** Receives the body's bytes from one read of the socket. */
   onData(data: Buffer): void;
+  /** If true, `data` is valid only during the call. Otherwise the handler may keep it. */
+  readonly borrowsData?: boolean;
   /** Called when the body ends or its framing is invalid. The handler must close the connection. */
   onEnd(error: Error | undefined): void;
 }
 
-const readBufferBytes = 64 * 1024;
 const lineFeed = 0x0a;
 
 export class StreamInput {
   /** The request whose socket uses `onread`. The owner must set it before the socket connects. */
   request: ClientRequest | undefined;
-  readonly #buffer = Buffer.allocUnsafeSlow(readBufferBytes);
+  readonly #buffer: Buffer;
   readonly #body = new ChunkedBody();
   #handler: BodyHandler | undefined;
   #readsSocket = false;
 
   /** The socket option that directs all received bytes to this object. */
-  readonly onread: OnReadOpts = {
-    buffer: this.#buffer,
-    callback: (count) => {
+  readonly onread: OnReadOpts;
+
+  constructor(readBufferBytes = 64 * 1024) {
+    this.#buffer = Buffer.allocUnsafeSlow(readBufferBytes);
+    const callback = (count: number): boolean => {
       this.#readsSocket = true;
       const start = this.#handler === undefined ? this.#passToHttp(count) : 0;
       if (start < count) this.#readBody(start, count);
       return true;
-    },
-  };
+    };
+    this.onread = { buffer: this.#buffer, callback };
+  }
 
   /** Passes the body to `handler`. Call it synchronously from the request's "response" event. */
   takeBody(response: IncomingMessage, handler: BodyHandler): void {
@@ -65,7 +69,7 @@ export class StreamInput {
     const handler = this.#handler as BodyHandler;
     let data: Buffer;
     try {
-      data = this.#body.decode(this.#buffer, start, end);
+      data = this.#body.decode(this.#buffer, start, end, handler.borrowsData);
     } catch (error) {
       handler.onEnd(error as Error);
       return;

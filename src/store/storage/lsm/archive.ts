@@ -37,11 +37,15 @@ interface FileExtent {
   readonly path: string;
   readonly handle: Pick<DiskFile, "read">;
   readonly start: number;
+  /** A buffer to read into, which files that are read in turn can share. */
+  readonly buffer?: Buffer;
 }
 
 export const streamName = "the received database";
 const magicLine = "Portal archive\n";
 const headerBytes = magicLine.length + 4;
+/** A write request on the donor can wait behind one chunk. */
+const deltaChunkBytes = 1024 * 1024;
 const stampBytes = 8;
 const copyBufferBytes = 2 * 1024 * 1024;
 /**
@@ -125,7 +129,12 @@ export async function openDelta(
 
 function withIds(files: FileExtent[], stamps: Buffer): (FileExtent & { readonly id: string })[] {
   const stampAt = (i: number) => stamps.toString("hex", stampBytes * i, stampBytes * (i + 1));
-  return files.map((file, i) => ({ ...file, id: `${file.name}/${file.bytes}/${stampAt(i)}` }));
+  const buffer = Buffer.allocUnsafe(deltaChunkBytes);
+  return files.map((file, i) => ({
+    ...file,
+    buffer,
+    id: `${file.name}/${file.bytes}/${stampAt(i)}`,
+  }));
 }
 
 function headOf(version: Version): Buffer {
@@ -227,7 +236,7 @@ export async function* verifiedChunks(
   const seed = seedOf(from.name);
   const damaged = (offset: number) =>
     new DatabaseDamagedError(from.path, from.start + offset, "a block's checksum is wrong");
-  let buffer = Buffer.allocUnsafe(Math.min(copyBufferBytes, from.bytes - firstBlockOffset));
+  let buffer = from.buffer ?? Buffer.allocUnsafe(Math.min(copyBufferBytes, from.bytes));
   for (let offset = firstBlockOffset, count = 0; offset < from.bytes; ) {
     signal?.throwIfAborted();
     count += await from.handle

@@ -48,7 +48,7 @@ export class DonorSearch {
   readonly #attempts = new Map<string, number>();
   #candidates: readonly Candidate[] = [];
   #transport: Transport | undefined;
-  /** The size of the download, and the time since when it has not grown. */
+  /** The size of the download, and the time of its last change. */
   #stall = { donor: undefined as bigint | undefined, doneBytes: 0, sinceMs: 0 };
 
   constructor(
@@ -137,7 +137,7 @@ export class DonorSearch {
   /** Returns the candidates that the next attempt may use. Call it before each attempt. */
   eligible(candidates: readonly Candidate[], download: DatabaseDownload): readonly Candidate[] {
     const { donor, doneBytes } = download;
-    if (donor !== this.#stall.donor || doneBytes > this.#stall.doneBytes)
+    if (donor !== this.#stall.donor || doneBytes !== this.#stall.doneBytes)
       this.#stall = { donor, doneBytes, sinceMs: this.#dependencies.clock.now() };
     const minMs = donorWait.minElectionTimeouts * this.#options.electionTimeoutMs;
     const waitMs = Math.min(minMs + doneBytes / donorWait.bytesPerMs, donorWait.maxMs);
