@@ -114,7 +114,8 @@ test("a download resumes after a kill of either end and after a leader change", 
     const part = join(learner.dataDir, "member", "fetched.part", "tables", "0");
     const partBytes = () =>
       readdirSync(part).reduce((sum, name) => sum + statSync(join(part, name)).size, 0);
-    const restart = (member: Member) => member.kill().then(() => member.start({ wait: false }));
+    const restart = (member: Member) =>
+      member.kill().then(() => member.start({ state: "existing", wait: false }));
     for (const interrupt of [
       () => leader.client.call("moveLeader", { targetID: donor.id }),
       () => restart(learner),
@@ -128,7 +129,8 @@ test("a download resumes after a kill of either end and after a leader change", 
     cluster.network.heal();
     await expect.poll(() => existsSync(part)).toBe(false);
     const request = { key: Buffer.from("k59"), serializable: true };
-    const read = async ({ client }: Member) => (await client.call("range", request)).kvs;
+    const read = async ({ client }: Member) =>
+      (await client.call<{ kvs: unknown }>("range", request)).kvs;
     expect(isDeepStrictEqual(await retry(() => read(learner)), await read(leader))).toBe(true);
   } finally {
     await cluster.stop();

@@ -67,7 +67,7 @@ export class DatabaseDownload {
     return donor === this.donor ? { ...this.#held } : {};
   }
 
-  /** Verifies the files that an earlier process left. Each counts up to its first bad block. */
+  /** Verifies the files that an earlier process left. Each counts up to its first bad chunk. */
   async recover(signal: AbortSignal): Promise<void> {
     if (this.donor !== undefined) return;
     const origin = await readChecked<Origin>(this.#disk, this.#originPath);

@@ -45,7 +45,9 @@ const events: Record<string, (world: Awaited<ReturnType<typeof interrupted>>) =>
   "a hung connection": () => {},
   "a power cut of the receiver that damages a file": async ({ receiver }) => {
     receiver.cutPower();
-    const [path = ""] = await receiver.tables(part);
+    const sizeOf = (path: string) => receiver.disk.bytesOf(path).length;
+    const paths = (await receiver.tables(part)).filter(sizeOf);
+    const [path = ""] = paths.sort((a, b) => sizeOf(a) - sizeOf(b));
     receiver.disk.edit(path, (bytes) => bytes.fill(7, bytes.length - 9));
     await receiver.start(options);
   },
