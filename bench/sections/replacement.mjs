@@ -37,23 +37,10 @@ export async function run({ server, folder, start, scaled, record, defer }) {
   await admin.call("memberUpdate", { ID: header.memberId, peerURLs: [store.members[0].peerUrl] });
   record("Database, MB", Number(dbSize) / 1e6);
 
-  const copy = join(store.folder, "copy");
-  const copyMs = await elapsedMs(() => {
-    execFileSync("cp", ["-r", "--reflink=never", join(dataDir, "member/tables"), copy]);
-    execFileSync("sync", ["--file-system", copy]);
-  });
-  record("Copy and sync the files, s", copyMs / 1000);
-  remove(copy, folder);
-
-  await withLearner(server, store, admin, async (catchUp) => {
-    const before = cpuSeconds(store.pids[0]);
-    record("Catch up, s", (await elapsedMs(catchUp)) / 1000);
-    record("CPU time of the leader, s", cpuSeconds(store.pids[0]) - before);
-  });
-
+  // The latency comes first, because the disk is slow for a while after gigabytes are deleted.
   const write = (until) =>
     drive({ ...writeLoad, ...until }, () => client.put(newKey(), randomBytes(valueBytes)));
-  await write({ durationMs: scaled(3_000) });
+  await write({ durationMs: scaled(10_000) });
   record("Write p99 before, ms", (await write({ durationMs: scaled(6_000) })).p99Ms);
   await withLearner(server, store, admin, async (catchUp) => {
     const done = new AbortController();
@@ -64,6 +51,20 @@ export async function run({ server, folder, start, scaled, record, defer }) {
     record("Write p99 during the catch-up, ms", p99Ms);
     record(`Catch up under ${writeLoad.perSecond} writes a second, s`, catchUpMs / 1000);
   });
+
+  await withLearner(server, store, admin, async (catchUp) => {
+    const before = cpuSeconds(store.pids[0]);
+    record("Catch up, s", (await elapsedMs(catchUp)) / 1000);
+    record("CPU time of the leader, s", cpuSeconds(store.pids[0]) - before);
+  });
+
+  const copy = join(store.folder, "copy");
+  const copyMs = await elapsedMs(() => {
+    execFileSync("cp", ["-r", "--reflink=never", join(dataDir, "member/tables"), copy]);
+    execFileSync("sync", ["--file-system", copy]);
+  });
+  record("Copy and sync the files, s", copyMs / 1000);
+  remove(copy, folder);
 }
 
 function fill(client, count) {

@@ -75,12 +75,14 @@ export class SnapshotReceiver {
     counters.snapshotReceivesInFlight++;
     counters.snapshotReceiveDoneBytes = 0;
     let reportedMs = startMs;
+    let lastByteMs = startMs;
     let sizeBytes = 0;
     const onProgress = (bytes: number): void => {
       counters.receivedBytes.value += bytes;
       counters.snapshotReceiveDoneBytes = sizeBytes += bytes;
-      if (clock.now() - reportedMs < progressIntervalMs) return;
-      reportedMs = clock.now();
+      lastByteMs = clock.now();
+      if (lastByteMs - reportedMs < progressIntervalMs) return;
+      reportedMs = lastByteMs;
       log.info("receiving database snapshot: progress", { done: sizeBytes });
     };
     try {
@@ -88,6 +90,7 @@ export class SnapshotReceiver {
       else if (!(await handler.onInvitation?.(message, onProgress)))
         return { status: 404, text: "the member cannot pull a database" };
       const tookMs = clock.now() - startMs;
+      metrics.snapshotSyncSeconds.observe((clock.now() - lastByteMs) / 1000);
       metrics.snapshotSaveSeconds.observe(tookMs / 1000);
       log.info("received and saved database snapshot", {
         ...from,
@@ -122,16 +125,14 @@ export class SnapshotReceiver {
 
   /** Streams the rest of the body to `path`. Resolves once the file is durable. */
   async #save(body: BodyReader, path: string, onProgress: (bytes: number) => void): Promise<void> {
-    const { disk, random, clock, metrics } = this.#context;
+    const { disk, random } = this.#context;
     const temporaryPath = `${path}.${random.uint32().toString(16)}.part`;
     await disk.makeFolder(dirname(path));
     const file = await disk.open(temporaryPath, "create-exclusive");
     try {
       try {
         await this.#copy(body, file, onProgress);
-        const syncMs = clock.now();
         await file.datasync();
-        metrics.snapshotSyncSeconds.observe((clock.now() - syncMs) / 1000);
       } finally {
         await file.close();
       }

@@ -29,7 +29,7 @@ export class Donor {
 
   /** Implements `TransportHandler.offerDatabase`. */
   async offer(request: DatabaseRequest, ended: AbortSignal): Promise<DatabaseOffer> {
-    const { store, membership, catchUps, logger, raw, clock } = this.#dependencies;
+    const { store, membership, catchUps, logger, raw, clock, metrics } = this.#dependencies;
     const { memberId, clusterId } = request;
     if (clusterId !== this.#replica.clusterId || !membership.get(memberId))
       throw new StatusError(Status.PERMISSION_DENIED, "it does not know this member");
@@ -50,7 +50,11 @@ export class Donor {
     await store.flush(this.#replica.appliedIndex).catch(() => {});
     signal.throwIfAborted();
     const snapshot = store.snapshot();
-    listenForAbort(signal, () => snapshot.close());
+    const startedMs = clock.now();
+    listenForAbort(signal, () => {
+      snapshot.close();
+      metrics.databaseFileSeconds.observe((clock.now() - startedMs) / 1000);
+    });
     const chunks = snapshot.streamDelta?.(request.held ?? {}, signal);
     if (!chunks) throw new StatusError(Status.UNIMPLEMENTED, "it keeps its data in memory");
     const fields = { "remote-peer-id": memberId.toString(16) };
