@@ -1,4 +1,4 @@
-// Tests that the WAL's preallocation leaves the last free space of a disk to the writes that need it.
+// Tests that the WAL's preallocation leaves a disk's bandwidth and last free space to other writes.
 
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
@@ -11,11 +11,11 @@ const mebibyte = 1024 * 1024;
 const options = { folder: "/wal", segmentBytes: 4 * mebibyte };
 const data = Buffer.alloc(mebibyte / 40, 1);
 
-async function start(capacityBytes: number) {
+async function start(capacityBytes: number, segmentBytes = options.segmentBytes) {
   const memory = Object.assign(new MemoryDisk(1), { capacityBytes });
   const freeBytes = async () => memory.availableBytes(Number.POSITIVE_INFINITY);
   const disk = diskWithoutSync(Object.assign(memory, { freeBytes }));
-  const wal = await Wal.create({ ...options, nodeId: 1n, clusterId: 2n }, { disk });
+  const wal = await Wal.create({ ...options, segmentBytes, nodeId: 1n, clusterId: 2n }, { disk });
   let index = 0;
   /** Appends entries, and returns the preallocated bytes after each. */
   const append = async (count: number) => {
@@ -48,5 +48,14 @@ test("preallocates the whole segment and the next one again once space is freed"
   await append(60);
   memory.capacityBytes = 1024 * mebibyte;
   expect((await append(30)).at(-1)).toBe(2 * options.segmentBytes - 90 * data.length);
+  await wal.close();
+});
+
+test("writes zeros at the pace of the log instead of in bursts", async () => {
+  const { wal, append } = await start(1024 * mebibyte, 64 * mebibyte);
+  const ahead = await append(220);
+  const added = ahead.slice(1).map((bytes, at) => bytes - (ahead[at] as number));
+  expect(Math.max(...added)).toBeLessThanOrEqual(mebibyte);
+  expect(Math.min(...ahead.slice(170))).toBeGreaterThanOrEqual(4 * mebibyte);
   await wal.close();
 });

@@ -22,7 +22,9 @@ const chunkBytes = 1024 * 1024;
 const firstFillBytes = 256 * 1024;
 const pageBytes = 4096;
 /** A hole is kept short, because small appends that follow large ones have to fill the rest of it. */
-export const maxHoleBytes = 8 * 1024 * 1024;
+const maxHoleBytes = 8 * 1024 * 1024;
+/** The file is extended when less than this is preallocated ahead of the log. */
+export const aheadBytes = maxHoleBytes / 2;
 /** With less free space, zeros stay just ahead of the log, or they would fill a snapshot's reserve. */
 const minFreeBytes = 256 * 1024 * 1024;
 const zeros = Buffer.alloc(chunkBytes);
@@ -81,10 +83,22 @@ export class SegmentFile {
   }
 
   /**
+   * Keeps space preallocated ahead of `position`, up to a file size of `maxBytes`. Zeros are added a
+   * chunk at a time as the log grows. Zeroing a whole segment at once would slow every append for
+   * hundreds of milliseconds. A short log gets less, so that it uses little disk space.
+   */
+  fillAhead(position: number, maxBytes: number): void {
+    const wantedBytes = this.isSparse ? aheadBytes : Math.min(position, aheadBytes);
+    if (this.#zeroedTo - position >= wantedBytes) return;
+    const end = this.isSparse ? position + maxHoleBytes : position + wantedBytes;
+    this.#fillTo(Math.min(maxBytes, Math.ceil(end / chunkBytes) * chunkBytes));
+  }
+
+  /**
    * Starts preallocating up to `sizeBytes` in the background. A failure is reported only if
    * `ensure` later needs the space.
    */
-  fillTo(sizeBytes: number): void {
+  #fillTo(sizeBytes: number): void {
     if (sizeBytes <= this.#target || this.#closed) return;
     this.#target = sizeBytes;
     this.#fill ??= this.#runFill();
@@ -101,7 +115,7 @@ export class SegmentFile {
     assert(!this.#closed, "cannot write to a closed segment");
     // Request only the space that is needed, because the disk may be almost full.
     this.#fillError = undefined;
-    this.fillTo(Math.ceil(end / pageBytes) * pageBytes);
+    this.#fillTo(Math.ceil(end / pageBytes) * pageBytes);
     await this.#fill;
     if (this.#zeroedTo < end) throw this.#fillError;
   }

@@ -1,10 +1,9 @@
-// Preallocates the WAL's next segment in the background. If the WAL needs the file before it is
-// fully zeroed, it takes the file as it is. Waiting for all 64 MB would stall writes for about 100
-// ms on a busy member.
+// Preallocates the start of the WAL's next segment in the background. If the WAL needs the file before
+// that is done, it takes the file as it is, because waiting would stall writes.
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
-import { maxHoleBytes, SegmentFile } from "./segment-file.ts";
+import { aheadBytes, SegmentFile } from "./segment-file.ts";
 
 export class SpareSegment {
   readonly #path: string;
@@ -30,7 +29,7 @@ export class SpareSegment {
     void prepared.then((file) => {
       if (file === undefined) return;
       file.isSparse = isSparse;
-      file.ensure(isSparse ? Math.min(segmentBytes, maxHoleBytes) : segmentBytes, 0).catch(() => {
+      file.ensure(Math.min(segmentBytes, aheadBytes), 0).catch(() => {
         // Free the space, because the database needs it more. If removal fails, the next `#create`
         // removes the file.
         if (this.#prepared === prepared) this.#prepared = this.#remove(file).catch(() => undefined);

@@ -27,7 +27,7 @@ import {
 import { logTornWrite } from "./log-discard.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import { listSegments, type WalContents, type WalRecovered, type WalTail } from "./recover.ts";
-import { maxHoleBytes, SegmentFile } from "./segment-file.ts";
+import { SegmentFile } from "./segment-file.ts";
 import { SpaceProbe } from "./space-probe.ts";
 import { SpareSegment } from "./spare-segment.ts";
 
@@ -449,20 +449,13 @@ export class Wal {
   }
 
   /**
-   * Preallocates space ahead of the write position. The segment grows by a factor of four whenever
-   * half of its preallocated space is used, so a member with few writes uses little disk space. The
-   * next segment is prepared when this one is half full. While appends are large, only a hole is
-   * kept ahead of them.
+   * Preallocates space ahead of the write position, and prepares the next segment when this one is
+   * half full. While appends are large, only a hole is kept ahead of them.
    */
   #preallocate(): void {
     const tail = this.#tail;
-    const { zeroedTo } = tail;
     tail.isSparse = this.#averageAppendBytes >= minSparseAppendBytes;
-    const isLow = tail.isSparse
-      ? zeroedTo - this.#position < maxHoleBytes / 2
-      : this.#position > zeroedTo / 2;
-    const wantedBytes = tail.isSparse ? this.#position + maxHoleBytes : zeroedTo * 4;
-    if (isLow) tail.fillTo(Math.min(this.#segmentBytes, wantedBytes));
+    tail.fillAhead(this.#position, this.#segmentBytes);
     if (this.#position < this.#segmentBytes / 2 || this.#closed) return;
     this.#spare.prepare(this.#segmentBytes, tail.isSparse);
   }
