@@ -8,6 +8,7 @@ import { executableHeapFlags, memoryLimitMiB } from "../io/runtime/heap-flags.ts
 import { ChunkLoader } from "./chunk-loader.ts";
 import { CodeCache } from "./code-cache.ts";
 import { installation, ownProgramFlag } from "./executable-installation.ts";
+import { resetHeapFlags } from "./reset-heap-flags.ts";
 import { restartWithFlags, resumeAfterRestart } from "./restart-with-flags.ts";
 
 /** The commands that get heap flags, as in bin/portal.sh. */
@@ -18,6 +19,7 @@ const command = resumed ?? [process.argv0, ...process.argv.slice(2)];
 const program = chooseProgram(basename(command[0] ?? ""), process.argv);
 if (!resumed && program === "main" && servingCommands.includes(process.argv[2] ?? ""))
   restartWithFlags(executableHeapFlags(memoryLimitMiB(), process.env.NODE_OPTIONS), command);
+if (program === "main") resetHeapFlags(requireBuiltin);
 
 new ChunkLoader(
   { folder: process.execPath },

@@ -6,14 +6,17 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ChunkLoader } from "./chunk-loader.ts";
 import { CodeCache } from "./code-cache.ts";
+import { resetHeapFlags } from "./reset-heap-flags.ts";
 
 const folder = import.meta.dirname;
+const requireModule = createRequire(import.meta.filename);
 
+resetHeapFlags(requireModule);
 new ChunkLoader(
   { folder },
   {
     readChunk: (name) => readFileSync(join(folder, name)),
-    require: createRequire(import.meta.filename),
+    require: requireModule,
     cache: CodeCache.open(process.env, folder),
   },
 ).runMain("main.cjs");
