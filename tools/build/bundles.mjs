@@ -8,6 +8,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "rolldown";
 import { root } from "../support.mjs";
+import { bindImports } from "./bind-imports.mjs";
 import { groupedBy } from "./chunk-groups.mjs";
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
@@ -134,8 +135,9 @@ export function bundleLibraryAsCommonJs(options) {
 export function bundleProgram(options = {}) {
   const starts = { main: "src/main.ts", cli: "src/cli/cli.ts", client: "src/client/client.ts" };
   const names = "program/[name].cjs";
+  const plugins = [awsAsModules, options.plugins, bindImports];
   return bundle(
-    { input: { main: "src/main.ts" }, ...options, plugins: [awsAsModules, options.plugins] },
+    { input: { main: "src/main.ts" }, ...options, plugins },
     { ...commonJs, entryFileNames: names, chunkFileNames: names, codeSplitting: groupedBy(starts) },
   );
 }
