@@ -29,6 +29,7 @@ export interface RaftMemberOptions {
   readonly maxUncommittedEntriesSize: number;
   readonly checkQuorum: boolean;
   readonly preVote: boolean;
+  readonly omitsRedundantMessages: boolean;
   readonly tickMs: number;
   /** Number of applied entries between snapshots. Each snapshot compacts the log. */
   readonly snapshotEntries: number;

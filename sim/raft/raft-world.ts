@@ -129,6 +129,7 @@ class RaftWorld implements RaftMemberWorld {
       maxUncommittedEntriesSize: random.pick([0, 0, 200]),
       checkQuorum: modern || random.chance(0.5),
       preVote: modern || random.chance(0.5),
+      omitsRedundantMessages: modern,
       tickMs: 50,
       snapshotEntries: random.pick([4, 20, 10_000]),
       stepDownOnRemoval: random.chance(0.5),

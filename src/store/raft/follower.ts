@@ -57,6 +57,10 @@ function declinesTransfer({ reluctance }: RaftCore, leaderStallMs: number): bool
 
 function forward(core: RaftCore, message: Message): void {
   const forwarded: MessageDraft = { ...message, to: core.leader };
+  // The term lets the leader count a local read as this member's confirmation (see leader-reads.ts).
+  const isLocalRead = message.type === MessageType.readIndex && message.from === 0n;
+  if (isLocalRead && core.config.omitsRedundantMessages && !core.doubt)
+    forwarded.logTerm = core.term;
   core.send(forwarded);
 }
 

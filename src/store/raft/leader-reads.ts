@@ -1,10 +1,17 @@
 // The leader's side of ReadIndex (Raft thesis, section 6.4). The leader records its commit index
 // when a read arrives, and returns that index once a quorum has confirmed that it is still the
 // leader.
+//
+// A confirmation proves that a voter was still in the leader's term at some moment after the read
+// began. If a quorum was, no later leader had been elected when the read began. A follower's own
+// request proves the same about that follower, if it states the term in `logTerm`. With three voters,
+// the leader and that follower are a quorum, so no heartbeats are needed. The request confirms only
+// itself, because any other read may have begun after it was sent. A follower that may have lost a
+// vote states no term. etcd and earlier releases neither set nor read the field.
 
 import { makeMessage } from "./make-message.ts";
 import { type Message, MessageType } from "./message.ts";
-import { jointIndex } from "./quorum/quorum.ts";
+import { jointIndex, jointVote } from "./quorum/quorum.ts";
 import type { RaftCore } from "./raft-core.ts";
 import { broadcastHeartbeat } from "./replication.ts";
 
@@ -46,7 +53,8 @@ export function confirmReads(core: RaftCore, message: Message): void {
 }
 
 function startRound(core: RaftCore, request: Message): void {
-  if (core.config.readOnlyOption === "leaseBased" || isOnlyVoter(core)) {
+  const isLeaseBased = core.config.readOnlyOption === "leaseBased";
+  if (isLeaseBased || isOnlyVoter(core) || isConfirmedBySender(core, request)) {
     respond(core, request, core.log.committed);
     return;
   }
@@ -61,6 +69,13 @@ function startRound(core: RaftCore, request: Message): void {
  */
 function isOnlyVoter(core: RaftCore): boolean {
   return core.tracker.isSingleton && core.tracker.isVoter(core.id);
+}
+
+function isConfirmedBySender(core: RaftCore, { from, logTerm }: Message): boolean {
+  if (logTerm !== core.term) return false;
+  const { voters, votersOutgoing } = core.tracker.config;
+  const confirmed = new Map<bigint, boolean>().set(core.id, true).set(from, true);
+  return jointVote(voters, votersOutgoing, confirmed) === "won";
 }
 
 function respond(core: RaftCore, request: Message, index: number): void {

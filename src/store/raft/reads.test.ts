@@ -143,6 +143,59 @@ describe("a read", () => {
   });
 });
 
+describe("a follower's read that states its term", () => {
+  const settings = { omitsRedundantMessages: true };
+
+  it.each([
+    ["one of three voters", { voters: three }, ["a"]],
+    ["one of four voters", { voters: [...three, 4n] }, []],
+    ["a learner", { voters: [1n, 3n, 4n], learners: [2n] }, []],
+  ])("needs heartbeats unless it completes a quorum: %s", (_, members, answers) => {
+    const group = new TestGroup({ ...members, settings });
+    group.elect(1n);
+    group.lose(MessageType.heartbeat);
+    group.read(2n, "a");
+    expect(group.answersAt(2n)).toEqual(answers);
+  });
+
+  it("needs heartbeats unless it completes both majorities of a joint configuration", () => {
+    const group = new TestGroup({ voters: three, spares: [4n], settings });
+    group.elect(1n);
+    const changes = [
+      { kind: "addVoter", id: 4n },
+      { kind: "remove", id: 3n },
+    ] as const;
+    group.change(1n, changes, 2);
+    group.tick(1n, 3);
+    group.lose(MessageType.heartbeat);
+    for (const id of [2n, 3n, 4n]) group.read(id, "a");
+    expect([2n, 3n, 4n].map((id) => group.answersAt(id))).toEqual([["a"], [], []]);
+  });
+
+  it("confirms no other read", () => {
+    const group = new TestGroup({ voters: three, settings });
+    group.elect(1n);
+    group.lose(MessageType.heartbeat);
+    group.read(1n, "before");
+    group.read(2n, "a");
+    group.read(1n, "after");
+    expect([group.answersAt(1n), group.answersAt(2n)]).toEqual([[], ["a"]]);
+  });
+
+  it("does not confirm the leader of another term, even if a follower of that leader relays it", () => {
+    const group = new TestGroup({ voters: three, settings });
+    group.elect(1n);
+    group.read(2n, "a");
+    const request = group.delivered.find(({ type }) => type === MessageType.readIndex) as Message;
+    group.lose(MessageType.heartbeat);
+    for (const to of [1n, 3n])
+      for (const logTerm of [0, request.logTerm + 1])
+        group.raft(to).step({ ...request, to, logTerm });
+    group.settle();
+    expect(group.answersAt(2n)).toEqual(["a"]);
+  });
+});
+
 describe("a lease-based read", () => {
   const settings = { checkQuorum: true, readOnlyOption: "leaseBased" } as const;
 
