@@ -158,6 +158,7 @@ export class FieldReader {
 
   /** Returns the value as an unsigned number. Beyond 2^53 it is rounded. */
   uint64(): number {
+    if (this.high === 0) return this.int64();
     return this.high * two32 + this.low;
   }
 

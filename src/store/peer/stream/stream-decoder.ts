@@ -233,7 +233,9 @@ function appMessage(
 
 /** Reads a big-endian 64-bit integer. Throws if it exceeds 2^53, which no valid stream contains. */
 function readLength(source: Buffer, at: number): number {
-  const value = readUint32(source, at) * two32 + readUint32(source, at + 4);
+  const high = readUint32(source, at);
+  // V8 would box even a small product, and then every offset that is computed from it.
+  const value = (high === 0 ? 0 : high * two32) + readUint32(source, at + 4);
   if (!Number.isSafeInteger(value)) throw malformed("a number exceeds 2^53");
   return value;
 }
