@@ -34,7 +34,7 @@ export class StepCounter {
 }
 
 const sortedPerStep = 1024;
-const mergedPerStep = 8192;
+const mergedPerStep = 1024;
 
 /** Sorts stably, in steps. The caller must not use `items` afterwards. */
 export function* sortInSteps<Item>(

@@ -21,7 +21,7 @@ const maxCopiedValueBytes = 256;
 const maxSlabBytes = 64 * 1024;
 /** Number of key bytes in a row's sort rank. Six bytes fit in a double exactly. */
 const rankBytes = 6;
-const rowsPerStep = 4096;
+const rowsPerStep = 512;
 
 export class BatchRows {
   count = 0;

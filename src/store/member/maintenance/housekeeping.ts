@@ -39,6 +39,7 @@ export class Housekeeping {
   /** True if a flush was postponed because a long command had a transaction open. */
   #isFlushPostponed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
+  #busyFlushDelays = maxFlushDelays;
   /** The store's revision at the last tick, and the time of the tick that first saw it. */
   #seenRevision = 0;
   #changedMs = 0;
@@ -114,7 +115,7 @@ export class Housekeeping {
       this.#changedMs = nowMs;
     }
     const isQuiet = nowMs - this.#changedMs >= flushDelayMs;
-    return nowMs - this.#flushedMs >= (isQuiet ? 1 : maxFlushDelays) * flushDelayMs;
+    return nowMs - this.#flushedMs >= (isQuiet ? 1 : this.#busyFlushDelays) * flushDelayMs;
   }
 
   #isOverFlushThreshold(): boolean {
@@ -180,6 +181,9 @@ export class Housekeeping {
     const index = this.#replica.appliedIndex;
     const startedMs = clock.now();
     this.#flushedMs = startedMs;
+    // Each voter waits for a different time, so that a flush rarely slows a whole quorum at once.
+    const rank = confState.voters.filter((id) => id < this.#options.memberId).length;
+    this.#busyFlushDelays = maxFlushDelays - (rank % 5);
     try {
       await this.#store.flush(index);
       metrics.backendCommitSeconds.observe((clock.now() - startedMs) / 1000);

@@ -45,7 +45,9 @@ import type { Change } from "./change.ts";
 import type { Memtable } from "./memtable.ts";
 import type { PackedDelete, PackedDeletes } from "./packed-deletes.ts";
 
-const rowsPerStep = 256;
+/** A step must be short even in the first flush, whose code is not optimized yet. */
+const rowsPerStep = 64;
+const rowsPerPart = 256;
 const bytesPerPart = 256 * 1024;
 
 type AnyChange = Change | PackedDelete;
@@ -120,12 +122,12 @@ function* partsOf(reader: Reader, memtable: Memtable, packed: PackedDeletes): It
   yield* inParts(packed.blocks, 1, (part, block) => {
     for (const chunk of block.chunks()) addChunk(part, chunk);
   });
-  yield* inParts(updatesByRow(memtable, packed), rowsPerStep, (part, updates) => {
+  yield* inParts(updatesByRow(memtable, packed), rowsPerPart, (part, updates) => {
     const first = updates[0] as KeyUpdate;
     if (first.key.length < foldedKeyBytes) addCurrent(part, arena, arena.text(first.key), first);
     else addFoldedCurrent(reader, part, arena, rowNameOf(first.key), updates);
   });
-  yield* inParts(updatesByRow(memtable, packed), rowsPerStep, (part, updates) => {
+  yield* inParts(updatesByRow(memtable, packed), rowsPerPart, (part, updates) => {
     addVersions(reader, part, arena, rowNameOf((updates[0] as KeyUpdate).key), updates);
   });
 }

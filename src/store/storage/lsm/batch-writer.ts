@@ -28,7 +28,7 @@ import type { Edit, VersionSet } from "./version-set.ts";
  */
 const rowOverheadBytes = 7;
 /** Limits on one step of writing, which keep it to a fraction of a millisecond. */
-const rowsPerStep = 128;
+const rowsPerStep = 64;
 const bytesPerStep = 128 * 1024;
 
 /** A sorted run that is being written. */
