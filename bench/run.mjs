@@ -19,6 +19,7 @@ const defaultSections = [
   "kubernetes",
   "etcd-tool",
   "quiet",
+  "paced",
   "history",
   "upkeep",
   "many-keys",

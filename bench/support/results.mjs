@@ -10,6 +10,7 @@ const layouts = {
   Load: [["amount", ""]],
   Speed: [
     ["rate", "per second"],
+    ["p50Ms", "p50, ms"],
     ["p99Ms", "p99, ms"],
   ],
   "CPU time per operation": [
@@ -18,6 +19,7 @@ const layouts = {
   ],
   "Memory and disk writes": [
     ["memoryMiB", "own memory, MiB"],
+    ["residentMiB", "resident memory, MiB"],
     ["diskKilobytes", "kB per operation"],
   ],
   "Lower is better": [
