@@ -5,7 +5,9 @@ import { bindImports } from "./bind-imports.mjs";
 /** Bundles each source into a chunk of its own. Returns the code of the chunks and a loader. */
 async function bundle(sources) {
   const inMemory = { name: "in-memory", resolveId: (id) => id, load: (id) => sources[id] };
-  const groups = [{ name: (id) => (id in sources && id !== "main" ? id : null) }];
+  const groups = Object.keys(sources)
+    .filter((name) => name !== "main")
+    .map((name) => ({ name, test: name }));
   const { output } = await build({
     input: "main",
     plugins: [inMemory, bindImports],
