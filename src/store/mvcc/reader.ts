@@ -50,10 +50,16 @@ export interface Page {
   readonly keys: string[];
   readonly found: LiveVersion[];
   /** The part of the span that remains to be read, or undefined if there is none. */
-  readonly rest: KeySpan | undefined;
+  readonly rest: PageSpan | undefined;
+}
+
+interface PageSpan extends KeySpan {
+  /** Set if keys with many versions ended the previous page, so that fewer keys are read in vain. */
+  readonly maxKeys?: number | undefined;
 }
 
 const walkPageKeys = 512;
+const minPageKeys = 16;
 const foldedCacheBytes = 4 * 1024 * 1024;
 
 export class Reader implements ValueSource {
@@ -118,11 +124,11 @@ export class Reader implements ValueSource {
    * Returns the first keys of `span`, at revision `main` or else at the current revision. It
    * examines about `limit` keys, including deleted ones.
    */
-  page({ start, end }: KeySpan, limit: number, main?: number): Page {
+  page({ start, end, maxKeys }: PageSpan, limit: number, main?: number): Page {
     const keys: string[] = [];
     const found: LiveVersion[] = [];
     if (!isBelow(start, end)) return { keys, found, rest: undefined };
-    const stored = this.current.page(start, end, limit);
+    const stored = this.current.page(start, end, Math.min(limit, maxKeys ?? limit));
     const storedEnd = minEnd(stored.next, end);
     const earlier =
       main === undefined ? undefined : this.#past.page({ start, end: storedEnd }, main, limit);
@@ -143,8 +149,9 @@ export class Reader implements ValueSource {
       }
       keys.push(key);
     }
-    const rest = merge.bound === end ? undefined : { start: merge.bound as string, end };
-    return { keys, found, rest };
+    if (merge.bound === end) return { keys, found, rest: undefined };
+    const nextKeys = earlier?.next === undefined ? undefined : 2 * keys.length + minPageKeys;
+    return { keys, found, rest: { start: merge.bound as string, end, maxKeys: nextKeys } };
   }
 
   /** Like `page`, but returns the last keys of `span` in descending order. */

@@ -15,6 +15,7 @@ type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" 
 };
 
 const maxSliceMs = 5;
+const maxYieldingSliceMs = 1.5;
 const maxSliceSteps = 128;
 /** Resolution of timers. A pause of this length does not indicate that the member is busy. */
 const timerResolutionMs = 1;
@@ -88,7 +89,8 @@ export class CompactionPacer {
     const { currentRevision, pendingCompactions } = this.#dependencies.store;
     const yieldsToWrites = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
     this.#seenRevision = currentRevision;
-    return Math.min(maxSliceMs, (yieldsToWrites ? pausedMs - timerResolutionMs : pausedMs) / 2);
+    if (!yieldsToWrites) return Math.min(maxSliceMs, pausedMs / 2);
+    return Math.min(maxYieldingSliceMs, (pausedMs - timerResolutionMs) / 2);
   }
 
   /** Runs the steps that are due. Returns false when no work is left. */

@@ -10,13 +10,16 @@ import { isFolded } from "../tables/folded-keys.ts";
 import { RowArena } from "../tables/row-codec.ts";
 import type { KeyVersion, VersionRows, VersionSection } from "../tables/versions-table.ts";
 import { byRevision } from "./garbage-list.ts";
-import { maxDropsPerStep, type RemovalBatcher, type Work } from "./removal-batcher.ts";
+import type { RemovalBatcher, Work } from "./removal-batcher.ts";
+
+/** Each step seeks in every sorted run, which costs as much as reading dozens of rows. */
+const rowsPerStep = 128;
 
 export function* dropVersions(reader: Reader, revision: number, removal: RemovalBatcher): Work {
   const arena = new RowArena();
   let lastName = "";
   for (let start: Buffer | undefined = Buffer.alloc(0); start; ) {
-    const page: VersionRows = reader.versions.rowsUpTo(revision, start, maxDropsPerStep);
+    const page: VersionRows = reader.versions.rowsUpTo(revision, start, rowsPerStep);
     for (const [at, { key, name, sections, bytes }] of page.rows.entries()) {
       if (removal.isFull && name !== lastName) yield removal.take();
       lastName = name;
@@ -25,6 +28,7 @@ export function* dropVersions(reader: Reader, revision: number, removal: Removal
         removal.batch.delete("versions", key, bytes);
         continue;
       }
+      if (removal.charge(1, 0)) yield;
       const kept: VersionSection[] = [];
       let isChanged = false;
       for (const section of sections) {

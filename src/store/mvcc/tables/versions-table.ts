@@ -79,6 +79,10 @@ const bytesPerRowWork = 256;
 const maxRowVersions = 64;
 /** A scan seeks past a key that has more rows than this. The seeks cost about as much. */
 const maxScannedRows = 16;
+/** A key that changes once per flush has many short rows, which count as a fraction of a row. */
+const maxShortRowBytes = 32;
+const shortRowWork = 1 / 2;
+const maxScannedShortRows = 96;
 const costlyPageBytes = 64 * 1024;
 
 export class VersionsTable {
@@ -128,8 +132,10 @@ export class VersionsTable {
         lastName = name;
         rowsOfName = 0;
       }
-      rows++;
-      if (!isFolded(name) && ++rowsOfName > maxScannedRows) return false;
+      const isShort = rowsOfName > 0 && row.valueEnd - row.valueStart <= maxShortRowBytes;
+      rows += isShort ? shortRowWork : 1;
+      if (!isFolded(name)) rowsOfName += isShort ? maxScannedRows / maxScannedShortRows : 1;
+      if (rowsOfName > maxScannedRows) return false;
       if (Number.isFinite(limit)) bytes += row.valueEnd - row.valueStart;
       if (!row.isTombstone && mainOfKey(row.key, row.keyLength - revisionKeyBytes) <= main)
         visitLatest(row.source, row.valueStart, row.valueEnd, main, add);
