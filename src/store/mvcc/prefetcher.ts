@@ -42,6 +42,10 @@ export class Prefetcher {
     return this.#source.backend.isCold === true;
   }
 
+  get isBlockingCostly(): boolean {
+    return this.#source.backend.isBlockingCostly === true;
+  }
+
   /** See `Backend.whenResponsive`. */
   whenResponsive(): PendingLoad {
     return this.#source.backend.whenResponsive?.();

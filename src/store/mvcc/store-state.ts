@@ -173,7 +173,7 @@ export class StoreState {
         ? this.reader.lastPage(span, keys, past)
         : this.reader.page(span, keys, past);
     };
-    if (this.prefetcher.isCold) yield* this.prefetcher.wait(this.prefetcher.load(read));
+    if (this.prefetcher.isBlockingCostly) yield* this.prefetcher.wait(this.prefetcher.load(read));
     return read();
   }
 

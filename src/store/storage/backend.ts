@@ -95,6 +95,8 @@ export interface Backend {
 
   /** Whether reads have recently waited for the disk, so that callers should use `prefetch`. */
   readonly isCold?: boolean;
+  /** Whether prefetching also pays for small writes and pages of keys, whose misses are few. */
+  readonly isBlockingCostly?: boolean;
 
   /**
    * Returns a promise while the disk is stalled, which resolves when it responds again. Background

@@ -30,7 +30,7 @@ export class EntryPrefetch {
 
   /** Returns the load to wait for before `next` is applied. It covers later entries too. */
   before(next: Entry): PendingLoad {
-    if (!this.#prefetcher.isCold || next.index <= this.#index) return undefined;
+    if (!this.#prefetcher.isBlockingCostly || next.index <= this.#index) return undefined;
     const keys = new Map<string, boolean>();
     for (const { index, type, data } of this.#queuedEntries()) {
       this.#index = index;

@@ -12,7 +12,7 @@ async function queueBehindLoad({ batches, applyMs }: { batches: number; applyMs:
   const clock = new ManualClock();
   const seen = { slices: 0, loads: [] as number[], done: [] as number[] };
   const prefetcher = {
-    isCold: true,
+    isBlockingCostly: true,
     loadForWrite: async () => void seen.loads.push(seen.slices),
   };
   const ignore = () => {};

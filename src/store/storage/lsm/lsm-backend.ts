@@ -123,6 +123,10 @@ export class LsmBackend implements Backend {
     return this.#dependencies.coldReads.isCold;
   }
 
+  get isBlockingCostly(): boolean {
+    return this.#dependencies.coldReads.isBlockingCostly;
+  }
+
   whenResponsive(): Promise<void> | undefined {
     return this.#dependencies.diskMonitor?.whenResponsive();
   }

@@ -225,8 +225,10 @@ export class LsmCompactor {
     const state = this.#pickerState();
     if (this.#l0Compaction === undefined && isL0CompactionDue(state))
       void this.#startL0Compaction();
-    const isUrgent = this.#debt() > 1;
-    const maxCompactions = maxConcurrentCompactions + (isUrgent ? 1 : 0);
+    const isBehind = this.#debt() > 1;
+    // Files that are combined during a series of deletes would soon be rewritten.
+    const isUrgent = isBehind || this.#isDeleting;
+    const maxCompactions = maxConcurrentCompactions + (isBehind ? 1 : 0);
     while (this.#compactions.size < maxCompactions && !this.#isCompactingAll) {
       const isExtra = this.#compactions.size === maxConcurrentCompactions;
       const compaction = isExtra ? pickAnyTier(state) : pickCompaction(state);

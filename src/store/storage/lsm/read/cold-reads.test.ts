@@ -57,6 +57,22 @@ test.each([true, false])(
   },
 );
 
+test.each([
+  [0.2, 2, false],
+  [0.2, 0.1, true],
+  [8, 100, true],
+])(
+  "with misses of %d ms that are %d ms apart, writes prefetch: %s",
+  async (missMs, gapMs, expected) => {
+    const { clock, cold, read } = await setUp({ missMs });
+    for (let page = 0; page < 500; page++) {
+      read(page);
+      clock.advance(gapMs);
+    }
+    expect([cold.isCold, cold.isBlockingCostly]).toEqual([true, expected]);
+  },
+);
+
 test("isolated misses and preempted reads do not make the database cold", async () => {
   const { cache, clock, cold, read } = await setUp({ missMs: 8 });
   for (let round = 0; round < 20; round++) {

@@ -14,6 +14,11 @@
 // So does a file that is newer than every file with a miss, because writing it has cached it. Keys
 // that change often therefore need no loads, even if most of the database is cold.
 //
+// Writes are applied in order, so a load delays the later ones as much as a blocking read does, and
+// a dry run doubles the lookups of each. On a fast disk they therefore prefetch only once misses block
+// for a large share of the time. A list of cold keys then does not slow the writes of hot ones.
+// Pages of keys follow the same rule, because their dry runs are long and their misses are few.
+//
 // The database also counts as cold while the disk is slow or hung, because one miss could then
 // block for any length of time.
 //
@@ -55,6 +60,10 @@ const decayPerFastRead = 0.98;
 const cachedLoadsUntilWarm = 64;
 const coldMsPerBlockedMs = 200;
 const maxColdMs = 2000;
+/** Blocking is costly once misses have blocked for `maxExcessMs` beyond this share of the time. */
+const maxBlockedShare = 0.3;
+const maxExcessMs = 20;
+const maxFastDiskReadMs = 0.75;
 
 /** After this many dry runs, the read is left to block. */
 const maxDryRuns = 256;
@@ -79,6 +88,9 @@ export class ColdReads {
   #blockedMs = 0;
   #coldUntilMs: number | undefined;
   #newestMissedId: number | undefined;
+  /** The time at which the misses so far will amount to `maxBlockedShare`. */
+  #amortizedAtMs = 0;
+  #costlyUntilMs = 0;
   #dryRun: "none" | "normal" | "urgent" = "none";
   /** The load for which the last dry run was aborted, or undefined if it could not be queued. */
   #awaited: Promise<void> | undefined;
@@ -95,6 +107,12 @@ export class ColdReads {
     if (this.#coldUntilMs !== undefined && this.#clock.now() >= this.#coldUntilMs)
       this.#coldUntilMs = undefined;
     return this.#coldUntilMs !== undefined || this.#mustNotBlock;
+  }
+
+  get isBlockingCostly(): boolean {
+    if (!this.isCold) return false;
+    if (this.#mustNotBlock || this.#loader.diskReadMs > maxFastDiskReadMs) return true;
+    return this.#clock.now() < this.#costlyUntilMs;
   }
 
   get #mustNotBlock(): boolean {
@@ -159,11 +177,15 @@ export class ColdReads {
   }
 
   #noteMiss(tookMs: number): void {
+    const nowMs = this.#clock.now();
+    const costMs = Math.min(tookMs, maxExcessMs / 4) / maxBlockedShare;
+    this.#amortizedAtMs = Math.max(this.#amortizedAtMs, nowMs) + costMs;
+    if ((this.#amortizedAtMs - nowMs) * maxBlockedShare > maxExcessMs)
+      [this.#amortizedAtMs, this.#costlyUntilMs] = [nowMs, nowMs + maxColdMs];
     const earlierMs = this.#blockedMs * decayPerFastRead ** this.#readsSinceMiss;
     this.#readsSinceMiss = 0;
     this.#blockedMs = Math.min(maxColdMs / coldMsPerBlockedMs, earlierMs + tookMs);
-    if (earlierMs >= maxBlockedMs)
-      this.#coldUntilMs = this.#clock.now() + this.#blockedMs * coldMsPerBlockedMs;
+    if (earlierMs >= maxBlockedMs) this.#coldUntilMs = nowMs + this.#blockedMs * coldMsPerBlockedMs;
   }
 
   #checkLoads(): void {

@@ -52,7 +52,7 @@ export class PageLoader {
   readonly #running = new Set<Load>();
   #runningBytes = 0;
   /** The expected time for which one small read waits for the disk. */
-  #diskReadMs = 1;
+  diskReadMs = 1;
   /** All loads read into this buffer, even concurrently. */
   #buffer: Buffer | undefined;
 
@@ -66,7 +66,7 @@ export class PageLoader {
 
   /** The estimate rises more slowly than it falls, because a busy CPU makes some reads look slow. */
   noteDiskRead(ms: number): void {
-    this.#diskReadMs = Math.min(this.#diskReadMs * 1.25, Math.max(this.#diskReadMs / 2, ms));
+    this.diskReadMs = Math.min(this.diskReadMs * 1.25, Math.max(this.diskReadMs / 2, ms));
   }
 
   forget(): void {
@@ -106,7 +106,7 @@ export class PageLoader {
   }
 
   #startLoads(): void {
-    const maxLoads = Math.min(maxRunningLoads, maxPoolDelayMs / this.#diskReadMs);
+    const maxLoads = Math.min(maxRunningLoads, maxPoolDelayMs / this.diskReadMs);
     while (
       this.#running.size < minRunningLoads ||
       (this.#running.size + 1 <= maxLoads && this.#runningBytes < maxRunningBytes)
