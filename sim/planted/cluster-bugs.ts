@@ -18,6 +18,7 @@ import { RawNode } from "../../src/store/raft/raw-node.ts";
 import { WriteBatch } from "../../src/store/storage/backend.ts";
 import { Wal } from "../../src/store/wal/wal.ts";
 import type { ClusterSeedOptions } from "../cluster.ts";
+import { SimulatedTransport } from "../world/peer-network.ts";
 import type { SeedSearch } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";
 
@@ -201,8 +202,9 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   {
     name: "a snapshot carries the index of the entry after it",
     maxSeeds: 50,
-    plant: () =>
-      replaceMethod(
+    plant: () => {
+      const restoreInvite = replaceMethod(SimulatedTransport, "invite", () => async () => false);
+      const restoreWrite = replaceMethod(
         MemberSnapshots,
         "write",
         (original) =>
@@ -210,7 +212,12 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
             const metadata = await original.call(this, path, signal);
             return { ...metadata, index: metadata.index + 1 };
           },
-      ),
+      );
+      return () => {
+        restoreInvite();
+        restoreWrite();
+      };
+    },
   },
   {
     name: "a removed member stays a voter",
