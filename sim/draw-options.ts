@@ -13,6 +13,7 @@ export function drawOptions(random: Random): MachineOptions {
     strictReconfigCheck: random.chance(0.7),
     maxLearners: random.pick([1, 2]),
     snapshotCatchupEntries: random.pick([5, 30, 5000]),
+    cachedLogBytes: 500,
     keptBytes: random.pick([2000, 32 * 1024 * 1024]),
     leaseCheckpointIntervalMs: random.pick([500, 300_000]),
     maxRequestBytes: 1024 * 1024,

@@ -262,7 +262,7 @@ function damageChecks(
 }
 
 function openCatchUps(
-  { walDir, dataDir = "" }: MemberOptions,
+  { walDir, dataDir = "", snapshotCatchupEntries, keptBytes }: MemberOptions,
   { clock, logger = silentLogger }: MemberDependencies,
   { log, store, databases }: OpenedState,
   raw: RawNode,
@@ -274,6 +274,7 @@ function openCatchUps(
     raw,
     storage,
     log,
+    retention: { snapshotCatchupEntries, keptBytes },
     databaseBytes: () => store.size().inUseBytes,
     freeBytes: () => databases.freeBytes(walDir ?? join(dataDir, "member", "wal")),
   });

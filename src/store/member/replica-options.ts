@@ -75,6 +75,8 @@ export interface ReplicaOptions extends ApplierOptions {
    */
   readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
+  /** Size of the entries that stay in memory although no follower is known to lack them. */
+  readonly cachedLogBytes: number;
 }
 
 /**

@@ -366,7 +366,7 @@ describe("limits", () => {
   });
 
   it("reject writes while too many changes are waiting to be flushed", async () => {
-    const world = await openWorld({ flushBytes: 4096 });
+    const world = await openWorld({ flushBytes: 2048 });
     world.database.commitError = systemError("ENOSPC", "/data/member/db");
     const outcomes = new Outcomes();
     let refused = 0;

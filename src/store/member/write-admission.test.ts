@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { MemberWorld, turns } from "./testing/member-world.ts";
 
 test.each([
-  ["for a database that falls behind", { flushBytes: 2000 }],
+  ["for a database that falls behind", { flushBytes: 1000 }],
   ["against the quota", { quotaBytes: 80_000, flushBytes: 10_000 }],
 ])("does not count the memory of one long delete %s", async (_, options) => {
   const world = new MemberWorld(1, { stepKeys: 50, applyPauseMs: 50, ...options });

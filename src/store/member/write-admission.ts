@@ -15,7 +15,7 @@ import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import { CommandField } from "./replica-types.ts";
 
 /** Writes are rejected once the unflushed changes exceed this multiple of the flush threshold. */
-const maxWaitingFlushes = 16;
+const maxWaitingFlushes = 32;
 /** A lease takes up to about 500 bytes of heap. The rest is left for other work. */
 const heapBytesPerLease = 768;
 /**

@@ -67,6 +67,9 @@ export class LogStorage {
    */
   backlog: Backlog | undefined;
 
+  /** The discarded entries after this index were only evicted, so the backlog should provide them. */
+  evictedAfter = Number.POSITIVE_INFINITY;
+
   /**
    * Returns the snapshot for a follower that needs compacted entries, or undefined if none is
    * available yet. The caller sets this.
@@ -162,6 +165,7 @@ export class LogStorage {
     this.#baseIndex = index;
     this.#baseTerm = term;
     this.#pastTerms = [{ index, term }];
+    this.evictedAfter = Number.POSITIVE_INFINITY;
     this.#confState = confState;
     this.#entries = [];
     this.#compactedSlots = 0;
@@ -172,8 +176,9 @@ export class LogStorage {
    * Discards the entries up to and including `index`, which must be applied. The amortized cost is
    * proportional to the number of entries discarded, not to the length of the log.
    */
-  compact(index: number): void {
+  compact(index: number, { evicts = false } = {}): void {
     if (index <= this.#baseIndex) return;
+    this.evictedAfter = evicts ? Math.min(this.evictedAfter, this.#baseIndex) : index;
     assert(index <= this.lastIndex(), `entry ${index} is past the end of the log`);
     const end = this.#compactedSlots + index - this.#baseIndex;
     for (let i = this.#compactedSlots; i < end; i++) {

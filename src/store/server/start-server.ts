@@ -211,10 +211,11 @@ function memberOptions(config: ServerConfig, memory: boolean): MemberOptions {
     maxRequestBytes: config.kv.maxRequestBytes,
     requestTimeoutMs: 5000 + 2 * config.member.electionTimeoutMs,
     keptBytes: maxKeptLogBytes,
+    cachedLogBytes: memory ? maxKeptLogBytes : mebibyte,
     leaseCheckpointIntervalMs: 5 * 60 * 1000,
     maxPendingProposals: 100_000,
     maxPendingBytes: 256 * mebibyte,
-    flushBytes: 16 * mebibyte,
+    flushBytes: 8 * mebibyte,
   };
 }
 

@@ -136,7 +136,7 @@ export const memberFlags = {
   snapshotCatchupEntries: number(
     "snapshot-catchup-entries",
     5_000,
-    "Number of applied entries to keep in memory so that slow followers can catch up.",
+    "Number of applied entries to keep so that slow followers can catch up.",
   ),
   maxWals: number(
     "max-wals",

@@ -5,7 +5,7 @@ const ids = Array.from({ length: 3000 }, (_, i) => (BigInt(i) - 1000n) * 2n ** 5
 
 test.each([
   ["after the last", {}, true],
-  ["meanwhile when memory is short", { flushBytes: 80_000 }, false],
+  ["meanwhile when memory is short", { flushBytes: 40_000 }, false],
   ["meanwhile when the quota is near", { quotaBytes: 1_900_000 }, false],
 ])("expires thousands of leases in one tick and flushes them %s", async (_, options, waits) => {
   const world = new MemberWorld(1, { maxPendingProposals: 10_000, ...options });

@@ -15,7 +15,7 @@ const burstMs = 200;
  * Flushes are postponed up to this multiple of the flush threshold, which is half of where
  * `WriteAdmission` rejects writes.
  */
-const maxWaitingFlushes = 8;
+const maxWaitingFlushes = 16;
 
 type ExpiryBurstDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
 

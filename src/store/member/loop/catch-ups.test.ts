@@ -11,7 +11,7 @@ const none = Number.POSITIVE_INFINITY;
  * Sets up a leader with 1,000 committed entries that is sending follower 3 a 1 GiB snapshot at
  * index 100.
  */
-function createWorld() {
+function createWorld(evictedAfter = none) {
   const clock = new ManualClock();
   const follower = { id: 3n, match: 0, state: "snapshot", recentActive: true };
   const status = { commit: 1000, progress: [follower] };
@@ -35,7 +35,8 @@ function createWorld() {
     clock,
     logger: silentLogger,
     raw: { applied: 1000, status: () => status as never },
-    storage: { pastTerm: () => 1 },
+    storage: { pastTerm: () => 1, firstIndex: () => 901, evictedAfter },
+    retention: { snapshotCatchupEntries: 200, keptBytes: 1000 },
     log: { bytesAfter: () => wal.backlogBytes, openReader: () => reader },
     databaseBytes: () => gibibyte,
     freeBytes: async () => wal.freeBytes,
@@ -124,4 +125,20 @@ test("a WAL that cannot be read leads to another snapshot", async () => {
   catchUps.entries(3n, 101, 250);
   await turns(1);
   expect(catchUps.holds(3n, 100)).toBe(false);
+});
+
+test.each([
+  ["are served", 700, {}, true],
+  ["exclude compacted ones", 700, { evictedAfter: 701 }, false],
+  ["exclude those in memory", 900, {}, false],
+  ["are limited in number", 599, {}, false],
+  ["are limited in size", 700, { backlogBytes: 1001 }, false],
+  ["are not retained for a silent follower", 700, { recentActive: false }, false],
+])("evicted entries %s", (_, index, changes, isHeld) => {
+  const state = { evictedAfter: 0, backlogBytes: 0, recentActive: true, ...changes };
+  const { catchUps, follower, wal } = createWorld(state.evictedAfter);
+  catchUps.end(3n);
+  follower.recentActive = state.recentActive;
+  wal.backlogBytes = state.backlogBytes;
+  expect(catchUps.holds(3n, index)).toBe(isHeld);
 });

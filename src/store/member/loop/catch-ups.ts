@@ -1,12 +1,13 @@
-// Keeps the log available to followers that catch up from a snapshot.
+// Keeps the log available to followers that catch up from a snapshot, or that need evicted entries.
 //
 // Clients keep writing while a snapshot is built, sent and installed, and the follower needs all of those entries
 // afterwards. If the leader discarded them, the follower would need one snapshot after another. The backlog can be
 // far larger than the log in memory, but it is already in the WAL. The leader therefore keeps the segments after the
 // follower's position (`retainedIndex`) and reads the entries back from them, one page per follower at a time.
 //
-// Invariant: while a follower has a catch-up, the WAL holds every entry after its `index`. A catch-up begins at the
-// leader's applied index, and the WAL is never released past that index or past `retainedIndex`.
+// Invariant: while a follower has a catch-up, the WAL holds every entry after its `index`. A snapshot's catch-up begins
+// at the leader's applied index, and the WAL is never released past that index or past `retainedIndex`. Any other
+// catch-up begins earlier, and is abandoned at its first read if the entries have been released.
 //
 // A catch-up ends when the follower has all committed entries. It is abandoned when the follower is silent, when it
 // makes no progress, or when the backlog exceeds its disk budget. Abandoning one is always safe: the core then finds
@@ -37,7 +38,8 @@ export interface CatchUpDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly raw: Pick<RawNode, "status" | "applied">;
-  readonly storage: Pick<LogStorage, "pastTerm">;
+  readonly storage: Pick<LogStorage, "pastTerm" | "firstIndex" | "evictedAfter">;
+  readonly retention: { readonly snapshotCatchupEntries: number; readonly keptBytes: number };
   readonly log: Pick<Log, "bytesAfter" | "openReader">;
   readonly databaseBytes: () => number;
   /** Free space on the disk of the WAL. */
@@ -131,10 +133,22 @@ export class CatchUps implements Backlog {
 
   holds(id: bigint, index: number): boolean {
     if (index >= (this.#catchUps.get(id)?.index ?? Number.POSITIVE_INFINITY)) return true;
-    const endMs = this.#repairEndsMs.get(id);
-    if (endMs === undefined || endMs < this.#dependencies.clock.now()) return false;
+    const endMs = this.#repairEndsMs.get(id) ?? Number.NEGATIVE_INFINITY;
+    if (endMs < this.#dependencies.clock.now() && !this.#needsEvicted(id, index)) return false;
     this.#begin(id, index);
     return true;
+  }
+
+  /** Returns whether a live follower needs entries that would be in memory but for their eviction. */
+  #needsEvicted(id: bigint, index: number): boolean {
+    const { raw, storage, log, retention } = this.#dependencies;
+    const oldest = raw.applied - 2 * retention.snapshotCatchupEntries;
+    return (
+      index >= Math.max(storage.evictedAfter, oldest) &&
+      index < storage.firstIndex() - 1 &&
+      log.bytesAfter(index) <= retention.keptBytes &&
+      raw.status().progress.some((one) => one.id === id && one.recentActive)
+    );
   }
 
   entries(id: bigint, first: number, maxBytes: number): readonly Entry[] | undefined {
@@ -213,6 +227,8 @@ export class CatchUps implements Backlog {
 
   #abandon(id: bigint, catchUp: CatchUp, reason: string): void {
     if (this.#catchUps.get(id) !== catchUp) return;
+    // Otherwise `holds` would begin the same catch-up again, and no snapshot would be sent.
+    this.#dependencies.storage.evictedAfter = Number.POSITIVE_INFINITY;
     this.#repairEndsMs.delete(id);
     this.end(id);
     this.#dependencies.logger

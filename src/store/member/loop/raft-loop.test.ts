@@ -94,7 +94,7 @@ it("a follower delays its acknowledgements while its apply backlog is too large"
     hardState,
     log: new MemoryLog(),
     clock: new ManualClock(),
-    retention: { snapshotCatchupEntries: 100, keptBytes: 1000 },
+    retention: { snapshotCatchupEntries: 100, keptBytes: 1000, cachedLogBytes: 1000 },
     catchUps: {},
     transport: { send: (sent: Message[]) => acknowledged.push(...sent.map(({ index }) => index)) },
     applier: { isIdle: true, add: (_: unknown, done: () => void) => applying.push(done) },

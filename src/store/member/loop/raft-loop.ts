@@ -91,6 +91,7 @@ export interface RaftLoopHandler {
 export interface LogRetention {
   readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
+  readonly cachedLogBytes: number;
 }
 
 export interface RaftLoopDependencies
@@ -364,8 +365,8 @@ export class RaftLoop {
 
   /**
    * Drops applied entries from memory. A cluster member keeps the latest ones, so that a follower
-   * that lags briefly does not need a snapshot. A follower that catches up from a snapshot gets
-   * older entries from the WAL (`CatchUps`).
+   * that lags briefly does not need a snapshot. Entries that no follower is known to lack are evicted
+   * early. `CatchUps` reads them from the WAL if they are needed after all, as after an election.
    */
   #compact(): void {
     const { applied } = this.#raw;
@@ -375,11 +376,15 @@ export class RaftLoop {
       storage.compact(stable);
       return;
     }
-    const { snapshotCatchupEntries, keptBytes } = this.#retention;
+    const { snapshotCatchupEntries, keptBytes, cachedLogBytes } = this.#retention;
     const first = storage.firstIndex();
     const held = stable - first + 1;
     if (storage.entryBytes > keptBytes && held > 1) storage.compact(first + Math.floor(held / 2));
     else if (held > 2 * snapshotCatchupEntries) storage.compact(stable - snapshotCatchupEntries);
+    else if (storage.entryBytes > cachedLogBytes) {
+      const matches = this.#raw.status().progress.map(({ match }) => match);
+      storage.compact(Math.min(stable - Math.ceil(held / 2), ...matches), { evicts: true });
+    }
   }
 
   #onWritten(message: Message): void {

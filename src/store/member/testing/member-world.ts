@@ -41,6 +41,7 @@ export const testOptions: MemberOptions = {
   strictReconfigCheck: true,
   maxLearners: 1,
   snapshotCatchupEntries: 5000,
+  cachedLogBytes: 1024 * 1024,
   keptBytes: 32 * 1024 * 1024,
   electionTimeoutMs: 1000,
   leaseCheckpointIntervalMs: 300_000,
