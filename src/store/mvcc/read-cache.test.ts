@@ -42,3 +42,14 @@ test("caches a copy, because the offered bytes are reused", () => {
   bytes[0] = 2;
   expect(cache.get("a")?.[0]).toBe(1);
 });
+
+test("cached values do not pin the buffers that were allocated between them", () => {
+  const cache = new ReadCache(1024 * 1024);
+  const keys = Array.from({ length: 500 }, (_, at) => `key/${at}`);
+  for (const key of [...keys, ...keys]) {
+    read(cache, key);
+    Buffer.allocUnsafe(3000);
+  }
+  const pinned = new Set(keys.map((key) => (cache.get(key) as Uint8Array).buffer));
+  expect([...pinned].reduce((sum, one) => sum + one.byteLength, 0)).toBeLessThan(100_000);
+});

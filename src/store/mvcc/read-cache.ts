@@ -6,6 +6,7 @@
 // over a large store would evict the hot keys, and would pay for map updates and garbage collection
 // without ever getting a hit.
 
+import { SlabAllocator } from "../../base/encoding/slab-allocator.ts";
 import { hashText } from "../../base/text/hash-text.ts";
 import type { Memtable } from "./memtable/memtable.ts";
 
@@ -26,6 +27,8 @@ const generationSlots = 1 << 16;
 
 export class ReadCache {
   readonly #maxGenerationBytes: number;
+  /** A value that stayed in Node's buffer pool, or in an old slab, would pin its dead neighbours. */
+  readonly #memory = new SlabAllocator();
   #young = new Map<string, Uint8Array>();
   #old = new Map<string, Uint8Array>();
   #youngBytes = 0;
@@ -60,7 +63,7 @@ export class ReadCache {
     const bit = hashText(key) & (seenBits - 1);
     const byte = this.#seen[bit >> 3] as number;
     if (byte & (1 << (bit & 7))) {
-      this.#put(key, Buffer.from(value));
+      this.#put(key, value);
       return;
     }
     this.#seen[bit >> 3] = byte | (1 << (bit & 7));
@@ -78,7 +81,9 @@ export class ReadCache {
       this.#youngBytes = 0;
       this.#generation++;
     }
-    this.#young.set(key, value);
+    const copy = this.#memory.allocate(value.length);
+    copy.set(value);
+    this.#young.set(key, copy);
     this.#addedIn[slotOf(key)] = this.#generation;
     this.#youngBytes += bytes;
   }

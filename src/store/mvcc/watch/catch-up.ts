@@ -19,6 +19,9 @@ import type { Watcher } from "./watcher.ts";
 const maxStepBytes = 4 * 1024 * 1024;
 /** The fixed cost of serving one watcher, expressed in bytes. */
 const watcherBytes = 2048;
+/** Runs whose events are this large on average are shared between cohorts. */
+const minSharedEventBytes = 128 * 1024;
+const maxSharedRuns = 16;
 
 export interface CatchUpLimits extends CollectorLimits, PartLimits {
   /**
@@ -54,6 +57,7 @@ export class CatchUp {
    * part one after another.
    */
   #lastPart: RevisionPart | undefined;
+  readonly #sentBuffers: WeakRef<Buffer>[] = [];
 
   constructor(limits: CatchUpLimits, host: CatchUpHost) {
     this.#limits = limits;
@@ -109,6 +113,7 @@ export class CatchUp {
     const collector = new EventCollector(this.#limits, index, runs, (group) => groups.has(group));
     const next = yield* collector.addHistory(history, chunk, chunkBytes);
     assert(next > from, "a catch-up read must advance the revision");
+    for (const run of collector.runs.values()) this.#share(run);
     let bytes = 0;
     for (const watcher of cohort) {
       if (watcher.state !== "ready" || watcher.nextRevision >= next) continue;
@@ -122,6 +127,19 @@ export class CatchUp {
       yield;
     }
     for (const run of collector.runs.values()) runs.release(run);
+  }
+
+  /**
+   * Gives a run of large events the buffer of an equal run that was sent before. Slow watchers become
+   * ready one by one, so each would otherwise hold its own copy until its client has read it.
+   */
+  #share(run: EventRun): void {
+    if (run.sizeBytes <= run.count * minSharedEventBytes) return;
+    const bytes = run.buffer.subarray(0, run.sizeBytes);
+    const sent = this.#sentBuffers.find((one) => one.deref()?.equals(bytes))?.deref();
+    run.buffer = sent ?? bytes;
+    if (!sent && this.#sentBuffers.push(new WeakRef(bytes)) > maxSharedRuns)
+      this.#sentBuffers.shift();
   }
 
   /**

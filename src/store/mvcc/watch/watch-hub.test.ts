@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { ArrayHistory, RecordingSink, runHub } from "../testing/watch-fakes.ts";
 import { WatchHub } from "./watch-hub.ts";
 
@@ -224,4 +224,23 @@ test("adopting a database past the start revision of very many watchers queues t
   for (const value of ["2", "3"]) history.put("k", value);
   hub.adopt();
   expect(hub.slowWatcherCount).toBe(200_000);
+});
+
+test("watchers that catch up one after another share the buffers of large events", () => {
+  const { history, hub } = setUp();
+  const values = ["a", "b"].map((letter) => letter.repeat(300_000));
+  for (const value of values) history.put("k", value);
+  const buffers = new Set<ArrayBufferLike>();
+  for (let watchers = 0; watchers < 5; watchers++) {
+    const sink = new RecordingSink();
+    const deliver = sink.deliver.bind(sink);
+    vi.spyOn(sink, "deliver").mockImplementation((run, ...rest) => {
+      buffers.add(run.buffer.buffer);
+      return deliver(run, ...rest);
+    });
+    hub.watch({ key: b("k"), rangeEnd: undefined, startRevision: 2 }, sink);
+    runHub(hub);
+    expect(sink.events).toEqual(values.map((value, at) => `${at + 2} put k=${value}`));
+  }
+  expect(buffers.size).toBe(2);
 });
