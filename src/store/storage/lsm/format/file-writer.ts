@@ -11,7 +11,7 @@ import { sealBlock, seedOf } from "./block.ts";
  * at the disk, so it is kept small.
  */
 const minWriteBytes = 1024 * 1024;
-const maxWriteBytes = 8 * minWriteBytes;
+const maxWriteBytes = 4 * minWriteBytes;
 
 export class FileWriter {
   name = "";

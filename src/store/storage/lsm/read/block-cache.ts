@@ -28,7 +28,7 @@ export class BlockCache {
   readonly #referenced: Uint8Array;
   readonly #free: number[] = [];
   readonly #index: BlockIndex;
-  /** The hashes of blocks that `admits` has recently turned away. */
+  /** The hashes of blocks that `admits` has recently turned away. Bit 0 marks a second time. */
   readonly #missed: Int32Array;
   #hand = 0;
   /** Scratch buffer for a block that is not cached. */
@@ -66,15 +66,16 @@ export class BlockCache {
   }
 
   /**
-   * Returns whether a block is cached or was asked about recently. Other blocks are better read
-   * with `readUncached`, which evicts nothing and whose buffer stays in the CPU cache.
+   * Returns whether a block is cached or was asked about twice recently. An update alone reads a
+   * value twice, for the client and for its watchers, and then never again. Other blocks are better
+   * read with `readUncached`, which evicts nothing and whose buffer stays in the CPU cache.
    */
   admits(file: SSTableFile, offset: number): boolean {
     if (this.#index.get(file.id, offset) !== noSlot) return true;
-    const hash = hashBlock(file.id, offset);
+    const hash = hashBlock(file.id, offset) | 1;
     const at = (hash >>> 1) % this.#maxSlots;
     if (this.#missed[at] === hash) return true;
-    this.#missed[at] = hash;
+    this.#missed[at] = this.#missed[at] === (hash ^ 1) ? hash : hash ^ 1;
     return false;
   }
 
