@@ -18,6 +18,7 @@ export const entries = Object.values(manifest.exports).flatMap(
   (target) => /^\.\/dist\/(.*)\.js$/.exec(target.default)?.[1] ?? [],
 );
 
+export const compactionThread = "src/store/storage/lsm/compaction/compaction-thread";
 /**
  * Thread entry points. They are bundled with the library, so that a thread and the module that it
  * runs share one `worker` object.
@@ -26,7 +27,7 @@ export const threads = [
   "src/io/bcrypt/bcrypt-thread",
   "src/io/net/threads/io-thread",
   "src/scheduler/worker/thread-entry",
-  "src/store/storage/lsm/compaction/compaction-thread",
+  compactionThread,
 ];
 export const agentPrograms = [
   "src/scheduler/agent/guard-process",

@@ -9,6 +9,8 @@ import {
   bundleLibrary,
   bundleLibraryAsCommonJs,
   bundleProgram,
+  bundleThread,
+  compactionThread,
   entries,
   libraryOptions,
   provideRequire,
@@ -25,6 +27,8 @@ const chunks = (
 const files = new Map([
   ...chunks.map(({ fileName, code }) => [fileName, code]),
   ...entries.map((entry) => [`${entry}.d.cts`, typesForCommonJs(entry)]),
+  // With the library's shared chunks, this thread would load the whole client into its heap.
+  [`${compactionThread}.js`, await bundleThread(compactionThread)],
   ["program/launch.cjs", (await bundleAlone("src/launch/from-package.ts")).code],
   [provideRequire, readFileSync(join(root, "tools/build/provide-require.mjs"))],
   ["src/main.js", 'import "../program/launch.cjs";\n'],

@@ -168,7 +168,12 @@ export const nodeModuleOwners = [
   ],
   [/^node:child_process$/, ["io", "cli", "scheduler", ""], "processes belong to src/io"],
   [/^node:inspector(\/|$)/, ["io"], "profiles are taken in src/io"],
-  [/^node:(vm|sea)$/, ["launch"], "code is loaded in src/launch"],
+  [/^node:sea$/, ["launch"], "code is loaded in src/launch"],
+  [
+    /^node:vm$/,
+    ["launch", "io"],
+    "code is loaded in src/launch, and garbage is collected in src/io",
+  ],
   [/^node:cluster$/, ["scheduler"], "only the processes of workers share ports"],
   [/^node:(repl|trace_events|wasi)(\/|$)/, [], "Portal does not need it"],
 ];

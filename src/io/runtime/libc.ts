@@ -1,6 +1,7 @@
 // Calls the few functions of Linux's C library that Node does not offer. The calls go through the
 // optional package ffi-rs, which is loaded at the first call.
 
+import { existsSync, readFileSync } from "node:fs";
 import { ownRequire } from "../../base/own-require.ts";
 import { installation } from "../installation.ts";
 
@@ -32,11 +33,24 @@ function loadFfi(): Ffi {
   if (!process.arch.endsWith("64")) throw new Error("calls to the C library need a 64-bit Node");
   const addon = installation.acquireAddon("ffi-rs");
   try {
-    const ffi: Ffi = ownRequire()(addon.path);
+    const ffi: Ffi = ownRequire()(binaryOf(addon.path));
     // An empty path opens the program itself, which works with both glibc and musl.
     ffi.open({ library: "libc", path: "" });
     return ffi;
   } finally {
     addon.release();
   }
+}
+
+/**
+ * Returns the package's binary. Its own loader detects musl with a diagnostic report, which looks up
+ * the host name of every open socket and waits for every worker thread.
+ */
+function binaryOf(loaderPath: string): string {
+  const maps = "/proc/self/maps";
+  if (!loaderPath.endsWith(".js") || !existsSync(maps)) return loaderPath;
+  const libc = readFileSync(maps, "latin1").includes("ld-musl") ? "musl" : "gnu";
+  return ownRequire().resolve(`@yuuang/ffi-rs-linux-${process.arch}-${libc}`, {
+    paths: [loaderPath],
+  });
 }

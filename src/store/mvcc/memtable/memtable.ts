@@ -5,6 +5,7 @@
 // Invariant: changes are in revision order, and a Change's Location is final from the moment it is
 // created. A flush therefore never invalidates a Location.
 
+import { bufferGrowth } from "../../../base/buffer-growth.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import { SortedKeys } from "../../../base/collections/sorted-keys.ts";
 import { keyValueSize, writeKeyValueEnd, writeKeyValueStart } from "../../../wire/key-value.ts";
@@ -247,6 +248,7 @@ export class Memtable {
     if (!fitsSlab || this.#slab.length - this.#at < maxChunkBytes) {
       this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, maxBytes));
       this.#at = 0;
+      bufferGrowth.publish(undefined);
     }
     this.#chunk = new OpenChunk(main, sub, this.#slab, this.#at, this);
   }

@@ -3,6 +3,7 @@
 //
 // Invariant: revisions never decrease from one event to the next.
 
+import { bufferGrowth } from "../../../base/buffer-growth.ts";
 import { varintSize, writeVarint } from "../../../base/encoding/varint.ts";
 import type { WatchableEvent } from "./watch-event.ts";
 
@@ -117,6 +118,7 @@ export class EventRun {
     const grown = Buffer.allocUnsafe(Math.max(size, this.buffer.length * 2, expectedBytes));
     this.buffer.copy(grown, 0, 0, this.sizeBytes);
     this.buffer = grown;
+    if (size > maxExpectedBytes) bufferGrowth.publish(undefined);
   }
 }
 

@@ -3,16 +3,21 @@
 
 import { statfsSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
+import { getHeapStatistics } from "node:v8";
 import { parentPort, workerData } from "node:worker_threads";
 import { BlockingCall } from "../../../../io/disk/blocking-call.ts";
 import { blockingDisk } from "../../../../io/disk/blocking-disk.ts";
 import { freeBytesIn } from "../../../../io/disk/no-space.ts";
 import { platform } from "../../../../io/platform/platform.ts";
+import { collectConcurrently } from "../../../../io/runtime/collect-garbage.ts";
 import { systemClock } from "../../../../io/time/clock.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { Throttle } from "./compaction-budget.ts";
 import type { JobResult, WorkerRequest } from "./compaction-worker.ts";
 import { type MergeJob, mergeRuns } from "./merge-runs.ts";
+
+/** Each job leaves a few megabytes of buffers behind, and V8 would wait for 64 MiB of them. */
+const maxIdleBufferBytes = 6 * 1024 * 1024;
 
 const calls = new BlockingCall(workerData);
 const disk = blockingDisk(calls);
@@ -59,6 +64,8 @@ async function run(job: MergeJob): Promise<JobResult> {
     return { failure: { message, code, errno } };
   } finally {
     running.delete(job.number);
+    if (running.size === 0 && getHeapStatistics().external_memory > maxIdleBufferBytes)
+      collectConcurrently().catch(() => {});
   }
 }
 

@@ -1,0 +1,105 @@
+// Collects dead buffers sooner than V8 does. A large value passes through several buffers but
+// allocates little on the heap, so V8 lets 64 MiB of them accumulate and then collects the whole heap.
+// Most of them are young, and a scavenge frees those in about a millisecond. Memtables outlive
+// scavenges and need a full collection. glibc keeps the freed memory until it is trimmed.
+//
+// Trimming during a burst, or a low mmap threshold, would cost a page fault for every 4 KiB written.
+
+import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
+import { repeat } from "../../base/async/repeat.ts";
+import { bufferGrowth } from "../../base/buffer-growth.ts";
+import type { Clock, Timer } from "../time/clock.ts";
+import { collectConcurrently, youngCollector } from "./collect-garbage.ts";
+import { callLibc } from "./libc.ts";
+
+export interface PacedHeap {
+  usedBytes(): { readonly young: number; readonly old: number; readonly buffers: number };
+  collectYoung(): void;
+  collectAll(): Promise<unknown>;
+  trim(): void;
+}
+
+const mebibyte = 1024 * 1024;
+const intervalMs = 1000;
+/** New buffers of this size within one interval are a burst, if they outweigh the new objects. */
+const burstBytes = 6 * mebibyte;
+/** New buffers per full collection in a burst. Exceeding V8's 64 MiB pays for the scavenges. */
+const cycleBytes = 72 * mebibyte;
+/** The cost of a full collection grows with the heap, so the garbage must be this share of it. */
+const minGarbageShare = 0.2;
+/** Outside a burst, a full collection and a trim happen at most this often. */
+const tidyIntervalMs = 10_000;
+
+/** Runs until it is cancelled. Only a program that owns its process may call it. */
+export function paceCollections(clock: Clock, heap: PacedHeap = heapOfProcess()): Timer {
+  let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
+  let [isBurst, hadBurst, isTrimDue] = [false, false, false];
+  /** Returns the possible garbage that remains, as a share of the old generation. */
+  const collectYoung = (): number => {
+    heap.collectYoung();
+    const { old, buffers } = heap.usedBytes();
+    survivingBytes = buffers;
+    liveBytes = Math.min(liveBytes, old + buffers);
+    return (old + buffers - liveBytes) / old;
+  };
+  const collectAll = async (): Promise<void> => {
+    allocatedBytes = 0;
+    await heap.collectAll().catch(() => {}); // V8 still collects by its own rules.
+    liveBytes = Infinity;
+  };
+  const check = (): void => {
+    const { young, buffers } = heap.usedBytes();
+    survivingBytes = Math.min(survivingBytes, buffers);
+    if (buffers - survivingBytes < Math.max(burstBytes, young)) return;
+    allocatedBytes += buffers - survivingBytes;
+    isBurst = hadBurst = true;
+    if (collectYoung() > minGarbageShare && allocatedBytes >= cycleBytes) void collectAll();
+  };
+  // The buffers of the current batch would survive a scavenge, so the check waits for its end.
+  const onGrowth = (): void => queueMicrotask(check);
+  const tidy = (): void => {
+    if (isTrimDue) heap.trim();
+    isTrimDue = false;
+    if (!hadBurst && heap.usedBytes().young < mebibyte) return;
+    // The memtables that were live throughout a burst are dead now.
+    if (hadBurst) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
+    const isWorthwhile = collectYoung() > minGarbageShare;
+    if (clock.now() - tidiedMs < tidyIntervalMs || !(hadBurst || isWorthwhile)) return;
+    [tidiedMs, hadBurst, isTrimDue] = [clock.now(), false, true];
+    if (isWorthwhile) void collectAll();
+  };
+  // The first call loads an addon. That must not happen later, when the disk may hang.
+  heap.trim();
+  const timer = repeat(clock, intervalMs, () => {
+    if (!isBurst) tidy();
+    isBurst = false;
+  });
+  bufferGrowth.subscribe(onGrowth);
+  return {
+    cancel() {
+      timer.cancel();
+      bufferGrowth.unsubscribe(onGrowth);
+    },
+  };
+}
+
+function heapOfProcess(): PacedHeap {
+  let canTrim = process.platform === "linux";
+  return {
+    usedBytes() {
+      const { used_heap_size: all, external_memory: buffers } = getHeapStatistics();
+      const space = getHeapSpaceStatistics().find((one) => one.space_name === "new_space");
+      const young = space?.space_used_size ?? 0;
+      return { young, old: all - young, buffers };
+    },
+    collectYoung: youngCollector(),
+    collectAll: collectConcurrently,
+    trim() {
+      try {
+        if (canTrim) callLibc("malloc_trim", 0);
+      } catch {
+        canTrim = false; // The addon is missing, or the C library is not glibc.
+      }
+    },
+  };
+}
