@@ -102,7 +102,7 @@ const chunksPerStep = 32;
 export const startOfHistory: Revision = { main: 0, sub: 0 };
 
 /**
- * Where a hash gets the compacted history. "digests" costs only what has changed since the last
+ * Where a hash gets the compacted history. "digests" reads only the chunks that changed since the last
  * compaction. "values" reads everything, and so also verifies it.
  */
 export type HashSource = "digests" | "values";
@@ -139,7 +139,7 @@ export function* hashHistory(
 
 /**
  * Adds the pages of digests that end at or before revision `lastMain`, and returns the first revision
- * after them. The chunks that hold `dead` versions are read, and hashed without what `omits` selects.
+ * after them. The chunks that hold `dead` versions are hashed without the changes that `omits` selects.
  */
 export function* addDigests(
   hasher: HistoryHasher,
@@ -148,11 +148,8 @@ export function* addDigests(
   dead = new GarbageList(),
   omits?: (change: PastChange) => boolean,
 ): Steps<Revision> {
-  const [changed, work, chunkHasher] = [
-    dead.byChunk(),
-    new StepCounter(chunksPerStep),
-    new HistoryHasher(),
-  ];
+  const [changed, work] = [dead.byChunk(), new StepCounter(chunksPerStep)];
+  const chunkHasher = new HistoryHasher();
   let next = changed.next().value?.[0];
   let rest = startOfHistory;
   for (const summaries of readSummaries(backend)) {
@@ -160,13 +157,14 @@ export function* addDigests(
       if (summary.main > lastMain) return rest;
       let page: DigestPage | undefined;
       for (; next && byRevision(next, summary) <= 0; next = changed.next().value?.[0]) {
-        const { chunkMain, chunkSub } = next;
-        walkChunks(backend, revisionKey(chunkMain, chunkSub), chunkMain, (chunk) => {
-          while (chunk.chunkSub === chunkSub && chunk.next())
-            if (!omits?.(chunk)) chunkHasher.addCurrent(chunk);
-          return false;
-        });
         page ??= DigestPage.read(backend, summary);
+        // A chunk with one change holds only the dead version, which may be very large.
+        if ((page?.sizeOf(next)?.changes ?? 0) > 1) {
+          walkChunks(backend, revisionKey(next.chunkMain, next.chunkSub), lastMain, (chunk) => {
+            while (chunk.next()) if (!omits?.(chunk)) chunkHasher.addCurrent(chunk);
+            return false;
+          });
+        }
         page?.replace(next, chunkHasher.take());
         if (work.endsStep()) yield;
       }

@@ -3,10 +3,12 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { scaled } from "../../../../test/support/length.ts";
+import { encodeUint64 } from "../../../base/bytes.ts";
 import { WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
 import { maxPageChunks, readSummaries } from "../tables/chunk-digests.ts";
+import { metaKeys } from "../tables/meta-table.ts";
 
 /** Writes the keys in one transaction. A size of 0 deletes a key. */
 function write(store: Store, keys: number[], size: (key: number) => number = () => 3000) {
@@ -82,7 +84,7 @@ test("reads only the changed chunks for a compaction and a hash, also after a re
   const view = vi.spyOn(backend, "view");
   await compact(store);
   expect(view.mock.calls.filter(([table]) => table === "history")).toEqual([]);
-  write(store, every(299, 10));
+  write(store, every(29, 100));
   store.hashKv(0, "digests");
   expect(chunks).toBeLessThan(60);
   store.hashKv(0);
@@ -137,4 +139,22 @@ test("rebuilds the digests after a compaction by a release that ignores them", a
   release.mockRestore();
   write(store, [1]);
   await compactAndCheck(store);
+});
+
+test("keeps a tombstone that imported data has below its compaction, and omits it from hashes", async () => {
+  const backend = new MemoryBackend();
+  const imported = Store.open({}, { backend });
+  for (const [key, size] of [
+    [1, 3000],
+    [1, 0],
+    [2, 3000],
+    [3, 3000],
+  ] as const)
+    write(imported, [key], () => size);
+  imported.stage("meta", metaKeys.finishedCompaction, encodeUint64(4));
+  await flush(imported);
+  const store = Store.open({}, { backend });
+  await compact(store);
+  expect(store.compactedVersions).toBe(0);
+  expect(store.hashKv(0, "digests")).toEqual(store.hashKv(0, "values"));
 });

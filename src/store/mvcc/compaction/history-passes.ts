@@ -36,6 +36,11 @@ const changeCostBytes = 128;
 const marksPerStepKey = 4096;
 
 export class HistoryPasses {
+  /**
+   * Whether an earlier compaction has left a tombstone, which only imported data can contain. HashKV
+   * omits it, so the digests would give a wrong result.
+   */
+  hasStrayTombstone = false;
   readonly #state: StoreState;
   readonly #backend: Backend;
   readonly #span: CompactedSpan;
@@ -65,7 +70,7 @@ export class HistoryPasses {
 
   /**
    * Removes the garbage and commits. Returns the digest of the changes since the previous compaction,
-   * as they were before. With `isRebuilding`, it also creates the digests of all earlier chunks.
+   * before any were removed. With `isRebuilding`, it also digests all earlier chunks.
    */
   *drop(isRebuilding: boolean): Work<Digest> {
     const { revision, previous } = this.#span;
@@ -99,7 +104,9 @@ export class HistoryPasses {
         earlier ??= hasher?.take();
         if (chunk.replaces) this.#garbage.add(chunk.replaced() as Location);
       }
-      if (chunk.isTombstone && chunk.main < revision) this.#garbage.add(versionAt(chunk, true));
+      if (chunk.isTombstone && chunk.main < previous) this.hasStrayTombstone = true;
+      else if (chunk.isTombstone && chunk.main < revision)
+        this.#garbage.add(versionAt(chunk, true));
       hasher?.addCurrent(chunk);
     }
     let digest = this.#chunkHasher.take();
@@ -149,7 +156,7 @@ export class HistoryPasses {
 
   /**
    * Deletes a chunk if all of its changes are dead, and returns whether it did. Counting them suffices,
-   * because a compaction with digests has not run before, so each dead version is still stored.
+   * because only a resumed compaction finds versions already gone, and it has no digests.
    */
   #deleteUnread(dead: readonly Location[], page: DigestPage): boolean {
     const first = dead[0] as Location;

@@ -11,7 +11,7 @@ import type { Steps } from "../../../base/async/steps.ts";
 import { encodeUint64 } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
-import { walkHistory } from "../history.ts";
+import { type PastChange, walkHistory } from "../history.ts";
 import {
   addChanges,
   addDigests,
@@ -108,12 +108,13 @@ export class MvccCompactor {
 
   *#run(job: Job): Work {
     const removal = this.#removal;
-    if (job.canHash) yield* this.#dropAndHash(job);
+    let hasDigests = false;
+    if (job.canHash) hasDigests = yield* this.#dropAndHash(job);
     else yield* new HistoryPasses(this.#state, job, removal, undefined).drop(false);
     yield* dropVersions(this.#state.reader, job.revision, removal);
     const revision = encodeUint64(job.revision);
     removal.batch.put("meta", metaKeys.finishedCompaction, revision);
-    if (job.canHash) removal.batch.put("meta", metaKeys.digestedCompaction, revision);
+    if (hasDigests) removal.batch.put("meta", metaKeys.digestedCompaction, revision);
     this.#isLastBatch = true;
     yield removal.take();
   }
@@ -122,18 +123,21 @@ export class MvccCompactor {
    * etcd's compaction hash covers every revision since the previous compaction, plus only those
    * earlier versions that are still live. Those are the ones that the sweep leaves. If the compaction
    * keeps no version at all, the hash covers the other earlier versions too.
+   *
+   * Returns whether later hashes may use the digests.
    */
-  *#dropAndHash(job: Job): Work {
+  *#dropAndHash(job: Job): Work<boolean> {
     const { revision, previous } = job;
     const state = this.#state;
     const hasher = new HistoryHasher();
     const digests = new DigestWriter(state.backend, this.#removal);
     const keepsNone = !(yield* keepsAny(state, revision));
-    if (keepsNone)
-      yield* addChanges(hasher, state, startOfHistory, previous, (one) => one.isTombstone);
+    const omits = ({ isTombstone, main }: PastChange) => isTombstone && main === previous;
+    if (keepsNone) yield* addChanges(hasher, state, startOfHistory, previous, omits);
     const isRebuilding = !hasDigestsAt(state.backend, previous);
     if (isRebuilding) yield* digests.deleteAll();
-    const span = yield* new HistoryPasses(state, job, this.#removal, digests).drop(isRebuilding);
+    const passes = new HistoryPasses(state, job, this.#removal, digests);
+    const span = yield* passes.drop(isRebuilding);
     if (!keepsNone) {
       const rest = yield* addDigests(hasher, state, previous);
       yield* addChanges(hasher, state, rest, previous);
@@ -142,6 +146,7 @@ export class MvccCompactor {
     const hash = { hash: hasher.finish(), revision, compactRevision: previous };
     this.hashes = [...this.hashes, hash].slice(-maxHashes);
     yield* digests.mergePages();
+    return !passes.hasStrayTombstone;
   }
 
   #commit(batch: WriteBatch, isLast: boolean): void {

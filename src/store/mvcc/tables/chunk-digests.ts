@@ -8,9 +8,9 @@
 // covers.
 //
 // Invariant: if `digestCompactRev` is the revision of the last compaction that has begun, the pages
-// match exactly the chunks that have no later change. A compaction writes that row in its last
-// commit. The pages are therefore never trusted after a compaction that was interrupted, or that
-// was run by a release that does not maintain them.
+// match exactly the chunks whose changes are all at or before that revision. A compaction writes that
+// row in its last commit. The pages are therefore never trusted after a compaction that was
+// interrupted, or that was run by a release that does not maintain them.
 
 import {
   latin1Bytes,

@@ -67,7 +67,7 @@ export class HashArbiter {
     const { store, memberId } = replica;
     await replica.readIndexAsync();
     if (accusedBy(replica).length === 0) return record.update({ endsAlarm: false });
-    const own = await hashKvIncrementally(store, 0, signal, "digests");
+    const own = await hashKvIncrementally(store, 0, signal);
     if ("error" in own) return;
     let majority = await this.#majorityAt(0, own);
     // A compaction may have removed the difference that its hash has revealed.
