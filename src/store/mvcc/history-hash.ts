@@ -115,13 +115,15 @@ export function* hashHistory(
   source: HashSource,
 ): Steps<number> {
   const { finishedCompaction } = readMetadata(state.backend);
+  // This must be decided now, because a compaction in progress removes versions that `dead` lists.
+  const usesDigests = source === "digests" && hasDigestsAt(state.backend, compactRevision);
   // etcd omits the compacted versions that a compaction at `revision` would remove, unless that
   // would leave no key at all.
   const omitsLater = compactRevision >= 0 && (yield* isAnyLive(state, revision));
   const first = { main: finishedCompaction, sub: 0 };
   const dead = new GarbageList();
   yield* walkInSteps(state, first, omitsLater ? revision : compactRevision, (change) => {
-    const replaced = change.replaced();
+    const replaced = change.main > finishedCompaction && change.replaced();
     if (replaced && replaced.main <= compactRevision) dead.add(replaced);
     if (change.isTombstone && change.main <= compactRevision) dead.add(versionAt(change, true));
   });
@@ -129,7 +131,6 @@ export function* hashHistory(
   const omits = (change: PastChange) =>
     change.main <= compactRevision && (change.isTombstone || isDead(change));
   const hasher = new HistoryHasher();
-  const usesDigests = source === "digests" && hasDigestsAt(state.backend, compactRevision);
   const rest = usesDigests
     ? yield* addDigests(hasher, state, revision, dead, omits)
     : startOfHistory;
@@ -139,7 +140,8 @@ export function* hashHistory(
 
 /**
  * Adds the pages of digests that end at or before revision `lastMain`, and returns the first revision
- * after them. The chunks that hold `dead` versions are hashed without the changes that `omits` selects.
+ * after them. The `dead` versions must still be stored. Their chunks are hashed without
+ * the changes that `omits` selects.
  */
 export function* addDigests(
   hasher: HistoryHasher,

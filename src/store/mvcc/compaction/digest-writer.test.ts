@@ -6,6 +6,7 @@ import { scaled } from "../../../../test/support/length.ts";
 import { encodeUint64 } from "../../../base/bytes.ts";
 import { WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
+import type { HashWalk } from "../hash-walk.ts";
 import { Store } from "../store.ts";
 import { maxPageChunks, readSummaries } from "../tables/chunk-digests.ts";
 import { metaKeys } from "../tables/meta-table.ts";
@@ -157,4 +158,15 @@ test("keeps a tombstone that imported data has below its compaction, and omits i
   await compact(store);
   expect(store.compactedVersions).toBe(0);
   expect(store.hashKv(0, "digests")).toEqual(store.hashKv(0, "values"));
+});
+
+test("computes a correct hash if a compaction finishes between its steps", async () => {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  for (const keys of [every(1, 40), every(2, 20), [99]]) write(store, keys, () => 1500);
+  store.compact(store.currentRevision);
+  const [expected, walk] = [store.hashKv(0), store.hashWalk(0, "digests") as HashWalk];
+  walk.step();
+  await compact(store);
+  while (walk.step());
+  expect(walk.result).toEqual(expected);
 });
