@@ -59,6 +59,10 @@ export async function run(context) {
     if (revision < workload.revision) throw new Error("the restart lost acknowledged writes");
   });
   record("Restart after kill -9, s", restartMs / 1000);
+  // The space of the last compaction may not have been reclaimed yet.
+  await sleep(scaled(2_000));
+  await settle(store, 20_000);
+  record("Disk at rest afterwards, GB", diskGb(store));
 }
 
 /** Creates the keys and compacts their history, as a cluster would have done while it grew. */

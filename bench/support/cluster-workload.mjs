@@ -17,8 +17,8 @@ const namespaces = 200;
 const putsPerTxn = 25;
 const maxInFlight = 2_000;
 const pageSize = 500;
-/** The list reads 2,000 keys a second with 100,000 nodes. */
-const nodesPerListedKey = 50;
+/** The rate of the list while all nodes are active. */
+const pagesPerSecond = 4;
 const drainLimitMs = 10_000;
 /** Values are random slices of this pool, so they do not compress. */
 const pool = randomBytes(1 << 22);
@@ -139,7 +139,8 @@ export class ClusterWorkload {
   #list(nodes, durationMs, onPage) {
     let list;
     let lists = 0;
-    return drive({ durationMs, perSecond: nodes / nodesPerListedKey / pageSize }, async () => {
+    const perSecond = (pagesPerSecond * nodes) / this.leases.revisions.length;
+    return drive({ durationMs, perSecond }, async () => {
       list ??= this.#newList(lists++ % 2 === 0);
       const startedMs = performance.now();
       try {
