@@ -1,7 +1,7 @@
 // Tests reads at past revisions on long histories: their results against the model, and their cost
 // in rows and bytes read from the backend.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
 import { latin1Bytes } from "../../base/bytes.ts";
 import { Random } from "../../base/random.ts";
@@ -198,3 +198,16 @@ test.each(byLength({ short: [2], full: [1, 2] }))(
     }
   },
 );
+
+test("a list of keys that change in every flush needs few seeks and few spare rows", async () => {
+  const subject = new Subject();
+  const keys = Array.from({ length: 400 }, (_, at) => `k/${1000 + at}`);
+  for (let round = 0; round < 30; round++) {
+    subject.write(keys.map((key) => ({ kind: "put", key, value: "v" }) as ModelOperation));
+    await subject.flush();
+  }
+  const scan = vi.spyOn(subject.backend, "scan");
+  expect(subject.page({ revision: 10 }).kvs).toEqual(keys.map((key) => ({ key, modRevision: 10 })));
+  expect(scan.mock.calls.length).toBeLessThan(40);
+  expect(subject.backend.rows).toBeLessThan(34 * keys.length);
+});

@@ -70,7 +70,7 @@ const maxDeferredShare = 0.5;
  * undo a compaction's benefit.
  */
 const maxLeftoverShare = 0.005;
-/** Cleaning copies the rows that shadow spared garbage, so it waits until that grows by this share. */
+/** Cleaning waits until the garbage has grown by this share, because it copies all its tombstones. */
 const minGrowthShare = 1 / 8;
 /** Cleaning aims to free more than the new garbage, because it can only estimate what it frees. */
 const cleaningMargin = 1.25;

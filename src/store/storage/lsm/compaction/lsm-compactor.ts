@@ -3,8 +3,9 @@
 // which deletes old revisions through ordinary commits.
 //
 // One L0 compaction and two other compactions may run at once, so that a compaction that takes
-// minutes does not block the small ones. If both are long and runs pile up, a third merges those.
-// A failed compaction changes nothing and is retried with backoff.
+// minutes does not block the small ones. If runs pile up behind two long compactions, a third one
+// may start. A failed compaction changes nothing and is retried with backoff.
+//
 // A run with a damaged block stays as it is, and the runs on either side are still merged.
 //
 // Invariant: no run is an input of two compactions at the same time.

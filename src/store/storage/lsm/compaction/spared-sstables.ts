@@ -14,7 +14,7 @@ import { compareKeys, sstableIndexOf } from "../read/run-cursor.ts";
 export interface Sparing {
   /** An SSTable is rewritten only if at least this share of its rows is shadowed. */
   readonly minShare: number;
-  /** Those with the largest shares are rewritten, until this much is expected to be freed. */
+  /** SSTables are chosen in descending order of that share until they would free this many bytes. */
   readonly wantedBytes: number;
 }
 

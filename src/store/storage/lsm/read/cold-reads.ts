@@ -11,7 +11,7 @@
 // makes a dry run of it. If the dry run needs a block that is not known to be cached, it is
 // aborted, `PageLoader` loads the block, and the dry run is repeated. The real read then finds
 // everything cached. A loaded page counts as cached until a read of such a page waits for the disk.
-// So does a file that is newer than every file with a miss, because writing it has cached it. Keys
+// A file that this process has written counts as cached until it or a newer file has a miss. Keys
 // that change often therefore need no loads, even if most of the database is cold.
 //
 // Writes are applied in order, so a load delays the later ones as much as a blocking read does, and
@@ -87,7 +87,7 @@ export class ColdReads {
   #readsSinceMiss = 0;
   #blockedMs = 0;
   #coldUntilMs: number | undefined;
-  #newestMissedId: number | undefined;
+  #lastUncachedId: number | undefined;
   /** The time at which the misses so far will amount to `maxBlockedShare`. */
   #amortizedAtMs = 0;
   #costlyUntilMs = 0;
@@ -132,7 +132,7 @@ export class ColdReads {
    */
   admit(file: LoadableFile, position: number, length: number, aheadBytes: number): void {
     if (this.#dryRun === "none" || this.#loader.has(file, position, length)) return;
-    if (file.id > (this.#newestMissedId ?? file.id) && !this.#mustNotBlock) return;
+    if (file.id > (this.#lastUncachedId ?? file.id) && !this.#mustNotBlock) return;
     this.#awaited = this.#loader.load(
       file,
       position,
@@ -152,11 +152,16 @@ export class ColdReads {
       if (this.#coldUntilMs === undefined) this.#readsSinceMiss++;
     } else if (this.#isMiss(tookMs)) {
       if (this.#loader.has(file, position, length)) this.#loader.forget();
-      this.#newestMissedId = Math.max(file.id, this.#newestMissedId ?? 0);
+      this.noteUncached(file.id);
       this.#loader.noteDiskRead(tookMs);
       this.#noteMiss(tookMs);
     }
     return count;
+  }
+
+  /** Stops assuming that the files up to this id are cached. */
+  noteUncached(fileId: number): void {
+    this.#lastUncachedId = Math.max(fileId, this.#lastUncachedId ?? 0);
   }
 
   /** See `PageLoader.whenUnused`. */

@@ -87,6 +87,8 @@ export class OpenFiles {
 
   /** Opens the given files, a map from name to size, unless they are open already. */
   async open(files: ReadonlyMap<string, number>): Promise<void> {
+    // The first files are those that the database had when it was opened.
+    if (this.#lastId === 0) this.#coldReads?.noteUncached(files.size);
     for (const [name, bytes] of files) {
       if (this.#files.has(name)) continue;
       const path = join(this.#folder, name);
