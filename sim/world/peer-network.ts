@@ -373,7 +373,7 @@ export class SimulatedTransport implements Transport {
   async receiveSnapshot(message: Message, bytes: Buffer): Promise<boolean> {
     const handler = this.#handler;
     if (handler === undefined || message.to !== this.memberId) return false;
-    const path = handler.snapshotPath(message.snapshot?.metadata.index ?? 0);
+    const path = handler.snapshotPath(message.snapshot?.metadata.index ?? 0, message.term);
     if (path === undefined) return false;
     this.#machine.disk.replace(path, bytes);
     return handler.onSnapshot(message, path, bytes.length).then(

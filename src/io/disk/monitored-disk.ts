@@ -12,7 +12,7 @@ const removalAllowanceMs = 5000;
 export function monitoredDisk(disk: Disk, monitor: DiskMonitor): Disk {
   const removal = (path: string, result: Promise<void>) =>
     monitor.track("a removal", path, result, removalAllowanceMs);
-  const { freeBytes } = disk;
+  const { freeBytes, link } = disk;
   return {
     ...disk,
     async open(path, mode) {
@@ -23,6 +23,7 @@ export function monitoredDisk(disk: Disk, monitor: DiskMonitor): Disk {
     exists: (path) => monitor.track("a file lookup", path, disk.exists(path)),
     makeFolder: (folder) => monitor.track("creating a directory", folder, disk.makeFolder(folder)),
     rename: (from, to) => monitor.track("a rename", to, disk.rename(from, to)),
+    link: link && ((from, to) => monitor.track("creating a link", to, link(from, to))),
     remove: (path) => removal(path, disk.remove(path)),
     removeGently: (path) => removal(path, disk.removeGently?.(path) ?? disk.remove(path)),
     freeBytes: freeBytes && ((at) => monitor.track("a check of free space", at, freeBytes(at))),

@@ -138,7 +138,9 @@ export class TransportBridge {
       },
       isRemoved: (id) => membership.isRemoved(id),
       onRemovedFromCluster: () => this.#dependencies.onRemoved(),
-      snapshotPath: (index) => {
+      snapshotPath: (index, term) => {
+        // The file of a deposed leader must not end the current download.
+        if (term < this.#dependencies.raw.term) return undefined;
         puller?.discard("now");
         return snapshots.pathFor(index);
       },

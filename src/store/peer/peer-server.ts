@@ -17,7 +17,7 @@ import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { StreamKind } from "./stream/stream-encoder.ts";
 
 const streamPath = /^\/raft\/stream\/(message|msgapp)\/([^/]+)$/;
-/** Enough to list the files of several terabytes. */
+/** Maximum size of a request's file list, enough for a database of several terabytes. */
 const maxHeldListBytes = 16 << 20;
 
 export class PeerServer {

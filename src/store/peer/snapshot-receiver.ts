@@ -65,7 +65,7 @@ export class SnapshotReceiver {
     if (rejection !== undefined) return rejection;
     const { handler, log, clock, metrics } = this.#context;
     const index = message.snapshot?.metadata.index ?? 0;
-    const path = isInvitation ? undefined : handler.snapshotPath(index);
+    const path = isInvitation ? undefined : handler.snapshotPath(index, message.term);
     if (path === undefined && !isInvitation)
       return { status: 503, text: "the member cannot accept a snapshot now" };
     const from = { "remote-snapshot-sender-id": formatId(message.from), "snapshot-index": index };

@@ -30,7 +30,7 @@ export interface TransportHandler {
    * Returns the path at which to save an incoming snapshot, or undefined to reject it. The file is
    * complete and durable at that path when `onSnapshot` is called.
    */
-  snapshotPath(index: number): string | undefined;
+  snapshotPath(index: number, senderTerm: number): string | undefined;
   /**
    * Passes a received snapshot to the member. The sender gets its reply when the returned promise
    * settles.

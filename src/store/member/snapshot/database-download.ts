@@ -41,7 +41,7 @@ export const maxReservedBytes = 128 * 1024 * 1024;
 export class DatabaseDownload {
   /** The path of the database, which exists once `receive` has resolved. */
   readonly path: string;
-  /** The member whose files are here. */
+  /** The id of the member that sent the downloaded files. */
   donor: bigint | undefined;
   readonly #folder: string;
   readonly #tables: string;
@@ -49,6 +49,7 @@ export class DatabaseDownload {
   readonly #disk: Disk;
   readonly #databases: DatabaseFiles;
   #held: Record<string, number> = {};
+  #stalledSinceMs: number | undefined;
 
   constructor(memberFolder: string, { disk, databases }: { disk: Disk; databases: DatabaseFiles }) {
     this.#folder = join(memberFolder, downloadFolderName);
@@ -63,11 +64,17 @@ export class DatabaseDownload {
     return Object.values(this.#held).reduce((sum, bytes) => sum + bytes, 0);
   }
 
+  /** Returns the time since the first call after the last progress. */
+  stalledMs(nowMs: number): number {
+    this.#stalledSinceMs ??= nowMs;
+    return nowMs - this.#stalledSinceMs;
+  }
+
   heldFrom(donor: bigint): HeldBytes {
     return donor === this.donor ? { ...this.#held } : {};
   }
 
-  /** Verifies the files that an earlier process left. Each counts up to its first bad chunk. */
+  /** Verifies an earlier process's files. Each resumes at its first corrupt or missing chunk. */
   async recover(signal: AbortSignal): Promise<void> {
     if (this.donor !== undefined) return;
     const origin = await readChecked<Origin>(this.#disk, this.#originPath);
@@ -89,16 +96,19 @@ export class DatabaseDownload {
   /**
    * Stores the reply to a request for `heldFrom(donor)`, and resolves to the position of the durable
    * database. A failure of the local disk discards the download, and any other failure keeps it.
+   * `willBeCopied` also requires the space that `Backend.copyDatabase` needs.
    */
   async receive(
     donor: bigint,
     chunks: AsyncIterable<Uint8Array>,
     onProgress: (bytes: number) => void,
+    willBeCopied = false,
   ): Promise<SnapshotPoint> {
     const disk = this.#disk;
     try {
       const { manifest, files } = await openDelta(chunks);
       await this.#begin(donor, files);
+      await this.#checkSpace(files, willBeCopied);
       for (const extent of files) {
         const { id, name } = extent;
         const mode = this.#held[id] ? "read-write" : "create-exclusive";
@@ -109,11 +119,13 @@ export class DatabaseDownload {
       }
       await writeDurably(disk, this.path, manifest);
       const backend = await this.#databases.open(this.path);
-      return await Promise.resolve(backend)
-        .then(pointOf)
-        .finally(() => backend.close());
+      try {
+        return pointOf(backend);
+      } finally {
+        await backend.close();
+      }
     } catch (error) {
-      if (isDonorFailure(error)) throw error;
+      if (isDonorFailure(error) || (error as NodeJS.ErrnoException).code === "EMFILE") throw error;
       return closeAndThrow(error, () => this.discard());
     }
   }
@@ -128,7 +140,7 @@ export class DatabaseDownload {
     return this.#disk.remove(this.#folder);
   }
 
-  /** Removes the files that the donor no longer has, and checks that the others fit. */
+  /** Removes the files that the donor no longer has, and records the others. */
   async #begin(donor: bigint, extents: Origin["files"]): Promise<void> {
     const disk = this.#disk;
     const held = this.heldFrom(donor);
@@ -140,7 +152,16 @@ export class DatabaseDownload {
     for (const name of await disk.list(this.#tables))
       if (!kept.has(name)) await disk.remove(join(this.#tables, name));
     await makeDurableFolder(disk, this.#tables);
-    const missingBytes = files.reduce((sum, { bytes }) => sum + bytes, 0) - this.doneBytes;
+    const origin = encodeChecked({ donor: String(donor), files } satisfies Origin);
+    await writeTextFile(disk, this.#originPath, origin, { durable: true });
+  }
+
+  async #checkSpace(files: Origin["files"], willBeCopied: boolean): Promise<void> {
+    const trial = join(this.#tables, "link");
+    await this.#disk.link?.(this.#originPath, trial).catch(() => {});
+    const copies = willBeCopied && !(await this.#disk.exists(trial)) ? 2 : 1;
+    await this.#disk.remove(trial);
+    const missingBytes = copies * files.reduce((sum, { bytes }) => sum + bytes, 0) - this.doneBytes;
     const neededBytes = missingBytes + Math.min(missingBytes, maxReservedBytes);
     if ((await this.#databases.freeBytes(this.#folder)) < neededBytes) {
       throw new StatusError(
@@ -148,8 +169,6 @@ export class DatabaseDownload {
         `Cannot download the database to ${this.#folder}: it needs ${Math.ceil(neededBytes / 2 ** 20)} MiB of free space. Free space on that disk.`,
       );
     }
-    const origin = encodeChecked({ donor: String(donor), files } satisfies Origin);
-    await writeTextFile(disk, this.#originPath, origin, { durable: true });
   }
 
   /** Syncs each chunk while the next arrives, so that a WAL write never waits behind much data. */
@@ -168,6 +187,7 @@ export class DatabaseDownload {
         await synced;
         synced = markHandled(file.datasync());
         this.#held[id] = end += chunk.length;
+        this.#stalledSinceMs = undefined;
         onProgress(chunk.length);
       }
     } finally {

@@ -57,6 +57,7 @@ const events: Record<string, (world: Awaited<ReturnType<typeof interrupted>>) =>
     await cluster.pass(1000);
     await donor.start(options);
   },
+  "a deposed leader's file": ({ receiver }) => receiver.handler?.snapshotPath(1, 0),
   "the loss of the leader": async ({ cluster, leader }) => {
     await cluster.write(10);
     leader.cutPower();
@@ -127,6 +128,19 @@ test("stops during a download, and asks for a file if no member offers a databas
   cluster.onOffer = () => Promise.reject(new Error("refused"));
   await receiver.start(options);
   await cluster.until(() => cluster.snapshotsSent > 0);
+});
+
+test("a wrong offset does not harm the donor, and ends in a request for a file", async () => {
+  const { cluster, leader, donor, reset } = await interrupted();
+  const { fetchDatabase } = cluster.peerClient as Required<typeof cluster.peerClient>;
+  cluster.peerClient.fetchDatabase = async (url, request, signal) => {
+    if (leader.peerUrls.includes(url)) throw new Error("refused");
+    const held = Object.fromEntries(Object.keys(request.held ?? {}).map((id) => [id, 1]));
+    return fetchDatabase(url, { ...request, held }, signal);
+  };
+  reset();
+  await cluster.until(() => cluster.snapshotsSent > 0, 130_000);
+  expect(donor.status.found.database).toBe(0);
 });
 
 test("does not acknowledge a later leader's entries to the leader that invited it", async () => {

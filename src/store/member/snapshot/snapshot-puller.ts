@@ -27,6 +27,10 @@ export interface SnapshotPullerDependencies
 }
 
 const retryMs = 250;
+const maxRetryMs = 2000;
+/** The member asks for a file after this many rounds without a donor, or this long without progress. */
+const maxEmptyRounds = 3;
+const maxStallMs = 120_000;
 
 export class SnapshotPuller implements Puller {
   readonly #dependencies: SnapshotPullerDependencies;
@@ -101,7 +105,7 @@ export class SnapshotPuller implements Puller {
     signal.throwIfAborted();
   }
 
-  /** Resolves to undefined if no member offers a database. */
+  /** Resolves to undefined if no member delivers a database. */
   async #fetch(
     { snapshot, term }: Message,
     onProgress: (bytes: number) => void,
@@ -112,36 +116,36 @@ export class SnapshotPuller implements Puller {
     const wanted = (snapshot as Snapshot).metadata;
     const peers = searchDonors(wanted);
     await download.recover(signal);
-    for (; raw.applied < wanted.index; await delay(clock, retryMs, signal)) {
+    const startedMs = clock.now();
+    const pause = (round: number) => delay(clock, Math.min(round * retryMs, maxRetryMs), signal);
+    for (let round = 1; raw.applied < wanted.index; await pause(round++)) {
       const candidates = await peers.probe(signal);
       signal.throwIfAborted();
       if (term < raw.term) throw unavailable("the sender is no longer the leader");
       const usable = candidates.filter(({ offer }) => offer && offer.index >= wanted.index);
       const [donor] = peers.eligible(usable, download);
-      if (!donor && (download.doneBytes === 0 || peers.hasStalled())) return undefined;
+      const stalledMs = Math.min(download.stalledMs(clock.now()), clock.now() - startedMs);
+      if (stalledMs > maxStallMs) return undefined;
+      if (!donor && download.doneBytes === 0 && round >= maxEmptyRounds) return undefined;
       if (!donor) continue;
       const resumed = donor.id === download.donor ? download.doneBytes : 0;
       const fields = { donor: donor.name, bytes: donor.offer?.sizeBytes, "resumed-bytes": resumed };
       log.info("downloading database snapshot", fields);
+      const held = download.heldFrom(donor.id);
       try {
-        return await peers.download(
-          donor.url,
-          download.heldFrom(donor.id),
-          signal,
-          async (offer) => {
-            const point = await download.receive(donor.id, offer.chunks, onProgress);
-            const isInLog = point.term === term || (offer.isLeader && offer.raftTerm === term);
-            if (point.index === wanted.index || (point.index > wanted.index && isInLog))
-              return point;
-            throw unavailable("the leader's log may not continue its database");
-          },
-        );
+        return await peers.download(donor.url, held, signal, async (offer) => {
+          if (offer.index < wanted.index) throw unavailable("its database is too old");
+          const point = await download.receive(donor.id, offer.chunks, onProgress, true);
+          const isInLog = point.term === term || (offer.isLeader && offer.raftTerm === term);
+          if (point.index === wanted.index || (point.index > wanted.index && isInLog)) return point;
+          throw unavailable("its last applied entry may not be in the leader's log");
+        });
       } catch (error) {
         if (signal.aborted || !isDonorFailure(error)) throw error;
         log.warn("failed to download database snapshot; retrying", { donor: donor.name, error });
       }
     }
-    // The core only acknowledges a snapshot that the member has passed.
+    // The member has applied this index, so the core acknowledges it without an installation.
     return wanted;
   }
 }

@@ -18,9 +18,9 @@ export class ChunkedBody {
 
   /**
    * Removes the framing from bytes[start, end), and returns a copy of the data that remains, or a
-   * view with `isLent`. It overwrites that range. Throws a StatusError if the framing is invalid.
+   * view with `borrowsData`. It overwrites that range. Throws a StatusError if the framing is invalid.
    */
-  decode(bytes: Buffer, start: number, end: number, isLent = false): Buffer {
+  decode(bytes: Buffer, start: number, end: number, borrowsData = false): Buffer {
     let dataStart = -1;
     let dataEnd = -1;
     for (let at = start; at < end && !this.isComplete; ) {
@@ -36,7 +36,7 @@ export class ChunkedBody {
       this.#size -= count;
       if (this.#size === 0) this.#state = "end of data";
     }
-    if (isLent) return bytes.subarray(dataStart, dataEnd);
+    if (borrowsData) return bytes.subarray(dataStart, dataEnd);
     // The copy has memory of its own, because a log entry would keep a shared pool alive.
     const data = Buffer.allocUnsafeSlow(dataEnd - dataStart);
     if (dataStart >= 0) bytes.copy(data, 0, dataStart, dataEnd);

@@ -7,6 +7,7 @@
 
 import { join } from "node:path";
 import { readUint32, writeUint32 } from "../../../base/bytes.ts";
+import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { HeldBytes, Tables } from "../backend.ts";
@@ -71,25 +72,19 @@ export function writeArchive(
   files: OpenFiles,
   { disk, path, signal }: ArchiveLocation,
 ): Promise<number> {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield headOf(version);
+    for (const [name, bytes] of filesOf(allRuns(version))) {
+      const { path, handle } = files.get(name);
+      yield* verifiedChunks({ name, bytes, path, handle, start: 0 }, signal);
+    }
+  }
   return withFile(disk, path, "create-exclusive", async (archive) => {
-    const end = await writeChunks(archive, streamArchive(version, files, signal));
+    const end = await writeChunks(archive, chunks());
     const sizeBytes = Math.ceil(end / sectorBytes) * sectorBytes;
     await archive.truncate(sizeBytes);
     return sizeBytes;
   });
-}
-
-/** Yields `version` as an archive without padding. A chunk is valid until the next is requested. */
-async function* streamArchive(
-  version: Version,
-  files: OpenFiles,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<Uint8Array> {
-  yield headOf(version);
-  for (const [name, bytes] of filesOf(allRuns(version))) {
-    const { path, handle } = files.get(name);
-    yield* verifiedChunks({ name, bytes, path, handle, start: 0 }, signal);
-  }
 }
 
 /**
@@ -109,12 +104,24 @@ export async function* streamDelta(
   for (const [name, bytes] of sizes) {
     const { path, handle } = files.get(name);
     const stamp = (await disk.modifiedAt?.(path)) ?? (await disk.createdAt?.(path));
-    if (stamp === undefined) throw new DatabaseDamagedError(path, 0, "the file is missing");
+    if (stamp === undefined) throw new StatusError(Status.UNAVAILABLE, `cannot stat ${path}`);
     stamps.writeDoubleBE(stamp, stampBytes * extents.length);
     extents.push({ name, bytes, path, handle, start: 0 });
   }
   yield Buffer.concat([headOf(version), stamps]);
-  for (const file of withIds(extents, stamps)) yield* verifiedChunks(file, signal, held[file.id]);
+  for (const file of withIds(extents, stamps)) {
+    const offset = held[file.id];
+    try {
+      yield* verifiedChunks(file, signal, offset);
+    } catch (error) {
+      // A wrong offset from the peer must not look like damage to this database.
+      if (!offset || (error as DatabaseDamagedError).offsetBytes !== offset) throw error;
+      throw new StatusError(
+        Status.UNAVAILABLE,
+        `no block starts at byte ${offset} of ${file.name}`,
+      );
+    }
+  }
 }
 
 /** Reads the head of a delta. The caller must read the missing part of each file, in order. */

@@ -33,8 +33,8 @@ const downloadIdleMs = 10_000;
 /** A follower that lags by fewer entries is preferred to the leader, which has more work. */
 const leaderPenaltyEntries = 5000;
 /**
- * Another donor has other files, so a stalled download waits for its own. It waits about as long as a
- * slow link would need to replace the bytes, because the cluster may need this member for a quorum.
+ * Changing the donor discards all progress, so a stalled download first waits for its current donor.
+ * The wait grows with that progress. It is limited, because a quorum may depend on this member.
  */
 const donorWait = { bytesPerMs: 10_000, minElectionTimeouts: 3, maxMs: 60_000 };
 
@@ -48,8 +48,6 @@ export class DonorSearch {
   readonly #attempts = new Map<string, number>();
   #candidates: readonly Candidate[] = [];
   #transport: Transport | undefined;
-  /** The size of the download, and the time of its last change. */
-  #stall = { donor: undefined as bigint | undefined, doneBytes: 0, sinceMs: 0 };
 
   constructor(
     options: MemberOptions,
@@ -134,19 +132,17 @@ export class DonorSearch {
     return this.#candidates;
   }
 
-  /** Returns the candidates that the next attempt may use. Call it before each attempt. */
+  /** Returns the candidates that the next attempt may use. */
   eligible(candidates: readonly Candidate[], download: DatabaseDownload): readonly Candidate[] {
     const { donor, doneBytes } = download;
-    if (donor !== this.#stall.donor || doneBytes !== this.#stall.doneBytes)
-      this.#stall = { donor, doneBytes, sinceMs: this.#dependencies.clock.now() };
     const minMs = donorWait.minElectionTimeouts * this.#options.electionTimeoutMs;
     const waitMs = Math.min(minMs + doneBytes / donorWait.bytesPerMs, donorWait.maxMs);
-    if (doneBytes === 0 || this.hasStalled(waitMs)) return candidates;
+    if (doneBytes === 0 || download.stalledMs(this.#dependencies.clock.now()) >= waitMs) {
+      // The current donor still gets the first attempt, for example after a long election.
+      const isFirst = ({ id, url }: Candidate) => Number(id === donor && !this.#attempts.has(url));
+      return candidates.toSorted((a, b) => isFirst(b) - isFirst(a));
+    }
     return candidates.filter(({ id }) => id === donor);
-  }
-
-  hasStalled(forMs: number = donorWait.maxMs): boolean {
-    return this.#dependencies.clock.now() - this.#stall.sinceMs >= forMs;
   }
 
   /** Passes a peer's database to `use`. A failure of the peer or the network is UNAVAILABLE. */

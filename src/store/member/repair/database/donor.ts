@@ -18,7 +18,7 @@ export class Donor {
   readonly #replica: Replica;
   readonly #loop: RaftLoop;
   readonly #dependencies: ReplicaDependencies;
-  /** Each peer has at most one transfer, which its next one replaces. */
+  /** A peer's new request aborts its previous transfer. */
   readonly #transfers = new Map<bigint, AbortController>();
 
   constructor(replica: Replica, loop: RaftLoop, dependencies: ReplicaDependencies) {
@@ -35,7 +35,7 @@ export class Donor {
       throw new StatusError(Status.PERMISSION_DENIED, "it does not know this member");
     if (!request.isInvited) catchUps.onRepairing(memberId);
     this.#loop.withCore((raw) => raw.learnCommit(request.committed));
-    // An invited member can use only a database that has reached the position.
+    // An invited member can use only a database that has applied the invitation's index.
     const wanted = request.isInvited ? Math.min(request.committed.index, raw.commit) : 0;
     while (raw.applied < wanted && !ended.aborted) await delay(clock, applyPollMs, ended);
     this.#checkHealthy();
