@@ -38,7 +38,7 @@ choose_heap_flags() {
   heap_flags=
   case $NODE_OPTIONS in
     *--max?semi?space?size=*) ;;
-    *) heap_flags=--max-semi-space-size=$((limit < 512 ? limit / 32 : 16)) ;;
+    *) heap_flags=--max-semi-space-size=$((limit < 1024 ? limit / 32 : 32)) ;;
   esac
   heap_flags="$heap_flags --initial-old-space-size=$((limit < 768 ? limit / 8 : 96))"
   case $NODE_OPTIONS in

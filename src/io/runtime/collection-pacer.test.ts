@@ -26,7 +26,6 @@ function createWorld({ old = 20, finish = () => Promise.resolve() } = {}) {
     trim: () => counts.trims++,
   });
   onTestFinished(() => pacer.cancel());
-  counts.trims = 0;
   /** Each write leaves 3 MiB of dead buffers, of which a scavenge frees two. */
   const write = async (times: number, everyMs: number, objects = 1) => {
     for (let at = 0; at < times; at++) {

@@ -5,19 +5,10 @@
 //
 // Trimming during a burst, or a low mmap threshold, would cost a page fault for every 4 KiB written.
 
-import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { repeat } from "../../base/async/repeat.ts";
 import { bufferGrowth } from "../../base/buffer-growth.ts";
 import type { Clock, Timer } from "../time/clock.ts";
-import { collectConcurrently, youngCollector } from "./collect-garbage.ts";
-import { callLibc } from "./libc.ts";
-
-export interface PacedHeap {
-  usedBytes(): { readonly young: number; readonly old: number; readonly buffers: number };
-  collectYoung(): void;
-  collectAll(): Promise<unknown>;
-  trim(): void;
-}
+import { type ProcessHeap, processHeap } from "./process-heap.ts";
 
 const mebibyte = 1024 * 1024;
 const intervalMs = 1000;
@@ -27,11 +18,12 @@ const burstBytes = 6 * mebibyte;
 const cycleBytes = 72 * mebibyte;
 /** The cost of a full collection grows with the heap, so the garbage must be this share of it. */
 const minGarbageShare = 0.2;
-/** Outside a burst, a full collection and a trim happen at most this often. */
+const maxGarbageShare = 0.8;
+/** A trim, and a full collection for less than the maximum share, happen at most this often. */
 const tidyIntervalMs = 10_000;
 
 /** Runs until it is cancelled. Only a program that owns its process may call it. */
-export function paceCollections(clock: Clock, heap: PacedHeap = heapOfProcess()): Timer {
+export function paceCollections(clock: Clock, heap: ProcessHeap = processHeap()): Timer {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
@@ -61,15 +53,14 @@ export function paceCollections(clock: Clock, heap: PacedHeap = heapOfProcess())
     if (isTrimDue) heap.trim();
     isTrimDue = false;
     if (!hadBurst && heap.usedBytes().young < mebibyte) return;
+    const isDue = clock.now() - tidiedMs >= tidyIntervalMs;
     // The memtables that were live throughout a burst are dead now.
-    if (hadBurst) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
-    const isWorthwhile = collectYoung() > minGarbageShare;
-    if (clock.now() - tidiedMs < tidyIntervalMs || !(hadBurst || isWorthwhile)) return;
-    [tidiedMs, hadBurst, isTrimDue] = [clock.now(), false, true];
-    if (isWorthwhile) void collectAll();
+    if (hadBurst && isDue) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
+    const garbage = collectYoung();
+    isTrimDue = isDue && (hadBurst || garbage > minGarbageShare);
+    if (isTrimDue) [tidiedMs, hadBurst] = [clock.now(), false];
+    if (garbage > (isTrimDue ? minGarbageShare : maxGarbageShare)) void collectAll();
   };
-  // The first call loads an addon. That must not happen later, when the disk may hang.
-  heap.trim();
   const timer = repeat(clock, intervalMs, () => {
     if (!isBurst) tidy();
     isBurst = false;
@@ -79,27 +70,6 @@ export function paceCollections(clock: Clock, heap: PacedHeap = heapOfProcess())
     cancel() {
       timer.cancel();
       bufferGrowth.unsubscribe(onGrowth);
-    },
-  };
-}
-
-function heapOfProcess(): PacedHeap {
-  let canTrim = process.platform === "linux";
-  return {
-    usedBytes() {
-      const { used_heap_size: all, external_memory: buffers } = getHeapStatistics();
-      const space = getHeapSpaceStatistics().find((one) => one.space_name === "new_space");
-      const young = space?.space_used_size ?? 0;
-      return { young, old: all - young, buffers };
-    },
-    collectYoung: youngCollector(),
-    collectAll: collectConcurrently,
-    trim() {
-      try {
-        if (canTrim) callLibc("malloc_trim", 0);
-      } catch {
-        canTrim = false; // The addon is missing, or the C library is not glibc.
-      }
     },
   };
 }

@@ -5,7 +5,7 @@ const sizesAt = (limitMiB: number, nodeOptions?: string) =>
   heapFlags(limitMiB, nodeOptions).map((flag) => Number(flag.split("=")[1]));
 
 test("uses fixed sizes and Node's heap limit when memory is ample", () => {
-  const flags = ["--max-semi-space-size=16", "--initial-old-space-size=96"];
+  const flags = ["--max-semi-space-size=32", "--initial-old-space-size=96"];
   expect(heapFlags(Number.POSITIVE_INFINITY)).toEqual(flags);
   expect(heapFlags(4096)).toEqual(flags);
 });

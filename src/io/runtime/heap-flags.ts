@@ -14,7 +14,7 @@ const ampleMiB = 4096;
 export function heapFlags(limitMiB: number, nodeOptions = ""): string[] {
   const share = (divisor: number) => Math.floor(limitMiB / divisor);
   const sizes = {
-    "max-semi-space-size": Math.min(16, share(32)),
+    "max-semi-space-size": Math.min(32, share(32)),
     "initial-old-space-size": Math.min(96, share(8)),
     ...(limitMiB < ampleMiB && { "max-old-space-size": share(2) }),
   };

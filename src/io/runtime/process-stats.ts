@@ -77,9 +77,9 @@ function readProc(name: string, owner = "self"): string {
 
 /**
  * V8's limit includes the young generation, which is three semi-spaces. `heap-flags.ts` sets them to
- * at most 16 MiB each.
+ * at most 32 MiB each.
  */
-const youngBytes = 48 * 1024 * 1024;
+const youngBytes = 96 * 1024 * 1024;
 
 /**
  * Returns the space for long-lived objects, which is about the value of `--max-old-space-size`. The
