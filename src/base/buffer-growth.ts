@@ -1,4 +1,4 @@
-// Tells the owner of the process that buffers are being allocated, so that it need not poll.
+// Notifies the collection pacer that buffers are being allocated, so that it need not poll.
 
 import { type Channel, channel } from "node:diagnostics_channel";
 

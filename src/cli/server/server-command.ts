@@ -121,6 +121,9 @@ async function serve(
   stopped: Promise<Signal>,
 ): Promise<ServerExit> {
   const { config, log, io } = run;
+  // Other runtimes cannot set V8's flags.
+  using _pacing =
+    "Bun" in globalThis || "Deno" in globalThis ? undefined : paceCollections(systemClock);
   let server: RunningServer;
   const starting = new AbortController();
   let signalDuringStart: Signal | undefined;
@@ -146,14 +149,12 @@ async function serve(
   const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();
   io.notifyReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
-  const pacing = paceCollections(systemClock);
   const releasing = releaseMemoryWhenIdle({ clock: systemClock, ...thisProcess });
   const outcome = await Promise.race([
     stopped,
     server.failure.catch((error: unknown) => ({ failure: error })),
   ]);
   releasing.cancel();
-  pacing.cancel();
   if (typeof outcome !== "object") {
     const notified = notices.stopping();
     return stop(server, outcome, run).finally(() => notified);

@@ -25,7 +25,7 @@ function createWorld({ old = 20, finish = () => Promise.resolve() } = {}) {
     },
     trim: () => counts.trims++,
   });
-  onTestFinished(() => pacer.cancel());
+  onTestFinished(() => pacer[Symbol.dispose]());
   /** Each write leaves 3 MiB of dead buffers, of which a scavenge frees two. */
   const write = async (times: number, everyMs: number, objects = 1) => {
     for (let at = 0; at < times; at++) {
@@ -79,9 +79,9 @@ test.each([
   expect(counts).toMatchObject({ young: 25, all: 2 });
 });
 
-test("does nothing once it is cancelled", async () => {
+test("does nothing once it is disposed", async () => {
   const { counts, pacer, write } = createWorld();
-  pacer.cancel();
+  pacer[Symbol.dispose]();
   await write(10, 1000);
   expect(counts).toEqual({ young: 0, all: 0, trims: 0 });
 });

@@ -7,14 +7,14 @@
 
 import { repeat } from "../../base/async/repeat.ts";
 import { bufferGrowth } from "../../base/buffer-growth.ts";
-import type { Clock, Timer } from "../time/clock.ts";
+import type { Clock } from "../time/clock.ts";
 import { type ProcessHeap, processHeap } from "./process-heap.ts";
 
 const mebibyte = 1024 * 1024;
 const intervalMs = 1000;
 /** New buffers of this size within one interval are a burst, if they outweigh the new objects. */
 const burstBytes = 6 * mebibyte;
-/** New buffers per full collection in a burst. Exceeding V8's 64 MiB pays for the scavenges. */
+/** New buffers per full collection. This exceeds V8's 64 MiB, to offset the cost of the scavenges. */
 const cycleBytes = 72 * mebibyte;
 /** The cost of a full collection grows with the heap, so the garbage must be this share of it. */
 const minGarbageShare = 0.2;
@@ -22,8 +22,8 @@ const maxGarbageShare = 0.8;
 /** A trim, and a full collection for less than the maximum share, happen at most this often. */
 const tidyIntervalMs = 10_000;
 
-/** Runs until it is cancelled. Only a program that owns its process may call it. */
-export function paceCollections(clock: Clock, heap: ProcessHeap = processHeap()): Timer {
+/** Runs until it is disposed. Only a program that owns its process may call it. */
+export function paceCollections(clock: Clock, heap: ProcessHeap = processHeap()): Disposable {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
@@ -67,7 +67,7 @@ export function paceCollections(clock: Clock, heap: ProcessHeap = processHeap())
   });
   bufferGrowth.subscribe(onGrowth);
   return {
-    cancel() {
+    [Symbol.dispose]() {
       timer.cancel();
       bufferGrowth.unsubscribe(onGrowth);
     },

@@ -75,7 +75,7 @@ export interface ReplicaOptions extends ApplierOptions {
    */
   readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
-  /** Size of the entries that stay in memory although no follower is known to lack them. */
+  /** Beyond this size, entries that no follower is known to lack are evicted from memory. */
   readonly cachedLogBytes: number;
 }
 

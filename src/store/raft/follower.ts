@@ -112,8 +112,9 @@ export function handleAppend(core: RaftCore, message: Message): void {
 function checkCommitted({ log }: RaftCore, message: Message): void {
   const index = Math.min(log.committed, message.index + message.entries.length);
   const term = message.entries[index - message.index - 1]?.term ?? message.logTerm;
+  const known = log.term(index) ?? log.storage.evictedTerm(index);
   // The term of a compacted entry is unknown, but it is at most that of the compaction point.
-  const own = log.term(index) ?? Math.min(term, log.term(log.firstIndex() - 1) ?? term);
+  const own = known ?? Math.min(term, log.term(log.firstIndex() - 1) ?? term);
   if (own !== term && term !== 0) throw new LogDivergedError(index);
 }
 

@@ -119,6 +119,11 @@ export class LogStorage {
     return this.#pastTerms.findLast((start) => start.index <= index)?.term;
   }
 
+  /** Returns the term of an entry that was only evicted, and otherwise undefined. */
+  evictedTerm(index: number): number | undefined {
+    return index >= this.evictedAfter && index < this.#baseIndex ? this.pastTerm(index) : undefined;
+  }
+
   /**
    * Returns a new array with the entries in [low, high), limited to `maxBytes` of encoded size but
    * including at least one entry. Returns undefined if `low` has been compacted.
@@ -174,7 +179,8 @@ export class LogStorage {
 
   /**
    * Discards the entries up to and including `index`, which must be applied. The amortized cost is
-   * proportional to the number of entries discarded, not to the length of the log.
+   * proportional to the number of entries discarded, not to the length of the log. With `evicts`,
+   * followers may still get the entries from the backlog.
    */
   compact(index: number, { evicts = false } = {}): void {
     if (index <= this.#baseIndex) return;

@@ -197,3 +197,9 @@ describe("the entries to apply", () => {
     expect(log.hasUnappliedConfChange()).toBe(true);
   });
 });
+
+it("skips whole terms of evicted entries when it looks for a match", () => {
+  const log = logOf([1, 1, 3, 3, 3, 3], []);
+  log.storage.compact(6, { evicts: true });
+  expect(log.lastPossibleMatch(5, 2)).toEqual({ index: 2, term: 1 });
+});

@@ -161,7 +161,7 @@ export class RaftLog {
    */
   lastPossibleMatch(index: number, term: number): LogPosition {
     for (let at = index; at > 0; at--) {
-      const ours = this.term(at);
+      const ours = this.term(at) ?? this.storage.evictedTerm(at);
       if (ours === undefined) return { index: at, term: 0 };
       if (ours <= term) return { index: at, term: ours };
     }

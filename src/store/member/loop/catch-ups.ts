@@ -65,6 +65,8 @@ export class CatchUps implements Backlog {
   readonly #dependencies: CatchUpDependencies;
   readonly #catchUps = new Map<bigint, CatchUp>();
   readonly #repairEndsMs = new Map<bigint, number>();
+  /** These followers get no evicted entries until their next snapshot, or a failure would repeat. */
+  readonly #abandoned = new Set<bigint>();
 
   constructor(dependencies: CatchUpDependencies) {
     this.#dependencies = dependencies;
@@ -80,6 +82,7 @@ export class CatchUps implements Backlog {
    * later.
    */
   begin(id: bigint, index: number): void {
+    this.#abandoned.delete(id);
     this.#repairEndsMs.delete(id);
     this.#begin(id, index);
   }
@@ -139,11 +142,12 @@ export class CatchUps implements Backlog {
     return true;
   }
 
-  /** Returns whether a live follower needs entries that would be in memory but for their eviction. */
+  /** Returns whether a live follower needs evicted entries within the retention limits. */
   #needsEvicted(id: bigint, index: number): boolean {
     const { raw, storage, log, retention } = this.#dependencies;
     const oldest = raw.applied - 2 * retention.snapshotCatchupEntries;
     return (
+      !this.#abandoned.has(id) &&
       index >= Math.max(storage.evictedAfter, oldest) &&
       index < storage.firstIndex() - 1 &&
       log.bytesAfter(index) <= retention.keptBytes &&
@@ -227,8 +231,7 @@ export class CatchUps implements Backlog {
 
   #abandon(id: bigint, catchUp: CatchUp, reason: string): void {
     if (this.#catchUps.get(id) !== catchUp) return;
-    // Otherwise `holds` would begin the same catch-up again, and no snapshot would be sent.
-    this.#dependencies.storage.evictedAfter = Number.POSITIVE_INFINITY;
+    this.#abandoned.add(id);
     this.#repairEndsMs.delete(id);
     this.end(id);
     this.#dependencies.logger

@@ -121,6 +121,8 @@ const maxBatchDelayMs = 20;
 const maxUnappliedEntries = 200_000;
 /** Maximum size of the proposals that are forwarded to the leader in one message. */
 const maxForwardedBytes = 1024 * 1024;
+/** Applied entries stay at least this long, so that a failover does not wait for a read of the WAL. */
+const evictionDelayMs = 500;
 
 export class RaftLoop {
   readonly #raw: RawNode;
@@ -141,6 +143,7 @@ export class RaftLoop {
    * ones.
    */
   #delayedAck: Message | undefined;
+  #nextEviction = { index: 0, atMs: 0 };
   #isQueued = false;
   #isStopped = false;
   readonly #applyFailpoint = new ApplyFailpointQueue();
@@ -381,9 +384,10 @@ export class RaftLoop {
     const held = stable - first + 1;
     if (storage.entryBytes > keptBytes && held > 1) storage.compact(first + Math.floor(held / 2));
     else if (held > 2 * snapshotCatchupEntries) storage.compact(stable - snapshotCatchupEntries);
-    else if (storage.entryBytes > cachedLogBytes) {
+    else if (storage.entryBytes > cachedLogBytes && this.#clock.now() >= this.#nextEviction.atMs) {
       const matches = this.#raw.status().progress.map(({ match }) => match);
-      storage.compact(Math.min(stable - Math.ceil(held / 2), ...matches), { evicts: true });
+      storage.compact(Math.min(this.#nextEviction.index, ...matches), { evicts: true });
+      this.#nextEviction = { index: stable, atMs: this.#clock.now() + evictionDelayMs };
     }
   }
 

@@ -135,7 +135,7 @@ export class CatchUp {
    */
   #share(run: EventRun): void {
     if (run.sizeBytes <= run.count * minSharedEventBytes) return;
-    const bytes = run.buffer.subarray(0, run.sizeBytes);
+    const bytes = run.buffer.fill(0, run.sizeBytes);
     const sent = this.#sentBuffers.find((one) => one.deref()?.equals(bytes))?.deref();
     run.buffer = sent ?? bytes;
     if (!sent && this.#sentBuffers.push(new WeakRef(bytes)) > maxSharedRuns)

@@ -28,7 +28,7 @@ export class BlockCache {
   readonly #referenced: Uint8Array;
   readonly #free: number[] = [];
   readonly #index: BlockIndex;
-  /** The hashes of blocks that `admits` has recently turned away. Bit 0 marks a second time. */
+  /** The hashes of blocks that `admits` has recently turned away. Bit 0 is set after the second miss. */
   readonly #missed: Int32Array;
   #hand = 0;
   /** Scratch buffer for a block that is not cached. */
