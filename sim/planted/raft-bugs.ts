@@ -134,7 +134,7 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   {
     name: "entries of earlier terms are committed by counting",
     maxSeeds: 4000,
-    likelySeed: 1997,
+    likelySeed: 2569,
     plant: () =>
       replaceMethod(
         RaftLog,

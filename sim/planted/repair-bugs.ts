@@ -74,32 +74,32 @@ function askingOnlyMajority(): () => void {
 export const plantedDoubtBugs: readonly PlantedRaftBug[] = [
   {
     name: "the doubt is forgotten at a restart",
-    likelySeed: 7,
+    likelySeed: 15,
     maxSeeds: 100,
     memberClass: ForgetsDoubt,
   },
   {
     name: "a member in doubt stays in its term",
-    likelySeed: 20,
+    likelySeed: 7,
     maxSeeds: 100,
     memberClass: KeepsTerm,
   },
   {
     name: "a wiped member does not ask for the term",
-    likelySeed: 5,
+    likelySeed: 11,
     maxSeeds: 100,
     memberClass: TrustsOldTerm,
   },
-  { name: "remnants are not exchanged", likelySeed: 52, maxSeeds: 300, memberClass: DropsRemnants },
+  { name: "remnants are not exchanged", likelySeed: 31, maxSeeds: 300, memberClass: DropsRemnants },
   {
     name: "reports from a majority suffice",
-    likelySeed: 13,
+    likelySeed: 7,
     maxSeeds: 300,
     plant: askingOnlyMajority,
   },
   {
     name: "an entry that is damaged everywhere is given up",
-    likelySeed: 41,
+    likelySeed: 71,
     maxSeeds: 500,
     plant: () => ignoring(({ kind }) => kind === "lost"),
   },
