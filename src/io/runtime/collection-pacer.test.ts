@@ -4,11 +4,11 @@ import { ManualClock, settle } from "../testing/manual-clock.ts";
 import { paceCollections } from "./collection-pacer.ts";
 
 /** Paces a model of a heap. All sizes are in MiB. */
-function createWorld({ old = 20, finish = () => Promise.resolve() } = {}) {
+function createWorld({ old = 20, jitter = 0, finish = () => Promise.resolve() } = {}) {
   const clock = new ManualClock();
   const heap = { objects: 0, shortLived: 0, longLived: 0, peak: 0 };
   const counts = { young: 0, all: 0, trims: 0 };
-  const pacer = paceCollections(clock, {
+  const model = {
     usedBytes: () => ({
       young: heap.objects * 2 ** 20,
       old: old * 2 ** 20,
@@ -24,7 +24,8 @@ function createWorld({ old = 20, finish = () => Promise.resolve() } = {}) {
       heap.longLived = 0;
     },
     trim: () => counts.trims++,
-  });
+  };
+  const pacer = paceCollections(clock, model, jitter);
   onTestFinished(() => pacer[Symbol.dispose]());
   /** Each write leaves 3 MiB of dead buffers, of which a scavenge frees two. */
   const write = async (times: number, everyMs: number, objects = 1) => {
@@ -84,4 +85,10 @@ test("does nothing once it is disposed", async () => {
   pacer[Symbol.dispose]();
   await write(10, 1000);
   expect(counts).toEqual({ young: 0, all: 0, trims: 0 });
+});
+
+test("processes that start together collect at different times", async () => {
+  const worlds = [createWorld(), createWorld({ jitter: 0.5 })];
+  for (const { write } of worlds) await write(1, 900);
+  expect(worlds.map(({ counts }) => counts.young)).toEqual([0, 1]);
 });

@@ -23,7 +23,11 @@ const maxGarbageShare = 0.8;
 const tidyIntervalMs = 10_000;
 
 /** Runs until it is disposed. Only a program that owns its process may call it. */
-export function paceCollections(clock: Clock, heap: ProcessHeap = processHeap()): Disposable {
+export function paceCollections(
+  clock: Clock,
+  heap: ProcessHeap = processHeap(),
+  jitter: number = Math.random(),
+): Disposable {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
@@ -61,7 +65,8 @@ export function paceCollections(clock: Clock, heap: ProcessHeap = processHeap())
     if (isTrimDue) [tidiedMs, hadBurst] = [clock.now(), false];
     if (garbage > (isTrimDue ? minGarbageShare : maxGarbageShare)) void collectAll();
   };
-  const timer = repeat(clock, intervalMs, () => {
+  // Members often start together. Without jitter, a whole quorum would pause at the same moment.
+  const timer = repeat(clock, intervalMs * (1 - jitter / 4), () => {
     if (!isBurst) tidy();
     isBurst = false;
   });

@@ -39,7 +39,11 @@ export class Housekeeping {
   /** True if a flush was postponed because a long command had a transaction open. */
   #isFlushPostponed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
-  #busyFlushDelays = maxFlushDelays;
+  /**
+   * This member's position among the voters, from 0 to 4. Each position flushes a little earlier than
+   * the one before it, so that flushes rarely slow a whole quorum at once.
+   */
+  #rank = 0;
   /** The store's revision at the last tick, and the time of the tick that first saw it. */
   #seenRevision = 0;
   #changedMs = 0;
@@ -115,14 +119,17 @@ export class Housekeeping {
       this.#changedMs = nowMs;
     }
     const isQuiet = nowMs - this.#changedMs >= flushDelayMs;
-    return nowMs - this.#flushedMs >= (isQuiet ? 1 : this.#busyFlushDelays) * flushDelayMs;
+    return nowMs - this.#flushedMs >= (isQuiet ? 1 : maxFlushDelays - this.#rank) * flushDelayMs;
   }
 
   #isOverFlushThreshold(): boolean {
     const { pendingChanges, pendingKeys, memtableBytes } = this.#store;
     const { flushChanges, flushBytes } = this.#options;
+    const share = 1 - this.#rank / 32;
     return (
-      pendingKeys >= maxFlushKeys || pendingChanges >= flushChanges || memtableBytes > flushBytes
+      pendingKeys >= share * maxFlushKeys ||
+      pendingChanges >= share * flushChanges ||
+      memtableBytes > share * flushBytes
     );
   }
 
@@ -181,9 +188,7 @@ export class Housekeeping {
     const index = this.#replica.appliedIndex;
     const startedMs = clock.now();
     this.#flushedMs = startedMs;
-    // Each voter waits for a different time, so that a flush rarely slows a whole quorum at once.
-    const rank = confState.voters.filter((id) => id < this.#options.memberId).length;
-    this.#busyFlushDelays = maxFlushDelays - (rank % 5);
+    this.#rank = confState.voters.filter((id) => id < this.#options.memberId).length % 5;
     try {
       await this.#store.flush(index);
       metrics.backendCommitSeconds.observe((clock.now() - startedMs) / 1000);
