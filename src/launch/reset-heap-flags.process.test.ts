@@ -17,7 +17,7 @@ function stateAfter(flags: string[], code = ""): { cacheTag: number; heapBytes: 
 }
 
 test("a server keeps its heap sizes, and can still use Node's precompiled modules", () => {
-  const flags = heapFlags(256);
+  const flags = heapFlags(Number.POSITIVE_INFINITY);
   expect(stateAfter(flags, `require(${JSON.stringify(launcher)})`)).toEqual({
     cacheTag: stateAfter([]).cacheTag,
     heapBytes: stateAfter(flags).heapBytes,

@@ -5,8 +5,11 @@
 // - V8 rejects the compiled code that Node ships for its built-in modules, because that code is valid
 //   only for the default flags. Compiling the modules adds 20 ms to the start of the process and 30 ms
 //   to the start of its first worker thread.
+//
+// Under a memory limit, --max-old-space-size stays set despite these costs, because worker threads
+// must respect that limit too.
 
-const sizeFlag = /^--(max-semi|max-old|initial-old)-space-size(?==)/;
+const sizeFlag = /^--(max-semi|initial-old)-space-size(?==)/;
 
 /** Call this before any chunk is compiled, because the compile cache depends on the flags too. */
 export function resetHeapFlags(require: (name: string) => unknown): void {

@@ -51,7 +51,7 @@ test("preallocates the whole segment and the next one again once space is freed"
   await wal.close();
 });
 
-test("writes zeros at the pace of the log instead of in bursts", async () => {
+test("preallocates 1 MiB at a time as the log grows", async () => {
   const { wal, append } = await start(1024 * mebibyte, 64 * mebibyte);
   const ahead = await append(220);
   const added = ahead.slice(1).map((bytes, at) => bytes - (ahead[at] as number));
