@@ -25,7 +25,7 @@ const neededBytes = 36e9;
  * the revision at the time of the one before, and the first to the revision at the start.
  */
 const fullPlan = { objects: 6_700_000, fillMs: 420_000, minutes: 15, compactions: [2, 7, 12] };
-const etcdPlan = { objects: 1_500_000, fillMs: 75_000, minutes: 3, compactions: [2], trials: true };
+const etcdPlan = { objects: 1_500_000, fillMs: 60_000, minutes: 3, compactions: [2], trials: true };
 
 export function prepare({ scale }) {
   const { bavail, bsize } = statfsSync(tmpdir());
