@@ -209,6 +209,7 @@ export class MemberReplica implements Replica {
   /** Publishes this member's name and client URLs through the log, and then marks it as ready. */
   async publish(attributes: MemberAttributes): Promise<void> {
     await publishAttributes(attributes, {
+      disk: this.#housekeeping.disk,
       ...this.#dependencies,
       replica: this,
       timeouts: this.#options,

@@ -19,6 +19,7 @@ import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
 export interface PublishDependencies {
   readonly replica: Pick<Replica, "memberId" | "clusterVersion" | "isStopped" | "proposeAsync">;
   readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs" | "requestTimeoutMs">;
+  readonly disk: { readonly hasFlushFailed: boolean };
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isSingleMember">;
   readonly leadership: Pick<LeaderTracker, "leader" | "changed">;
@@ -29,7 +30,8 @@ const retryMs = 200;
 
 /**
  * Resolves when the attributes are applied on this member. A cluster member retries until it has a
- * leader and a quorum. Rejects if the member stops, or if a single member's proposal fails.
+ * leader and a quorum. Rejects if the member stops, or if a single member's proposal fails for
+ * any reason other than a flush that is still in progress.
  */
 export async function publishAttributes(
   attributes: MemberAttributes,
@@ -49,7 +51,7 @@ async function proposeUntilApplied(
   [field, message]: LoggedCommand,
   dependencies: PublishDependencies,
 ): Promise<void> {
-  const { replica, loop, leadership, snapshots } = dependencies;
+  const { replica, loop, leadership, snapshots, disk } = dependencies;
   let isApplied = false;
   let endLatestAttempt: () => void;
   const onApplied = () => {
@@ -63,7 +65,8 @@ async function proposeUntilApplied(
         // The replay can leave so many unflushed changes that writes are refused until a flush.
         const isBusy =
           error instanceof StatusError && isEtcdError(error, EtcdErrors.tooManyRequests);
-        if (replica.isStopped || (loop.isSingleMember && !isBusy)) reject(error);
+        if (replica.isStopped || (loop.isSingleMember && (!isBusy || disk.hasFlushFailed)))
+          reject(error);
         else void leadership.changed(retryMs).then(endAttempt);
       });
       // An installed snapshot may include the entry, whose result is then never reported.
