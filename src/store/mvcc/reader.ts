@@ -54,7 +54,7 @@ export interface Page {
 }
 
 interface PageSpan extends KeySpan {
-  /** Set if keys with many versions ended the previous page, so that fewer keys are read in vain. */
+  /** Limits the page after one that the version scan ended early, whose extra keys were discarded. */
   readonly maxKeys?: number | undefined;
 }
 

@@ -95,7 +95,7 @@ export interface Backend {
 
   /** Whether reads have recently waited for the disk, so that callers should use `prefetch`. */
   readonly isCold?: boolean;
-  /** Whether prefetching also pays for small writes and pages of keys, whose misses are few. */
+  /** Whether small writes and key scans should also prefetch. */
   readonly isBlockingCostly?: boolean;
 
   /**
