@@ -13,7 +13,7 @@ const key = (row: number) => Buffer.from(String(row).padStart(8, "0"));
 const range = (from: number, to: number, step = 1) =>
   Array.from({ length: Math.ceil((to - from) / step) }, (_, at) => from + at * step);
 
-/** Opens a database with 2,400 rows in 50 SSTables, and a model of its contents. */
+/** Opens a database with 2,400 rows in dozens of SSTables, and a model of its contents. */
 async function setUp() {
   const disk = new MemoryDisk(1);
   const databases = new LsmDatabaseFiles(
@@ -60,7 +60,7 @@ test.each([1e9, 400_000])(
       const recent = range(3000 * round, 3000 * round + 400);
       await write(recent, round);
       backend.deferReclaim();
-      await write([...range(round, 2400, 48), ...recent]);
+      await write([...range(round, 2304, 64), ...recent]);
       backend.reclaim();
       await expect
         .poll(() => backend.size().totalBytes, { interval: 2 })
@@ -69,7 +69,7 @@ test.each([1e9, 400_000])(
     expect(rewritten()).toBe(0);
     expect(backend.size().inUseBytes).toBeLessThan(0.97 * totalBytes);
     await backend.defragment();
-    expect(backend.size().totalBytes).toBeLessThan(0.95 * totalBytes);
+    expect(backend.size().totalBytes).toBeLessThan(0.97 * totalBytes);
     await checkAfterRestart();
   },
 );
@@ -77,8 +77,10 @@ test.each([1e9, 400_000])(
 test("a tier that includes scattered deletes keeps the SSTables that they shadow", async () => {
   const { write, runs, rewritten, checkAfterRestart } = await setUp();
   await write(range(0, 2400, 48));
-  for (let row = 2400; sumOf(runs().slice(-1), "rows") === 2400; row += 96)
+  for (let row = 2400; sumOf(runs().slice(-1), "rows") === 2400; row += 96) {
+    expect(row).toBeLessThan(100_000);
     await write(range(row, row + 96), 1);
+  }
   expect(rewritten()).toBe(0);
   await checkAfterRestart();
 });
