@@ -37,7 +37,7 @@ async function open() {
   };
   const disk = monitoredDisk(
     hanging(
-      "open list exists makeFolder rename remove removeGently syncFolder modifiedAt createdAt freeBytes",
+      "open list exists makeFolder rename link remove removeGently syncFolder modifiedAt createdAt freeBytes",
     ) as unknown as Disk,
     monitor,
   );

@@ -138,7 +138,8 @@ function rowsOf(backend: Backend, table: Parameters<Backend["scan"]>[0]): [strin
     rows.push([key.toString("latin1"), row.toString("latin1")]);
     return undefined;
   });
-  return rows.filter(([key]) => key !== "leaseAnchor");
+  // Digests describe chunks, which an import splits differently.
+  return rows.filter(([key]) => key !== "leaseAnchor" && !key.startsWith("digest"));
 }
 
 function leasesOf(backend: Backend): unknown {
