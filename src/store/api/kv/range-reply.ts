@@ -170,7 +170,9 @@ class RangeReply {
     this.#isLong = true;
     if (this.#chunks.length === 0) this.#writer = this.#writer.split();
     this.#releaseHistory = this.#store.hold(this.#scan.revision);
-    this.#call.onCancel = () => this.#leave();
+    // V8 allocates a function literal in the old generation if it is assigned to a property. That would
+    // keep this reply and its page of keys until the next full collection.
+    this.#call.onCancel = this.#leave.bind(this);
     return undefined;
   }
 

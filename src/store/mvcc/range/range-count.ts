@@ -64,11 +64,12 @@ function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<
   const edges: KeySpan[] = [{ start: span.start, end: whole.start }];
   if (whole.end !== undefined) edges.push({ start: whole.end, end: span.end });
   if (revision === visibleRevision) return countByReading(state, edges, revision, whole.count);
-  const corrected = function* (): Steps<number> {
-    const delta = yield* countDelta(state, whole, revision, visibleRevision);
-    return yield* countByReading(state, edges, revision, whole.count + delta);
-  };
-  return race(corrected(), direct);
+  const delta = countDelta(state, whole, revision, visibleRevision);
+  return race(sumOf(delta, countByReading(state, edges, revision, whole.count)), direct);
+}
+
+function* sumOf(first: Steps<number>, second: Steps<number>): Steps<number> {
+  return (yield* first) + (yield* second);
 }
 
 /** Returns how many more keys were live in `span` at `revision` than at `lastRevision`. */

@@ -178,7 +178,8 @@ export class MemberSession implements NativeSession, KvSession {
     });
     if (local.ended) return;
     this.#inFlight.add(local);
-    local.whenEnded = () => this.#inFlight.delete(local);
+    // A function literal that is assigned to a property would keep the call until a full collection.
+    local.whenEnded = this.#inFlight.delete.bind(this.#inFlight, local);
     local.write(message, true);
   }
 
