@@ -50,13 +50,13 @@ test("a leader under load repairs a flipped bit without a restart or a wrong ans
 test("a member that is killed during a repair completes it after its restart", async () => {
   const cluster = await start();
   const victim = await cluster.follower();
-  const written = await fill(victim, 20, 100_000);
+  const written = await fill(victim, 70, 100_000);
   await damageTable(victim);
   // The replicated writes have exceeded the limit too, so those connections are closed first.
   for (const name of cluster.names) {
     cluster.network.separate(name, victim.name, "cut");
     cluster.network.separate(name, victim.name, "open");
-    cluster.network.setRule(name, victim.name, { maxBytes: 1_000_000 });
+    cluster.network.setRule(name, victim.name, { maxBytes: 5_000_000 });
   }
   await revealDamage(victim);
   await expect
