@@ -138,6 +138,8 @@ test("rebuilds the digests after a compaction by a release that ignores them", a
   write(store, every(3, 200));
   await compact(store);
   release.mockRestore();
+  for (let row = 0; row < 600; row++)
+    store.setMeta(`digestSummary/\0\0${row}`, Buffer.alloc(16, 255));
   write(store, [1]);
   await compactAndCheck(store);
 });

@@ -8,6 +8,7 @@ import {
   type Digest,
   DigestPage,
   deletePage,
+  deleteRows,
   maxPageChunks,
   type PageSummary,
   readSummaries,
@@ -47,9 +48,9 @@ export class DigestWriter {
 
   *deleteAll(): Work {
     const removal = this.#removal;
-    for (const summaries of readSummaries(this.#backend)) {
-      for (const summary of summaries) deletePage(removal.batch, summary);
+    for (let start = deleteRows(this.#backend, removal.batch); start; ) {
       yield removal.isFull ? removal.take() : undefined;
+      start = deleteRows(this.#backend, removal.batch, start);
     }
   }
 

@@ -50,7 +50,7 @@ export interface PageSummary extends Digest, Revision {
 export const maxPageChunks = 128;
 const entryBytes = revisionKeyBytes + 14;
 const summaryBytes = 16;
-const summariesPerScan = 256;
+const rowsPerScan = 256;
 const pagePrefix = latin1Bytes("digestPage/");
 const summaryPrefix = latin1Bytes("digestSummary/");
 const endOfHistory: Revision = { main: Number.MAX_SAFE_INTEGER, sub: 0 };
@@ -68,9 +68,9 @@ export function hasDigestsAt(backend: Backend, revision: number): boolean {
 /** Yields the summaries of all pages in revision order, a few hundred at a time. */
 export function* readSummaries(backend: Backend): Generator<readonly PageSummary[]> {
   const end = keyOf(summaryPrefix, endOfHistory);
-  for (let [main, sub, rows] = [0, 0, summariesPerScan]; rows === summariesPerScan; sub++) {
+  for (let [main, sub, rows] = [0, 0, rowsPerScan]; rows === rowsPerScan; sub++) {
     const summaries: PageSummary[] = [];
-    const range = { start: keyOf(summaryPrefix, { main, sub }), end, limit: summariesPerScan };
+    const range = { start: keyOf(summaryPrefix, { main, sub }), end, limit: rowsPerScan };
     rows = 0;
     scanRows(backend, "meta", range, ({ key, isTombstone, source, valueStart: at }) => {
       rows++;
@@ -82,6 +82,26 @@ export function* readSummaries(backend: Backend): Generator<readonly PageSummary
     });
     yield summaries;
   }
+}
+
+/**
+ * Deletes some pages and summaries, and returns the key to continue from. It decodes nothing, because
+ * the rows of a restored archive have not been checked.
+ */
+export function deleteRows(
+  backend: Backend,
+  batch: WriteBatch,
+  start: Buffer = pagePrefix,
+): Buffer | undefined {
+  let rows = 0;
+  let next: Buffer | undefined;
+  scanRows(backend, "meta", { start, end: keyOf(summaryPrefix, endOfHistory) }, (row) => {
+    const key = row.key.subarray(0, row.keyLength);
+    if (++rows > rowsPerScan) next = Buffer.from(key);
+    else if (!row.isTombstone) batch.delete("meta", key, row.valueEnd - row.valueStart);
+    return next === undefined;
+  });
+  return next;
 }
 
 export function deletePage(batch: WriteBatch, page: Revision & { chunks: number }): void {
