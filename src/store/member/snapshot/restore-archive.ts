@@ -9,6 +9,7 @@ import { emptyBytes, encodeUint64, latin1Bytes } from "../../../base/bytes.ts";
 import { withoutDeadline } from "../../lease/lease.ts";
 import { leaseClockRows } from "../../lease/lessor.ts";
 import { ChunkWriter } from "../../mvcc/import-export/chunk-writer.ts";
+import { deleteDigests } from "../../mvcc/tables/chunk-digests.ts";
 import { metaKeys, readMetadata } from "../../mvcc/tables/meta-table.ts";
 import { type Backend, WriteBatch } from "../../storage/backend.ts";
 import { type ArchiveLocation, inspectArchive } from "../../storage/lsm/archive.ts";
@@ -45,6 +46,7 @@ export async function restoreArchive(
   }
   // The check of an archive does not cover its digests, so the next compaction rebuilds them.
   batch.delete("meta", metaKeys.digestedCompaction);
+  for (let next = deleteDigests(backend, batch); next; ) next = deleteDigests(backend, batch, next);
   await backend.commit(batch);
 }
 

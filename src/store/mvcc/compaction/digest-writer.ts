@@ -7,8 +7,8 @@ import {
   type ChunkSize,
   type Digest,
   DigestPage,
+  deleteDigests,
   deletePage,
-  deleteRows,
   maxPageChunks,
   type PageSummary,
   readSummaries,
@@ -48,9 +48,9 @@ export class DigestWriter {
 
   *deleteAll(): Work {
     const removal = this.#removal;
-    for (let start = deleteRows(this.#backend, removal.batch); start; ) {
+    for (let start = deleteDigests(this.#backend, removal.batch); start; ) {
       yield removal.isFull ? removal.take() : undefined;
-      start = deleteRows(this.#backend, removal.batch, start);
+      start = deleteDigests(this.#backend, removal.batch, start);
     }
   }
 

@@ -88,7 +88,7 @@ export function* readSummaries(backend: Backend): Generator<readonly PageSummary
  * Deletes some pages and summaries, and returns the key to continue from. It decodes nothing, because
  * the rows of a restored archive have not been checked.
  */
-export function deleteRows(
+export function deleteDigests(
   backend: Backend,
   batch: WriteBatch,
   start: Buffer = pagePrefix,
