@@ -4,7 +4,7 @@ import { ManualClock, settle } from "../testing/manual-clock.ts";
 import { paceCollections } from "./collection-pacer.ts";
 
 /** Paces a model of a heap. All sizes are in MiB. */
-function createWorld({ old = 20, jitter = 0, finish = () => Promise.resolve() } = {}) {
+function createWorld({ old = 20, jitter = 0, load = 0, finish = () => Promise.resolve() } = {}) {
   const clock = new ManualClock();
   const heap = { objects: 0, shortLived: 0, longLived: 0, peak: 0 };
   const counts = { young: 0, all: 0, trims: 0 };
@@ -14,6 +14,7 @@ function createWorld({ old = 20, jitter = 0, finish = () => Promise.resolve() } 
       old: old * 2 ** 20,
       buffers: (heap.shortLived + heap.longLived) * 2 ** 20,
     }),
+    busyMs: () => load * clock.now(),
     collectYoung() {
       counts.young++;
       heap.objects = heap.shortLived = 0;
@@ -62,6 +63,13 @@ test("leaves an idle process, and a load that mostly allocates objects, to V8", 
   clock.advance(60_000);
   await write(10, 10, 4);
   expect(counts).toEqual({ young: 0, all: 0, trims: 0 });
+});
+
+test("does not scavenge every second in a process that is busy with small requests", async () => {
+  const { counts, write } = createWorld({ load: 0.5 });
+  await write(30, 1000, 4);
+  expect(counts.young).toBeLessThan(20);
+  expect(counts.trims).toBeGreaterThan(1);
 });
 
 test("does not collect a large heap for little garbage", async () => {

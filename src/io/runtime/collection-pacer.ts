@@ -21,6 +21,8 @@ const minGarbageShare = 0.2;
 const maxGarbageShare = 0.8;
 /** A trim, and a full collection for less than the maximum share, happen at most this often. */
 const tidyIntervalMs = 10_000;
+/** A process that is busy for this much of an interval scavenges often enough by itself. */
+const maxBusyMs = intervalMs / 4;
 
 /** Runs until it is disposed. Only a program that owns its process may call it. */
 export function paceCollections(
@@ -29,6 +31,7 @@ export function paceCollections(
   jitter: number = Math.random(),
 ): Disposable {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
+  let busyMs = heap.busyMs();
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
   const collectYoung = (): number => {
@@ -53,11 +56,12 @@ export function paceCollections(
   };
   // The buffers of the current batch would survive a scavenge, so the check waits for its end.
   const onGrowth = (): void => queueMicrotask(check);
-  const tidy = (): void => {
+  const tidy = (isBusy: boolean): void => {
     if (isTrimDue) heap.trim();
     isTrimDue = false;
     if (!hadBurst && heap.usedBytes().young < mebibyte) return;
     const isDue = clock.now() - tidiedMs >= tidyIntervalMs;
+    if (isBusy && !isDue) return;
     // The memtables that were live throughout a burst are dead now.
     if (hadBurst && isDue) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
     const garbage = collectYoung();
@@ -67,7 +71,9 @@ export function paceCollections(
   };
   // Members often start together. Without jitter, a whole quorum would pause at the same moment.
   const timer = repeat(clock, intervalMs * (1 - jitter / 4), () => {
-    if (!isBurst) tidy();
+    const isBusy = heap.busyMs() - busyMs > maxBusyMs;
+    busyMs = heap.busyMs();
+    if (!isBurst) tidy(isBusy);
     isBurst = false;
   });
   bufferGrowth.subscribe(onGrowth);

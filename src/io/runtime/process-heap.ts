@@ -10,6 +10,8 @@ import { callLibc } from "./libc.ts";
 
 export interface ProcessHeap {
   usedBytes(): { readonly young: number; readonly old: number; readonly buffers: number };
+  /** Returns the total time for which the event loop has been busy. */
+  busyMs(): number;
   /** Frees the dead young buffers before it returns. */
   collectYoung(): void;
   collectAll(): Promise<unknown>;
@@ -38,6 +40,7 @@ export function processHeap(): ProcessHeap {
       const young = space?.space_used_size ?? 0;
       return { young, old: all - young, buffers };
     },
+    busyMs: () => performance.eventLoopUtilization().active,
     collectYoung() {
       countRunning(1);
       // Little survives, so helper threads would only add CPU time.
