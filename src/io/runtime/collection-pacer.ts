@@ -21,7 +21,7 @@ const minGarbageShare = 0.2;
 const maxGarbageShare = 0.8;
 /** A trim, and a full collection for less than the maximum share, happen at most this often. */
 const tidyIntervalMs = 10_000;
-/** A process that is busy for this much of an interval scavenges often enough by itself. */
+/** V8 scavenges often enough in a process that is busy for this much of an interval. */
 const maxBusyMs = intervalMs / 4;
 
 /** Runs until it is disposed. Only a program that owns its process may call it. */

@@ -3,6 +3,7 @@
 // V8's flags are set only while a collection runs, because V8 rejects the compile cache under other
 // flags. Flags that the user has chosen stay as they are.
 
+import { performance } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { collectConcurrently } from "./collect-garbage.ts";

@@ -37,7 +37,7 @@ export interface Digest {
   readonly bytes: number;
 }
 
-/** What a compaction must know to delete a whole chunk without reading it. */
+/** These sizes let a compaction delete a whole chunk without reading it. */
 export interface ChunkSize {
   readonly storedBytes: number;
   readonly changes: number;
