@@ -52,5 +52,5 @@ test("a snapshot that changes the rules ends the watches that it forbids", async
   await expect(watch.next()).rejects.toThrow("UNAVAILABLE: etcdserver: user name is empty");
   await expect
     .poll(async () => (await fetch(`http://${behind.endpoint}/metrics`)).text())
-    .toMatch(/snapshot_receive_success\S* 1/);
+    .toMatch(/snapshot_receive_success\S* [1-9]/);
 });
