@@ -126,7 +126,9 @@ export class SnapshotPuller implements Puller {
       const [donor] = peers.eligible(usable, download);
       const stalledMs = Math.min(download.stalledMs(clock.now()), clock.now() - startedMs);
       if (stalledMs > maxStallMs) return undefined;
-      if (!donor && download.doneBytes === 0 && round >= maxEmptyRounds) return undefined;
+      // A member that has lost its log may know no peer, so waiting could not resume its download.
+      const canResume = download.doneBytes > 0 && candidates.length > 0;
+      if (!donor && !canResume && round >= maxEmptyRounds) return undefined;
       if (!donor) continue;
       const resumed = donor.id === download.donor ? download.doneBytes : 0;
       const fields = { donor: donor.name, bytes: donor.offer?.sizeBytes, "resumed-bytes": resumed };
