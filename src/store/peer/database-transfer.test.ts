@@ -109,6 +109,12 @@ test("refuses another cluster, a GET, a web page and a malformed request", async
   expect(calls).toEqual([]);
 });
 
+test("names the limit that a list of held files exceeds", async () => {
+  const { download } = await startDonor(endless);
+  const held = { file: 1, ["x".repeat(16 << 20)]: 1 };
+  await expect(download({ ...request, held })).rejects.toThrow("exceeds 16777216 bytes");
+});
+
 test("recognizes a member without the endpoint", async () => {
   const { download, member } = await startDonor(endless);
   member.server.handle = (_, response) => Boolean(response.writeHead(404).end());

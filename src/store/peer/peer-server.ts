@@ -149,6 +149,8 @@ export class PeerServer {
     if (!this.#isCompatible(request, response)) return;
     const limits = { ...this.#context.limits, maxMessageBytes: maxHeldListBytes };
     const body = await readBody(this.#context.clock, request, limits);
+    if (body === undefined)
+      return replyError(response, 413, `the list of held files exceeds ${maxHeldListBytes} bytes`);
     await serveDatabase(this.#context, request, String(body), response);
   }
 
