@@ -1,8 +1,9 @@
 // Tests interrupted downloads in a cluster of three in-memory members, by counting the bytes sent.
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { systemError } from "../../../io/testing/memory-disk.ts";
 import { aMessage } from "../../peer/testing/any-message.ts";
 import { MessageType } from "../../raft/message.ts";
+import { DonorSearch } from "../repair/database/donor-search.ts";
 import { RepairCluster } from "../testing/repair-cluster.ts";
 
 const part = "/data/member/fetched.part";
@@ -128,6 +129,14 @@ test("stops during a download, and asks for a file if no member offers a databas
   cluster.onOffer = () => Promise.reject(new Error("refused"));
   await receiver.start(options);
   await cluster.until(() => cluster.snapshotsSent > 0);
+});
+
+test("does not wait to resume a download if it knows no peer", async () => {
+  const { cluster, reset } = await interrupted();
+  const probe = vi.spyOn(DonorSearch.prototype, "probe").mockResolvedValue([]);
+  onTestFinished(() => probe.mockRestore());
+  reset();
+  await cluster.until(() => cluster.snapshotsSent > 0, 5000);
 });
 
 test("a wrong offset does not harm the donor, and ends in a request for a file", async () => {
