@@ -65,6 +65,15 @@ test("leaves an idle process, and a load that mostly allocates objects, to V8", 
   expect(counts).toEqual({ young: 0, all: 0, trims: 0 });
 });
 
+test("does not mistake the buffers that survive V8's own scavenges for a burst", async () => {
+  const { heap, counts, write } = createWorld();
+  for (let round = 0; round < 10; round++) {
+    await write(8, 1, 4);
+    heap.objects = heap.shortLived = 0;
+  }
+  expect(counts).toEqual({ young: 0, all: 0, trims: 0 });
+});
+
 test("does not scavenge every second in a process that is busy with small requests", async () => {
   const { counts, write } = createWorld({ load: 0.5 });
   await write(30, 1000, 4);

@@ -31,13 +31,14 @@ export function paceCollections(
   jitter: number = Math.random(),
 ): Disposable {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
+  let youngBytes = 0;
   let busyMs = heap.busyMs();
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
   const collectYoung = (): number => {
     heap.collectYoung();
     const { old, buffers } = heap.usedBytes();
-    survivingBytes = buffers;
+    [survivingBytes, youngBytes] = [buffers, 0];
     liveBytes = Math.min(liveBytes, old + buffers);
     return (old + buffers - liveBytes) / old;
   };
@@ -48,6 +49,9 @@ export function paceCollections(
   };
   const check = (): void => {
     const { young, buffers } = heap.usedBytes();
+    // V8 has scavenged a large young generation, so the remaining buffers are not new.
+    if (young < youngBytes && youngBytes > burstBytes) survivingBytes = buffers;
+    youngBytes = young;
     survivingBytes = Math.min(survivingBytes, buffers);
     if (buffers - survivingBytes < Math.max(burstBytes, young)) return;
     allocatedBytes += buffers - survivingBytes;
