@@ -74,11 +74,11 @@ test("does not mistake the buffers that survive V8's own scavenges for a burst",
   expect(counts).toEqual({ young: 0, all: 0, trims: 0 });
 });
 
-test("does not scavenge every second in a process that is busy with small requests", async () => {
+test("tidies a process that is busy with small requests once a minute", async () => {
   const { counts, write } = createWorld({ load: 0.5 });
-  await write(30, 1000, 4);
+  await write(90, 1000, 4);
   expect(counts.young).toBeLessThan(20);
-  expect(counts.trims).toBeGreaterThan(1);
+  expect(counts.trims).toBe(2);
 });
 
 test("does not collect a large heap for little garbage", async () => {

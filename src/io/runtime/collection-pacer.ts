@@ -22,7 +22,9 @@ const maxGarbageShare = 0.8;
 /** A trim, and a full collection for less than the maximum share, happen at most this often. */
 const tidyIntervalMs = 10_000;
 /** V8 scavenges often enough in a process that is busy for this much of an interval. */
-const maxBusyMs = intervalMs / 4;
+const maxBusyMs = intervalMs / 7;
+/** A busy process would fault the trimmed pages in again, so it waits longer unless it had a burst. */
+const busyTidyMs = 60_000;
 
 /** Runs until it is disposed. Only a program that owns its process may call it. */
 export function paceCollections(
@@ -64,7 +66,7 @@ export function paceCollections(
     if (isTrimDue) heap.trim();
     isTrimDue = false;
     if (!hadBurst && heap.usedBytes().young < mebibyte) return;
-    const isDue = clock.now() - tidiedMs >= tidyIntervalMs;
+    const isDue = clock.now() - tidiedMs >= (isBusy && !hadBurst ? busyTidyMs : tidyIntervalMs);
     if (isBusy && !isDue) return;
     // The memtables that were live throughout a burst are dead now.
     if (hadBurst && isDue) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
