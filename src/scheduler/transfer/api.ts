@@ -226,6 +226,8 @@ export const workerViewSchema = z
     running: z.number().int(),
     /** Number of ready instances. */
     ready: z.number().int(),
+    /** The generations that still have instances, but not the current settings. */
+    outdated: z.array(generation).optional(),
     deployment: deploymentViewSchema.optional(),
     instances: z.array(instanceViewSchema),
     /** The stable address on each agent. Present if the worker has `expose`. */

@@ -118,6 +118,7 @@ function viewOf(
     wanted: spec.schedule ? instances.length : wanted.length,
     running: instances.filter(({ pid }) => pid !== undefined).length,
     ready: instances.filter(({ ready }) => ready).length,
+    ...outdatedOf(record, instances),
     ...(deployment && { deployment }),
     instances,
     ...((spec.expose || addresses.length > 0) && { addresses }),
@@ -144,6 +145,12 @@ function viewOf(
  * Derives the `stopped` state. It is not stored, because planners of earlier releases could not
  * parse it.
  */
+function outdatedOf(record: WorkerRecord, instances: InstanceView[]): Pick<WorkerView, "outdated"> {
+  const generations = new Set(instances.flatMap(({ generation }) => generation ?? []));
+  const outdated = [...generations].filter((generation) => !isCurrent(record, generation));
+  return outdated.length > 0 ? { outdated } : {};
+}
+
 function deploymentView(
   deployment: DeploymentRecord,
   { stopped, spec }: WorkerRecord,
