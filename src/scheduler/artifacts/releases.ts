@@ -1,20 +1,23 @@
 // The releases on one agent. A release is an artifact that is unpacked for one worker and user.
 //
 //     releases/WORKER/ID/   a release, shared by the worker's instances on this agent
+//     installed/WORKER@ID   the mark of a release, last written when it became complete
 //     staging/              downloads, and directories that are being unpacked or removed
 //
-// Invariant: a directory under releases/ is complete. It is moved there only when it is durable, and
-// it is moved away before it is removed. Whatever a crash leaves in staging/ is removed later.
+// Invariant: a directory under releases/ is complete unless its mark says otherwise. It is moved
+// there only when it is durable, and it is moved away before it is removed. A build runs after the
+// move, because its output may contain absolute paths. Whatever a crash leaves in staging/ is
+// removed later.
 
 import { createHash, randomUUID } from "node:crypto";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
 import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
-import { writeTextFile } from "../../io/disk/text-file.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { withFile } from "../../io/disk/with-file.ts";
 import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
@@ -28,16 +31,21 @@ export interface ReleaseRequest {
   readonly artifact: Artifact;
   /** The user that the instances run as, and that owns the files. */
   readonly user: string | undefined;
+  /** Identifies the build. Releases that are built differently have separate directories. */
+  readonly build?: string | undefined;
 }
+
+/** Builds an unpacked release in place. It must not settle while any of its processes is alive. */
+export type BuildStep = (path: string, signal: AbortSignal) => Promise<void>;
 
 /** One use of a release. The release is not removed until the handle is closed. */
 export interface ReleaseHandle {
   readonly path: string;
   /**
-   * Fetches and unpacks the release unless it exists. Rejects with a message for the user. Calls
-   * for the same release share the work.
+   * Fetches, unpacks and builds the release unless it exists. Rejects with a message for the user.
+   * Calls for the same release share the work.
    */
-  install(): Promise<void>;
+  install(build?: BuildStep): Promise<void>;
   close(): void;
 }
 
@@ -49,6 +57,7 @@ interface Use {
 /** Number of unused releases to keep of each worker, so that a rollback needs no download. */
 const maxUnused = 2;
 const pruneIntervalMs = 600_000;
+const incomplete = "incomplete\n";
 
 export class Releases {
   readonly #root: string;
@@ -60,6 +69,8 @@ export class Releases {
   readonly #recent = new Set<string>();
   /** The paths in staging/ that this process is working on. */
   readonly #staged = new Set<string>();
+  /** The latest installation of each path, including a cancelled one that has not ended yet. */
+  readonly #installing = new Map<string, Promise<void>>();
   /** Orders the moves into and out of releases/, and the checks that they depend on. */
   readonly #moves = new SerialQueue();
   readonly #passes = new SerialQueue();
@@ -80,12 +91,14 @@ export class Releases {
     use.handles++;
     return {
       path,
-      install: () => {
+      install: (build) => {
         if (use.installation) return use.installation.done;
         const abort = new AbortController();
-        const done = this.#install(request, path, abort.signal).finally(() => {
+        const done = this.#install(request, path, abort.signal, build).finally(() => {
           use.installation = undefined;
+          if (this.#installing.get(path) === done) this.#installing.delete(path);
         });
+        this.#installing.set(path, done);
         use.installation = { done, abort };
         return done;
       },
@@ -124,21 +137,47 @@ export class Releases {
     this.#timer?.cancel();
   }
 
-  async #install(request: ReleaseRequest, path: string, signal: AbortSignal): Promise<void> {
+  async #install(
+    request: ReleaseRequest,
+    path: string,
+    signal: AbortSignal,
+    build?: BuildStep,
+  ): Promise<void> {
+    await this.#installing.get(path)?.catch(() => undefined);
     try {
-      if (!(await this.#moves.run(() => disk.exists(path)))) {
+      const isComplete = await this.#moves.run(() => this.#isComplete(path));
+      if (!isComplete)
         await this.#inStaging((staged) => this.#unpack(request, staged, path, signal));
+      for (const parent of [dirname(this.#root), this.#root, dirname(path)]) {
+        if (request.user !== undefined) await allowTraversal(parent);
+      }
+      if (!isComplete) {
+        await build?.(path, signal);
+        signal.throwIfAborted();
+        await this.#mark(path, "complete\n");
       }
       this.#recent.add(path);
-      if (request.user === undefined) return;
-      for (const parent of [dirname(this.#root), this.#root, dirname(path)]) {
-        await allowTraversal(parent);
-      }
     } catch (error) {
       const message = `cannot install ${describeArtifact(request.artifact)}: ${errorText(error)}`;
       if (!signal.aborted) this.#dependencies.log.warn(`${request.worker}: ${message}`);
       throw new Error(message, { cause: error });
     }
+  }
+
+  #markOf(path: string): string {
+    return join(dirname(this.#root), "installed", `${basename(dirname(path))}@${basename(path)}`);
+  }
+
+  async #mark(path: string, text: string): Promise<void> {
+    await makeDurableFolder(disk, dirname(this.#markOf(path)), dirname(this.#root));
+    await writeTextFile(disk, this.#markOf(path), text, { durable: true });
+  }
+
+  /** A release that an earlier version installed has no mark. */
+  async #isComplete(path: string): Promise<boolean> {
+    return (
+      (await disk.exists(path)) && (await readTextFile(disk, this.#markOf(path))) !== incomplete
+    );
   }
 
   async #unpack(
@@ -162,6 +201,8 @@ export class Releases {
       const boundary = join(dirname(this.#root), "package.json");
       if (!(await disk.exists(boundary))) await writeBoundary(boundary);
       await makeDurableFolder(disk, dirname(path), dirname(this.#root));
+      await this.#mark(path, incomplete);
+      if (await disk.exists(path)) await disk.rename(path, join(staged, "incomplete"));
       await disk.rename(unpacked, path);
       await syncFolderIfPossible(disk, dirname(path));
     });
@@ -199,11 +240,12 @@ export class Releases {
   #remove(path: string): Promise<void> {
     return this.#inStaging((staged) =>
       this.#moves.run(async () => {
-        if (this.#uses.has(path) || this.#isClosed) return;
+        if (this.#uses.has(path) || this.#installing.has(path) || this.#isClosed) return;
         await disk.rename(path, join(staged, "release"));
         // Otherwise a power failure could bring the release back with some of its files removed.
         await syncFolderIfPossible(disk, dirname(path));
         this.#recent.delete(path);
+        await disk.remove(this.#markOf(path));
         if ((await disk.list(dirname(path))).length === 0) await disk.remove(dirname(path));
       }),
     );
@@ -230,8 +272,9 @@ async function writeBoundary(path: string): Promise<void> {
   await allowReading(path);
 }
 
-function directoryName({ artifact, user = "" }: ReleaseRequest): string {
-  const rest = createHash("sha256").update(`${artifact.sha256} ${user}`).digest("hex");
+function directoryName({ artifact, user = "", build }: ReleaseRequest): string {
+  const inputs = `${artifact.sha256} ${user}${build === undefined ? "" : `\n${build}`}`;
+  const rest = createHash("sha256").update(inputs).digest("hex");
   return `${releaseId(artifact)}-${rest.slice(0, 20)}`;
 }
 
