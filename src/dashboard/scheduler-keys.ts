@@ -1,12 +1,14 @@
 // Recognizes the keys that the scheduler writes, which the live feed hides by default.
 
-import { prefixes } from "../scheduler/model/keys.ts";
+import { keys, prefixes } from "../scheduler/model/keys.ts";
 
 const schedulerPrefixes = [
   prefixes.all,
   prefixes.logChunks,
   prefixes.artifacts,
   prefixes.artifactChunks,
+  prefixes.chunkIndex,
+  keys.uploadFence,
 ];
 
 export function isSchedulerKey(key: string): boolean {

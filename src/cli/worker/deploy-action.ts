@@ -12,7 +12,7 @@ import {
   findWorker,
   restartWorker,
 } from "../../scheduler/control/worker-changes.ts";
-import { type LocalArtifact, readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
+import { readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
 import { type Artifact, releaseId } from "../../scheduler/model/artifact.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { deploymentRecordSchema } from "../../scheduler/model/records.ts";
@@ -28,6 +28,7 @@ import { runOf } from "./spec-flags.ts";
 export interface DeployFlags extends SetFlags {
   readonly sha256?: string;
   readonly exclude?: readonly string[];
+  readonly dropExclude?: readonly string[];
 }
 
 const example = "portal worker deploy web ./app --port 8080 -- node server.js";
@@ -50,19 +51,31 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
   const { cwd, ...others } = flags;
   const settings = cwd === undefined ? pairs : [`directory=${cwd}`, ...pairs];
   const change = await parseSpecChange(run, name, { pairs: settings, command }, others);
-  const { artifact, local } = await readSource(source, flags);
-  const edit = ({ directory, ...spec }: WorkerSpec) =>
+  const remote = remoteArtifact(source, flags);
+  const withCode = ({ directory, ...spec }: WorkerSpec, artifact: Artifact) =>
     change.apply({
       ...spec,
       update: { ...spec.update, ...(flags.port && !spec.expose && startFirst) },
       ...(spec.artifact && directory && { directory }),
       artifact,
     }).spec;
-  await withAuthor(run, async (author) => {
-    const found = await findWorker(author.store, name);
+  await withAuthor(run, async (user) => {
+    const found = await findWorker(user.store, name);
+    const remembered = withoutDropped(found?.record.exclude ?? [], flags);
+    const options = { exclude: flags.exclude ?? [], remembered };
+    const dependencies = { store: user.store, note: (line: string) => run.cli.note(line) };
+    const local = remote ? undefined : await readLocalArtifact(source, options, dependencies);
+    const artifact = remote ?? { sha256: local?.sha256 ?? "" };
+    if (flags.sha256 !== undefined && flags.sha256.toLowerCase() !== artifact.sha256) {
+      throw new UsageError(
+        `${source} has the checksum ${artifact.sha256}, which differs from --sha256`,
+      );
+    }
+    const edit = (spec: WorkerSpec) => withCode(spec, artifact);
     // This validates the settings before anything is uploaded.
     const spec = edit(found?.record.spec ?? newWorker(name, command, flags, artifact));
-    const stored = await local?.upload(author.store);
+    const stored = await local?.upload();
+    const author = { ...user, sources: new Map([[name, local?.source]]) };
     const release = `release ${releaseId(artifact)}`;
     const changed = found ? await update(author, name, edit) : await createWorker(author, spec);
     const size = stored ? ` (${humanBytes(stored.bytes)})` : "";
@@ -79,23 +92,25 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
   });
 }
 
-async function readSource(
+/** Returns undefined if `source` is not a URL. */
+function remoteArtifact(
   source: string,
   { sha256, exclude = [] }: DeployFlags,
-): Promise<{ readonly artifact: Artifact; readonly local?: LocalArtifact }> {
-  if (/^[a-z][a-z0-9+.-]+:\/\//i.test(source)) {
-    if (exclude.length > 0) throw new UsageError("--exclude applies only to a directory");
-    if (sha256 !== undefined) return { artifact: { sha256: sha256.toLowerCase(), url: source } };
-    throw new UsageError(
-      "a URL needs --sha256",
-      "`sha256sum FILE` prints the checksum of an archive",
-    );
-  }
-  const local = await readLocalArtifact(source, exclude);
-  if (sha256 !== undefined && sha256.toLowerCase() !== local.sha256) {
-    throw new UsageError(`${source} has the checksum ${local.sha256}, which differs from --sha256`);
-  }
-  return { artifact: { sha256: local.sha256 }, local };
+): Artifact | undefined {
+  if (!/^[a-z][a-z0-9+.-]+:\/\//i.test(source)) return undefined;
+  if (exclude.length > 0) throw new UsageError("--exclude applies only to a directory");
+  if (sha256 !== undefined) return { sha256: sha256.toLowerCase(), url: source };
+  throw new UsageError(
+    "a URL needs --sha256",
+    "`sha256sum FILE` prints the checksum of an archive",
+  );
+}
+
+function withoutDropped(patterns: string[], { dropExclude = [] }: DeployFlags): string[] {
+  const unknown = dropExclude.find((pattern) => !patterns.includes(pattern));
+  if (unknown === undefined) return patterns.filter((pattern) => !dropExclude.includes(pattern));
+  const hint = `its patterns: ${patterns.join(", ") || "none"}`;
+  throw new UsageError(`--drop-exclude: the worker does not exclude ${unknown}`, hint);
 }
 
 /** Returns the specification to which the flags of a first deploy are applied. */

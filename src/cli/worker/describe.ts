@@ -108,13 +108,18 @@ export function agentTable(agents: readonly AgentView[], screen: Screen): string
 }
 
 export function historyTable({ generations }: HistoryView, screen: Screen): string {
+  const hasCommits = generations.some(({ commit }) => commit);
+  const commitText = ({ commit }: HistoryView["generations"][number]) =>
+    commit ? `${commit.id.slice(0, 12)}${commit.isModified ? " (modified)" : ""}` : "";
   const rows = generations.map((one) => [
     `${one.generation}${one.isCurrent ? "*" : ""}`,
     `${age(one.at, screen.now)} ago`,
     one.by,
+    ...(hasCommits ? [commitText(one)] : []),
     [one.reason, ...one.changes].join("; "),
   ]);
-  return plainTable(["GENERATION", "WHEN", "BY", "CHANGES"], rows, screen);
+  const titles = ["GENERATION", "WHEN", "BY", ...(hasCommits ? ["COMMIT"] : []), "CHANGES"];
+  return plainTable(titles, rows, screen);
 }
 
 export function jobTable(

@@ -86,7 +86,10 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
   }
   await withAuthor(run, async (author) => {
     const { resolveArtifactPaths } = await import("../../scheduler/import/local-artifact.ts");
-    const { requests, artifacts } = await resolveArtifactPaths(content, file);
+    const { requests, artifacts, sources } = await resolveArtifactPaths(content, file, {
+      store: author.store,
+      note: (line) => run.cli.note(line),
+    });
     // Validate every worker before changing any of them.
     const specs = requests.map((request, index) => {
       const what =
@@ -98,8 +101,8 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
       const uploads = artifacts.map(({ sha256 }) => sha256);
       return (await import("./preview-action.ts")).preview(run, author, workers, uploads);
     }
-    for (const artifact of artifacts) await artifact.upload(author.store);
-    const applied = await applyAfterPreview(author, workers);
+    for (const artifact of artifacts) await artifact.upload();
+    const applied = await applyAfterPreview({ ...author, sources }, workers);
     await reportChanges(
       run,
       author,

@@ -1,4 +1,4 @@
-// Packs a directory into a gzipped tar archive, reproducibly. The archive depends only on the
+// Packs a directory into a tar archive, reproducibly. The archive depends only on the
 // names, contents, link targets and executable bits, and not on times, owners or listing order.
 
 import { createReadStream } from "node:fs";
@@ -18,6 +18,8 @@ import {
 
 export interface PackOptions extends ArchiveLimits {
   readonly maxPackedBytes: number;
+  /** Receives the relative path of each packed file. */
+  readonly onFile?: (path: string) => void;
   /**
    * Patterns of entries to omit. A pattern with a slash before its end matches the path from the
    * top, and any other matches a name at any depth. `*` matches within a name, and `**` across names.
@@ -30,18 +32,29 @@ const batchBytes = 256 * 1024;
 /** The position in a gzip header that names the operating system, and the value for "unknown". */
 const gzipSystem = { offset: 9, unknown: 255 } as const;
 
-/** Rejects with an ArchiveError as soon as a limit or rule is broken, or with a system error. */
+/** Yields the plain tar stream. Throws an ArchiveError if a limit or rule is broken, or a system error. */
+export async function* tarDirectory(
+  directory: string,
+  options: PackOptions,
+): AsyncGenerator<Buffer> {
+  yield* inBatches(new DirectoryWalk(await realpath(directory), options).blocks());
+}
+
+/** Returns the gzipped archive, up to `maxPackedBytes`. Rejects like `tarDirectory`. */
 export async function packDirectory(directory: string, options: PackOptions): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let packedBytes = 0;
-  const blocks = new DirectoryWalk(await realpath(directory), options).blocks();
-  await pipeline(inBatches(blocks), createGzip(), async (packed: AsyncIterable<Buffer>) => {
-    for await (const chunk of packed) {
-      chunks.push(chunk);
-      packedBytes += chunk.length;
-      if (packedBytes > options.maxPackedBytes) break;
-    }
-  }).catch((error) => {
+  await pipeline(
+    tarDirectory(directory, options),
+    createGzip(),
+    async (packed: AsyncIterable<Buffer>) => {
+      for await (const chunk of packed) {
+        chunks.push(chunk);
+        packedBytes += chunk.length;
+        if (packedBytes > options.maxPackedBytes) break;
+      }
+    },
+  ).catch((error) => {
     if (packedBytes <= options.maxPackedBytes) throw error;
   });
   if (packedBytes > options.maxPackedBytes) throw tooLarge("packed", options.maxPackedBytes);
@@ -55,10 +68,12 @@ class DirectoryWalk {
   readonly #maxBytes: number;
   readonly #excluded: readonly RegExp[];
   readonly #rules: ArchiveRules;
+  readonly #onFile: PackOptions["onFile"];
   #bytes = 0;
 
   constructor(root: string, options: PackOptions) {
     this.#root = root;
+    this.#onFile = options.onFile;
     this.#maxBytes = options.maxUnpackedBytes;
     this.#excluded = (options.exclude ?? []).map(compilePattern);
     this.#rules = new ArchiveRules(options);
@@ -95,6 +110,7 @@ class DirectoryWalk {
 
   async *#file(path: string, size: number, isExecutable: boolean): AsyncGenerator<Buffer> {
     this.#rules.admit({ type: "file", path, isExecutable });
+    this.#onFile?.(path);
     this.#bytes += size;
     if (this.#bytes > this.#maxBytes) throw tooLarge("unpacked", this.#maxBytes);
     yield* header({ type: "File", path, size, mode: isExecutable ? 0o755 : 0o644 });

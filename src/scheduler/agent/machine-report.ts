@@ -4,6 +4,7 @@
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { repeat } from "../../io/time/repeat.ts";
+import { sharedChunksFeature } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
 import { agentFeatures } from "../model/worker-spec.ts";
@@ -32,7 +33,7 @@ export function agentRecord(
     name,
     identity,
     version,
-    features: [...agentFeatures],
+    features: [sharedChunksFeature, ...agentFeatures],
     labels: { ...labels },
     startedAt,
     reportedAt: Math.round(clock.wallNow()),

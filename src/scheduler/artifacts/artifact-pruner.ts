@@ -10,9 +10,23 @@ import { repeat } from "../../io/time/repeat.ts";
 import { artifactLimits, artifactRecordSchema } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { deploymentRecordSchema } from "../model/records.ts";
-import { parseRecord } from "../store/record.ts";
-import type { Entry, Store, StoreDependencies } from "../store/store.ts";
-import { chunkKeys } from "./stored-artifacts.ts";
+import { parseRecord, textOf } from "../store/record.ts";
+import {
+  type Entry,
+  type Store,
+  type StoreDependencies,
+  unchangedEntry,
+  unchangedKey,
+} from "../store/store.ts";
+import { deleteSharedChunks, readManifest } from "./shared-chunks.ts";
+import { artifactDeletion } from "./stored-artifacts.ts";
+
+export interface PruneOptions {
+  /** These workers keep only the code that the planner may still start. */
+  readonly withoutHistory?: readonly string[];
+  /** Decides whether the unused artifact with this record is deleted now. */
+  readonly mayDelete: (record: Entry) => boolean;
+}
 
 const intervalMs = 300_000;
 /** An unused artifact is kept this long after its last write, for the deploy that will name it. */
@@ -25,6 +39,7 @@ const referenceSchema = z.object({
     artifact: z.object({ sha256: z.string(), url: z.unknown().optional() }).optional(),
   }),
 });
+const layoutSchema = artifactRecordSchema.pick({ isShared: true });
 
 /** Prunes periodically, from construction until `close`. */
 export class ArtifactPruner {
@@ -32,6 +47,8 @@ export class ArtifactPruner {
   readonly #clock: Clock;
   /** When each unused artifact was first seen unused, by the mod revision of its record. */
   #unusedSinceMs = new Map<number, number>();
+  /** Identifies the records that the last finished pass started from. */
+  #prunedState = "";
   readonly #timer: Timer;
 
   constructor({ store, clock, log }: StoreDependencies) {
@@ -49,59 +66,97 @@ export class ArtifactPruner {
   }
 
   async #prune(signal: AbortSignal): Promise<void> {
-    const { artifacts, workers, revisions, orders, deployments } = prefixes;
-    if ((await this.#store.read([artifacts])).entries.length === 0) return;
-    const { entries } = await this.#store.read([
-      artifacts,
-      workers,
-      revisions,
-      orders,
-      deployments,
-    ]);
-    const byKey = new Map(entries.map((entry) => [entry.key, entry]));
-    const under = (prefix: string) => entries.filter(({ key }) => key.startsWith(prefix));
-    await this.#shortenHistories(under(revisions), byKey);
-    const used = new Set([workers, revisions, orders].flatMap(under).map(storedChecksumOf));
+    if ((await this.#store.read([prefixes.artifacts, keys.uploadFence])).entries.length === 0)
+      return;
+    // A pass reads every manifest, which an idle cluster should not pay for.
+    const { entries } = await readRecords(this.#store);
+    const state = entries.map(({ modRevision }) => modRevision).join();
+    if (state === this.#prunedState && this.#unusedSinceMs.size === 0) return;
     const nowMs = this.#clock.now();
     const unusedSinceMs = new Map<number, number>();
-    for (const { key, modRevision } of under(artifacts)) {
-      const sha256 = key.slice(artifacts.length);
-      if (used.has(sha256) || signal.aborted) continue;
-      const sinceMs = this.#unusedSinceMs.get(modRevision) ?? nowMs;
-      unusedSinceMs.set(modRevision, sinceMs);
-      if (nowMs - sinceMs < graceMs) continue;
-      const all = [key, ...chunkKeys(sha256, artifactLimits.maxStoredBytes)];
-      await this.#store.commit(
-        [{ key, modRevision }],
-        all.map((one) => ({ delete: one })),
-      );
-    }
+    await pruneArtifacts(this.#store, {
+      mayDelete: ({ modRevision }) => {
+        const sinceMs = this.#unusedSinceMs.get(modRevision) ?? nowMs;
+        unusedSinceMs.set(modRevision, sinceMs);
+        return !signal.aborted && nowMs - sinceMs >= graceMs;
+      },
+    });
     this.#unusedSinceMs = unusedSinceMs;
+    this.#prunedState = state;
   }
+}
 
-  /** Deletes the revisions whose artifacts exceed their worker's limit, counting from the newest. */
-  async #shortenHistories(revisions: Entry[], byKey: ReadonlyMap<string, Entry>): Promise<void> {
-    const histories = new Map<string, { readonly kept: Set<string>; bytes: number }>();
-    for (const revision of revisions.toReversed()) {
-      const [name = "", generation] = revision.key.slice(prefixes.revisions.length).split("/");
-      const sha256 = storedChecksumOf(revision);
-      const history = histories.get(name) ?? { kept: new Set(), bytes: 0 };
-      histories.set(name, history);
-      if (sha256 === undefined || history.kept.has(sha256)) continue;
-      const artifact = byKey.get(keys.artifact(sha256));
-      history.bytes += (artifact && parseRecord(artifactRecordSchema, artifact)?.bytes) ?? 0;
-      const [worker, deployment] = [keys.worker(name), keys.deployment(name)];
-      const needed = neededGenerations(byKey.get(worker), byKey.get(deployment));
-      if (history.bytes <= artifactLimits.maxHistoryBytes || needed.includes(Number(generation))) {
-        history.kept.add(sha256);
-        continue;
-      }
-      const unchanged = [worker, deployment].map((key) => ({
-        key,
-        modRevision: byKey.get(key)?.modRevision ?? 0,
-      }));
-      await this.#store.commit(unchanged, [{ delete: revision.key }]);
+/** Runs one pass, and returns the number of deleted artifacts. Passes may run concurrently. */
+export async function pruneArtifacts(store: Store, options: PruneOptions): Promise<number> {
+  const { artifacts, workers, revisions, orders, chunkIndex } = prefixes;
+  const index = (await store.read([chunkIndex])).entries;
+  const sizes = new Map(
+    index.map((one) => [one.key.slice(chunkIndex.length), Number(textOf(one)) || 0]),
+  );
+  await shortenHistories(store, sizes, options);
+  const { byKey, under } = await readRecords(store);
+  const used = new Set([workers, revisions, orders].flatMap(under).map(storedChecksumOf));
+  const unlisted = new Set(sizes.keys());
+  let deleted = 0;
+  for (const record of under(artifacts)) {
+    const sha256 = record.key.slice(artifacts.length);
+    const isDue = !used.has(sha256) && options.mayDelete(record);
+    if (
+      isDue &&
+      (await store.commit([unchangedEntry(record)], artifactDeletion(sha256))).committed
+    ) {
+      deleted++;
+    } else if (parseRecord(layoutSchema, record)?.isShared) {
+      for (const id of await readManifest(store, sha256)) unlisted.delete(id);
     }
+  }
+  const fence = unchangedKey(keys.uploadFence, byKey.get(keys.uploadFence));
+  await deleteSharedChunks(store, [...unlisted], fence);
+  return deleted;
+}
+
+async function readRecords(store: Store) {
+  const { artifacts, workers, revisions, orders, deployments } = prefixes;
+  const wanted = [artifacts, workers, revisions, orders, deployments, keys.uploadFence];
+  const { entries } = await store.read(wanted);
+  const under = (prefix: string) => entries.filter(({ key }) => key.startsWith(prefix));
+  return { entries, under, byKey: new Map(entries.map((entry) => [entry.key, entry])) };
+}
+
+/**
+ * Deletes the revisions whose artifacts exceed their worker's limit, counting from the newest. A
+ * shared chunk counts once. Those of the newest artifact are free, so a large app keeps a history.
+ */
+async function shortenHistories(
+  store: Store,
+  chunkSizes: ReadonlyMap<string, number>,
+  { withoutHistory = [] }: PruneOptions,
+): Promise<void> {
+  const { byKey, under } = await readRecords(store);
+  const start = (name: string) => ({ name, kept: new Set(), counted: new Set(), bytes: 0 });
+  let history = start("");
+  for (const revision of under(prefixes.revisions).reverse()) {
+    const [name = "", generation] = revision.key.slice(prefixes.revisions.length).split("/");
+    if (name !== history.name) history = start(name);
+    const sha256 = storedChecksumOf(revision);
+    if (sha256 === undefined || history.kept.has(sha256)) continue;
+    const entry = byKey.get(keys.artifact(sha256));
+    const { bytes = 0, isShared } = (entry && parseRecord(artifactRecordSchema, entry)) ?? {};
+    if (!isShared) history.bytes += bytes;
+    for (const id of isShared ? await readManifest(store, sha256) : []) {
+      if (history.kept.size > 0 && !history.counted.has(id))
+        history.bytes += chunkSizes.get(id) ?? 0;
+      history.counted.add(id);
+    }
+    const [worker, deployment] = [keys.worker(name), keys.deployment(name)];
+    const needed = neededGenerations(byKey.get(worker), byKey.get(deployment));
+    const fits = history.bytes <= artifactLimits.maxHistoryBytes && !withoutHistory.includes(name);
+    if (fits || needed.includes(Number(generation))) {
+      history.kept.add(sha256);
+      continue;
+    }
+    const unchanged = [worker, deployment].map((key) => unchangedKey(key, byKey.get(key)));
+    await store.commit(unchanged, [{ delete: revision.key }]);
   }
 }
 

@@ -49,7 +49,11 @@ async function fetchOnce(
   signal: AbortSignal,
   { store, clock }: StoreDependencies<"readKeys">,
 ): Promise<void> {
-  const { maxDownloadBytes } = artifactLimits;
+  // Shared chunks arrive uncompressed.
+  const [form, maxBytes] =
+    url === undefined
+      ? (["unpacked", artifactLimits.maxUnpackedBytes] as const)
+      : (["packed", artifactLimits.maxDownloadBytes] as const);
   const chunks =
     url === undefined
       ? readArtifact(store, sha256)
@@ -59,7 +63,7 @@ async function fetchOnce(
   await file.truncate(0);
   for await (const chunk of chunks) {
     signal.throwIfAborted();
-    if (bytes + chunk.length > maxDownloadBytes) throw tooLarge("packed", maxDownloadBytes);
+    if (bytes + chunk.length > maxBytes) throw tooLarge(form, maxBytes);
     hash.update(chunk);
     await file.write(chunk, 0, chunk.length, bytes);
     bytes += chunk.length;

@@ -1,4 +1,5 @@
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
+import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
@@ -11,8 +12,9 @@ import { keys, prefixes } from "../model/keys.ts";
 import { specOf } from "../planner/testing/plan-world.ts";
 import type { Store } from "../store/store.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
-import { ArtifactPruner } from "./artifact-pruner.ts";
-import { readArtifact, storeArtifact } from "./stored-artifacts.ts";
+import { ArtifactPruner, pruneArtifacts } from "./artifact-pruner.ts";
+import { splitArchive } from "./shared-chunks.ts";
+import { readArtifact, storeArtifact, storeSplitArchive } from "./stored-artifacts.ts";
 
 const large = tarOf([{ path: "a", content: randomBytes(2 * artifactChunkBytes) }]);
 
@@ -111,6 +113,86 @@ test("refuses a deploy whose artifact is deleted just before it commits", async 
   const sha256 = await upload("1");
   beforeCommit = () => memory.commit([], [{ delete: keys.artifact(sha256) }]);
   await expect(use(sha256)).rejects.toThrow("the store has no artifact");
+});
+
+const noise = createHash("shake256", { outputLength: 1_500_000 }).digest();
+const version = (text: string) =>
+  tarOf([
+    { path: "a", content: text },
+    { path: "b", content: noise },
+  ]);
+const share = async (tar: Buffer) =>
+  (await storeSplitArchive(store, await splitArchive(Readable.from([tar])))).sha256;
+const holds = async (sha256: string, tar: Buffer) =>
+  tar.equals(await buffer(readArtifact(store, sha256)));
+const pruneNow = () => pruneArtifacts(store, { mayDelete: () => true });
+
+/** Runs `action` once, after `count` more commits. */
+function afterCommits(count: number, action: () => unknown): void {
+  let seen = 0;
+  beforeCommit = () => seen++ === count && action();
+}
+
+test("an insertion stores one new chunk, and chunks are deleted with their last artifact", async () => {
+  await share(version("1"));
+  const { revision, entries } = memory.read([prefixes.chunkIndex]);
+  const tar = version("2".repeat(600));
+  const sha256 = await share(tar);
+  const index = memory.read([prefixes.chunkIndex]).entries;
+  expect(index.filter(({ modRevision }) => modRevision > revision)).toHaveLength(1);
+  await use(sha256);
+  await passMinutes(40);
+  expect(under(prefixes.chunkIndex)).toHaveLength(entries.length);
+  expect(await holds(sha256, tar)).toBe(true);
+  await deleteWorker(author, "web");
+  await passMinutes(25);
+  expect(under("scheduler-artifacts/")).toEqual(["fence"]);
+});
+
+test.each([0, 1])(
+  "keeps chunks that an upload reuses after %i commits of the pruner",
+  async (count) => {
+    await share(version("1"));
+    let sha256 = "";
+    afterCommits(count, async () => {
+      sha256 = await share(version("2"));
+    });
+    await pruneNow();
+    expect(await holds(sha256, version("2"))).toBe(true);
+  },
+);
+
+test.each([1, 2, 4])(
+  "an upload recovers from an interruption or pruning after %i commits",
+  async (count) => {
+    afterCommits(count, () => Promise.reject(new Error("interrupted")));
+    await expect(share(version("1"))).rejects.toThrow("interrupted");
+    expect(await holds(await share(version("1")), version("1"))).toBe(true);
+    await pruneNow();
+    afterCommits(count, pruneNow);
+    expect(await holds(await share(version("1")), version("1"))).toBe(true);
+  },
+);
+
+test("a repeated upload repairs a shared chunk, and the same tar as a file changes nothing", async () => {
+  const tar = version("1");
+  const sha256 = await share(tar);
+  memory.commit([], [{ put: keys.sharedChunk(under(prefixes.chunkIndex)[0] ?? ""), value: "x" }]);
+  await expect(holds(sha256, tar)).rejects.toThrow("again to repair it");
+  await share(tar);
+  expect(await storeArtifact(store, tar)).toMatchObject({ sha256, isNew: false });
+  expect(await holds(sha256, tar)).toBe(true);
+});
+
+test("only the chunks that earlier generations add count towards a history's limit", async () => {
+  for (const text of "1234") await use(await share(version(text)));
+  const value = String(artifactLimits.maxHistoryBytes / 2);
+  memory.commit(
+    [],
+    under(prefixes.chunkIndex).map((id) => ({ put: keys.chunkIndex(id), value })),
+  );
+  await pruneNow();
+  expect(under(`${prefixes.revisions}web/`).map(Number)).toEqual([2, 3, 4]);
 });
 
 test("drops the oldest generations of a large history, except the last good one", async () => {

@@ -1,9 +1,10 @@
 // Writes and reads the artifacts in the store. An artifact has one record and numbered chunks.
+// These hold either a whole archive or, for a directory, a manifest (see shared-chunks.ts).
 //
 // Invariants:
 //
-// - A chunk exists only while its record does. Each chunk is written on the condition that the
-//   record exists, and the pruner deletes the record and all chunks in one transaction.
+// - A numbered chunk exists only while its record does. Each is written on the condition that the
+//   record exists, and the pruner deletes them and the record in one transaction.
 // - The pruner never deletes an artifact that a generation names. The transaction that creates the
 //   generation also rewrites the record (`pinArtifact`), and the pruner's deletion is conditional on
 //   the revision of the record that it read together with the generations.
@@ -24,7 +25,19 @@ import {
 } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { parseRecord } from "../store/record.ts";
-import { type Change, type Condition, putJson, type Store } from "../store/store.ts";
+import {
+  type Change,
+  type Condition,
+  putJson,
+  type Store,
+  unchangedEntry,
+} from "../store/store.ts";
+import {
+  findMissingChunks,
+  readSharedChunks,
+  type SplitArchive,
+  writeSharedChunks,
+} from "./shared-chunks.ts";
 
 type Reader = Pick<Store, "readKeys">;
 
@@ -33,6 +46,17 @@ export interface StoredArtifact {
   readonly bytes: number;
   /** False if the store already had the whole artifact. */
   readonly isNew: boolean;
+}
+
+interface Upload {
+  readonly sha256: string;
+  readonly record: Omit<ArtifactRecord, "isComplete">;
+  /** The space that a new artifact is known to need before anything is written. */
+  readonly minBytes: number;
+  /** Changes to commit together with the first write of the record. */
+  readonly firstChanges: readonly Change[];
+  /** Writes the content. Returns false if the record was deleted meanwhile. */
+  write(exists: Condition, wasComplete: boolean): Promise<boolean>;
 }
 
 const maxAttempts = 8;
@@ -49,24 +73,64 @@ export async function storeArtifact(store: Store, archive: Uint8Array): Promise<
   const sha256 = createHash("sha256").update(archive).digest("hex");
   const { checkArchive } = await import("../../io/archive/read-archive.ts");
   const bytes = archive.length;
+  // This read comes first, so that a caller without permission causes no unpacking.
+  await findArtifact(store, sha256);
+  await checkArchive([archive], artifactLimits);
+  return upload(store, {
+    sha256,
+    record: { bytes },
+    minBytes: bytes,
+    firstChanges: [],
+    write: (exists) => writeChunks(store, sha256, archive, [exists]),
+  });
+}
+
+/** Sends only the chunks that the store lacks. Storing an artifact again repairs its chunks. */
+export function storeSplitArchive(store: Store, archive: SplitArchive): Promise<StoredArtifact> {
+  const { sha256, bytes, manifest, chunks } = archive;
+  return upload(store, {
+    sha256,
+    record: { bytes, isShared: true },
+    minBytes: manifest.length,
+    firstChanges: [
+      { put: keys.manifest(sha256), value: manifest },
+      { put: keys.uploadFence, value: "" },
+    ],
+    async write(exists, wasComplete) {
+      const missing = await findMissingChunks(store, chunks, wasComplete);
+      const newBytes = missing.reduce((sum, [, packed]) => sum + packed.length, 0);
+      if (newBytes > 0) await requireSpace(store, newBytes);
+      return writeSharedChunks(store, missing, exists);
+    },
+  });
+}
+
+async function upload(
+  store: Store,
+  { sha256, record, minBytes, firstChanges, write }: Upload,
+): Promise<StoredArtifact> {
+  const { bytes } = record;
   const key = keys.artifact(sha256);
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await findArtifact(store, sha256);
-    // The read above comes first, so that a caller without permission causes no unpacking.
-    if (attempt === 0) await checkArchive([archive], artifactLimits);
     const wasComplete = found?.record?.isComplete ?? false;
-    if (!wasComplete) await requireSpace(store, bytes);
+    // A plain tar file can have the checksum of a directory, and the two layouts must not mix.
+    if (found?.record && found.record.isShared !== record.isShared) {
+      const changes = wasComplete ? [putJson(key, found.record)] : artifactDeletion(sha256);
+      const { committed } = await store.commit([unchangedEntry(found.entry)], changes);
+      if (committed && wasComplete) return { sha256, bytes, isNew: false };
+      continue;
+    }
+    if (!wasComplete) await requireSpace(store, minBytes);
     // Rewriting an existing record restarts the pruner's grace period.
     const begun = await store.commit(
       [{ key, modRevision: found?.entry.modRevision ?? 0 }],
-      [putJson(key, { bytes, isComplete: wasComplete } satisfies ArtifactRecord)],
+      [putJson(key, { ...record, isComplete: wasComplete }), ...firstChanges],
     );
     if (!begun.committed) continue;
-    const exists = [{ key, createRevision: found?.entry.createRevision ?? begun.revision }];
-    if (!(await writeChunks(store, sha256, archive, exists))) continue;
-    const ended = await store.commit(exists, [
-      putJson(key, { bytes, isComplete: true } satisfies ArtifactRecord),
-    ]);
+    const exists = { key, createRevision: found?.entry.createRevision ?? begun.revision };
+    if (!(await write(exists, wasComplete))) continue;
+    const ended = await store.commit([exists], [putJson(key, { ...record, isComplete: true })]);
     if (ended.committed) return { sha256, bytes, isNew: !wasComplete };
   }
   throw new ControlError("conflict", "Cannot store the artifact: too many concurrent changes", {
@@ -74,10 +138,11 @@ export async function storeArtifact(store: Store, archive: Uint8Array): Promise<
   });
 }
 
-/** Yields the chunks of an artifact, without verifying them. */
+/** Yields the bytes of an artifact, without verifying its checksum. */
 export async function* readArtifact(store: Reader, sha256: string): AsyncGenerator<Uint8Array> {
   const { record } = (await findArtifact(store, sha256)) ?? {};
   if (!record) throw new ArchiveError("it is not in the store");
+  if (record.isShared) return yield* readSharedChunks(store, sha256);
   for (const key of chunkKeys(sha256, record.bytes)) {
     const [chunk] = (await store.readKeys([key])).entries;
     if (!chunk) throw new ArchiveError(`it is damaged (the key ${key} is missing)`);
@@ -106,7 +171,13 @@ export async function pinArtifact(
   return { conditions: [{ key, createRevision }], changes: [{ put: key, value }] };
 }
 
-export function chunkKeys(sha256: string, bytes: number): string[] {
+/** Returns the changes that delete an artifact's record and numbered chunks. */
+export function artifactDeletion(sha256: string): Change[] {
+  const all = [keys.artifact(sha256), ...chunkKeys(sha256, artifactLimits.maxStoredBytes)];
+  return all.map((key) => ({ delete: key }));
+}
+
+function chunkKeys(sha256: string, bytes: number): string[] {
   const length = Math.ceil(bytes / artifactChunkBytes);
   return Array.from({ length }, (_, number) => keys.artifactChunk(sha256, number));
 }
@@ -139,7 +210,9 @@ async function requireSpace(store: Store, bytes: number): Promise<void> {
   const usage = `${describeBytes(space.usedBytes)} of its quota of ${describeBytes(space.quotaBytes)}`;
   throw new ControlError(
     "conflict",
-    `Cannot store an artifact of ${describeBytes(bytes)}: the store already uses ${usage}`,
-    { hint: "compact its history, raise --quota-backend-bytes, or serve the artifact from a URL" },
+    `Cannot store the artifact: it needs at least ${describeBytes(bytes)}, the store already uses ${usage}, and ${reservedShare * 100}% must stay free`,
+    {
+      hint: "run `portal worker prune WORKER` to delete a worker's old code, and then the commands that it prints; or raise --quota-backend-bytes",
+    },
   );
 }

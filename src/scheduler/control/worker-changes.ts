@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { pinArtifact } from "../artifacts/stored-artifacts.ts";
 import type { EventWriter } from "../events/event-writer.ts";
+import type { GitCommit } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import {
   type DeploymentRecord,
@@ -29,6 +30,7 @@ import {
 import { recordOf, recordsUnder } from "../store/record.ts";
 import { type Change, maxCommitSteps, putJson, type Store } from "../store/store.ts";
 import { checkAddressIsFree } from "./check-ports.ts";
+import { type CodeSource, inheritedCommit, relabelGeneration } from "./code-source.ts";
 import { ControlError } from "./control-error.ts";
 
 /** The author of a change, and the store to make it in. */
@@ -40,6 +42,8 @@ export interface Author {
   readonly now: () => number;
   /** Publishes an event for each change. */
   readonly events: Pick<EventWriter, "write">;
+  /** The origin of the code that the author has uploaded, by worker. A change records it. */
+  readonly sources?: ReadonlyMap<string, CodeSource | undefined>;
 }
 
 export interface Changed {
@@ -48,7 +52,7 @@ export interface Changed {
   readonly previous?: WorkerRecord;
   /** Mod revision of the worker's record. */
   readonly revision: number;
-  /** False if the worker was already in the requested state, so that nothing was written. */
+  /** False if the worker was already in the requested state. */
   readonly isNew: boolean;
 }
 
@@ -104,10 +108,12 @@ export async function createWorker(
     }
     const generation = await firstGeneration(author.store, name);
     const at = author.now();
+    const source = author.sources?.get(name);
     const record: WorkerRecord = {
       spec,
       generation,
       stopped,
+      ...(source && { exclude: source.exclude }),
       changedAt: at,
       changedBy: author.by,
     };
@@ -115,7 +121,7 @@ export async function createWorker(
     await checkAddressIsFree(author.store, record);
     const commit = await author.store.commit(
       [{ missing: key }, ...pin.conditions],
-      [putWorker(record), putRevision(record, "created"), ...pin.changes],
+      [putWorker(record), putRevision(record, "created", source?.commit), ...pin.changes],
     );
     if (!commit.committed) continue;
     await publishChange(author, name, `created: ${describeCount(spec.count)}`);
@@ -301,10 +307,24 @@ async function change(
     const startsGeneration = again || needsGeneration(spec, before.spec);
     const isSame =
       !startsGeneration && stopped === before.stopped && !specsDiffer(spec, before.spec);
-    if (isSame) return { ...found, isNew: false };
+    const source = author.sources?.get(name);
+    const exclude = source && { exclude: source.exclude };
+    const changes = startsGeneration
+      ? []
+      : await relabelGeneration(author.store, before, source?.commit);
+    if (isSame) {
+      const record = { ...before, ...exclude };
+      const hasSameExclusions = isDeepStrictEqual(record.exclude ?? [], before.exclude ?? []);
+      if (hasSameExclusions && changes.length === 0) return { ...found, isNew: false };
+      changes.push(putWorker(record));
+      const noted = await author.store.commit([{ key, modRevision: revision }], changes);
+      if (noted.committed) return { record, revision: noted.revision, isNew: false };
+      continue;
+    }
     const generation = before.generation + (startsGeneration ? 1 : 0);
     const record: WorkerRecord = {
       ...before,
+      ...exclude,
       spec,
       generation,
       stopped,
@@ -316,8 +336,12 @@ async function change(
       }),
     };
     await checkAddressIsFree(author.store, record, before);
-    const changes: Change[] = [putWorker(record)];
-    if (startsGeneration) changes.push(putRevision(record, reason));
+    changes.push(putWorker(record));
+    if (startsGeneration) {
+      const label =
+        (restored ?? source)?.commit ?? (await inheritedCommit(author.store, before, spec));
+      changes.push(putRevision(record, reason, label));
+    }
     if (startsGeneration && generation > generationsKept) {
       changes.push({ delete: keys.revision(name, generation - generationsKept) });
     }
@@ -416,7 +440,7 @@ function putWorker(record: WorkerRecord): Change {
   throw new ControlError("invalid", `The specification of "${name}" is too large: ${excess}`);
 }
 
-function putRevision(record: WorkerRecord, reason: string): Change {
+function putRevision(record: WorkerRecord, reason: string, commit: GitCommit | undefined): Change {
   const { spec, generation, changedAt: at, changedBy: by, restores } = record;
   return putJson(keys.revision(spec.name, generation), {
     spec,
@@ -424,6 +448,7 @@ function putRevision(record: WorkerRecord, reason: string): Change {
     at,
     by,
     reason,
+    commit,
     restores,
   });
 }

@@ -7,39 +7,66 @@ import { dirname, resolve } from "node:path";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
-import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
-import { type StoredArtifact, storeArtifact } from "../artifacts/stored-artifacts.ts";
+import { ArchiveError, quote, tooLarge } from "../../io/archive/archive-rules.ts";
+import { splitArchive } from "../artifacts/shared-chunks.ts";
+import {
+  type StoredArtifact,
+  storeArtifact,
+  storeSplitArchive,
+} from "../artifacts/stored-artifacts.ts";
 import { check } from "../control/check.ts";
-import { artifactLimits, localArtifactSchema } from "../model/artifact.ts";
+import type { CodeSource } from "../control/code-source.ts";
+import { artifactLimits, localArtifactSchema, sharedChunksFeature } from "../model/artifact.ts";
+import { prefixes } from "../model/keys.ts";
+import { agentRecordSchema } from "../model/records.ts";
+import { recordsUnder } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
+import { findSecretFiles, readCommit } from "./checkout.ts";
 
 export interface LocalArtifact {
   readonly sha256: string;
-  upload(store: Store): Promise<StoredArtifact>;
+  /** Only a directory has a source. */
+  readonly source?: CodeSource;
+  upload(): Promise<StoredArtifact>;
 }
 
-const alwaysExcluded = [".git"];
+export interface LocalArtifactOptions {
+  readonly exclude: readonly string[];
+  /** The exclusions of earlier deploys. They do not apply to an archive. */
+  readonly remembered?: readonly string[];
+}
+
+export interface LocalArtifactDependencies {
+  readonly store: Store;
+  /** Shows a notice or warning to the user. */
+  readonly note: (line: string) => void;
+}
+
+/** Each Next.js build rewrites its compiler's cache, which the running app does not need. */
+const alwaysExcluded = [".git", "**/.next/cache/webpack", "**/.next/cache/turbopack"];
+const maxNamedFiles = 10;
 
 /** Packs a directory, or reads an archive. Throws an OperationError that names the cause. */
 export async function readLocalArtifact(
   path: string,
-  exclude: readonly string[],
+  options: LocalArtifactOptions,
+  dependencies: LocalArtifactDependencies,
 ): Promise<LocalArtifact> {
-  const { maxStoredBytes: maxPackedBytes } = artifactLimits;
+  const { maxStoredBytes } = artifactLimits;
   const refusal = (why: string, hint?: string) =>
     new OperationError(`cannot deploy ${path}: ${why}`, hint);
-  let archive: Buffer;
+  const oldAgent = await findOldAgent(dependencies.store);
+  let local: LocalArtifact;
   try {
     const stats = await stat(path);
     if (stats.isDirectory()) {
-      const { packDirectory } = await import("../../io/archive/pack-directory.ts");
-      const limits = { ...artifactLimits, maxPackedBytes };
-      archive = await packDirectory(path, { ...limits, exclude: [...alwaysExcluded, ...exclude] });
+      local = await readDirectory(path, options, oldAgent, dependencies);
     } else {
       if (!stats.isFile()) throw new Error("it is neither a directory nor an archive");
-      if (exclude.length > 0) throw new Error("files can be excluded only from a directory");
-      if (stats.size > maxPackedBytes) throw tooLarge("packed", maxPackedBytes);
-      archive = await readFile(path);
+      if (options.exclude.length > 0)
+        throw new Error("files can be excluded only from a directory");
+      if (stats.size > maxStoredBytes) throw tooLarge("packed", maxStoredBytes);
+      local = wholeArchive(await readFile(path), dependencies.store);
     }
   } catch (error) {
     if (error instanceof ArchiveError) {
@@ -51,9 +78,9 @@ export async function readLocalArtifact(
     throw refusal(isMissing ? "there is no such directory or file" : errorText(error));
   }
   return {
-    sha256: createHash("sha256").update(archive).digest("hex"),
-    upload: (store) =>
-      storeArtifact(store, archive).catch((error) => {
+    ...local,
+    upload: () =>
+      local.upload().catch((error) => {
         throw error instanceof ArchiveError ? refusal(error.message) : error;
       }),
   };
@@ -66,7 +93,13 @@ export async function readLocalArtifact(
 export async function resolveArtifactPaths(
   workers: readonly unknown[],
   file: string,
-): Promise<{ readonly requests: unknown[]; readonly artifacts: LocalArtifact[] }> {
+  dependencies: LocalArtifactDependencies,
+): Promise<{
+  readonly requests: unknown[];
+  readonly artifacts: LocalArtifact[];
+  readonly sources: ReadonlyMap<string, CodeSource | undefined>;
+}> {
+  const sources = new Map<string, CodeSource | undefined>();
   const artifacts = new Map<string, LocalArtifact>();
   const requests: unknown[] = [];
   for (const worker of workers) {
@@ -77,9 +110,64 @@ export async function resolveArtifactPaths(
     const { path, exclude } = check(localArtifactSchema, worker, "The worker").artifact;
     const absolute = resolve(dirname(file), path);
     const key = JSON.stringify([absolute, exclude]);
-    const artifact = artifacts.get(key) ?? (await readLocalArtifact(absolute, exclude));
+    const artifact =
+      artifacts.get(key) ?? (await readLocalArtifact(absolute, { exclude }, dependencies));
+    sources.set(String(worker.name), artifact.source);
     artifacts.set(key, artifact);
     requests.push({ ...worker, artifact: { sha256: artifact.sha256 } });
   }
-  return { requests, artifacts: [...artifacts.values()] };
+  return { requests, artifacts: [...artifacts.values()], sources };
+}
+
+async function readDirectory(
+  path: string,
+  options: LocalArtifactOptions,
+  oldAgent: string | undefined,
+  { store, note }: LocalArtifactDependencies,
+): Promise<LocalArtifact> {
+  const { packDirectory, tarDirectory } = await import("../../io/archive/pack-directory.ts");
+  const { remembered = [] } = options;
+  const exclude = [...new Set([...remembered, ...options.exclude])];
+  const implied = remembered.filter((pattern) => !options.exclude.includes(pattern));
+  if (implied.length > 0) note(`Still excluding ${listOf(implied)} (undo with --drop-exclude).`);
+  const files: string[] = [];
+  const packing = {
+    ...artifactLimits,
+    maxPackedBytes: artifactLimits.maxStoredBytes,
+    exclude: [...alwaysExcluded, ...exclude],
+    onFile: (file: string) => files.push(file),
+  };
+  let local: LocalArtifact;
+  if (oldAgent === undefined) {
+    const split = await splitArchive(tarDirectory(path, packing));
+    local = { sha256: split.sha256, upload: () => storeSplitArchive(store, split) };
+  } else {
+    note(`The agent ${oldAgent} runs an earlier Portal, so unchanged files are uploaded too.`);
+    local = wholeArchive(await packDirectory(path, packing), store);
+  }
+  const [commit, secrets] = await Promise.all([readCommit(path), findSecretFiles(path, files)]);
+  if (secrets.length > 0) {
+    note(
+      `Warning: the upload includes files that look secret: ${listOf(secrets)}. Anyone who can read the stored code can read them. Omit them with --exclude or artifact.exclude, and use the worker's \`secrets\` instead.`,
+    );
+  }
+  return { ...local, source: { exclude, commit } };
+}
+
+function wholeArchive(archive: Buffer, store: Store): LocalArtifact {
+  const sha256 = createHash("sha256").update(archive).digest("hex");
+  return { sha256, upload: () => storeArtifact(store, archive) };
+}
+
+/** Returns the name of an agent that is given artifacts but cannot read shared chunks. */
+async function findOldAgent(store: Store): Promise<string | undefined> {
+  const { entries } = await store.read([prefixes.agents]);
+  return recordsUnder(entries, prefixes.agents, agentRecordSchema).find(
+    ({ features }) => features?.includes("artifact") && !features.includes(sharedChunksFeature),
+  )?.name;
+}
+
+function listOf(names: readonly string[]): string {
+  const more = names.length > maxNamedFiles ? ` and ${names.length - maxNamedFiles} more` : "";
+  return names.slice(0, maxNamedFiles).map(quote).join(", ") + more;
 }

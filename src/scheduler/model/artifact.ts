@@ -6,8 +6,10 @@ import { z } from "zod";
 const mebibyte = 1024 * 1024;
 
 export const artifactLimits = {
-  /** Maximum packed size of an artifact in the store. */
+  /** Maximum packed size of an archive that is stored whole. */
   maxStoredBytes: 64 * mebibyte,
+  /** Maximum packed size of a directory, which is stored as shared chunks. */
+  maxDirectoryBytes: 512 * mebibyte,
   /** Maximum packed size of an artifact at a URL. */
   maxDownloadBytes: 1024 * mebibyte,
   maxUnpackedBytes: 2048 * mebibyte,
@@ -21,6 +23,15 @@ export const artifactLimits = {
  * one transaction.
  */
 export const artifactChunkBytes = 768 * 1024;
+
+/** An agent that can read shared chunks lists this among its features. */
+export const sharedChunksFeature = "sharedChunks";
+
+export const gitCommitSchema = z.object({
+  id: z.string().regex(/^[0-9a-f]{40,64}$/),
+  /** Whether the checkout had uncommitted changes. */
+  isModified: z.boolean(),
+});
 
 export const artifactSchema = z.strictObject({
   sha256: z
@@ -45,11 +56,14 @@ export const localArtifactSchema = z.object({
 
 /** Describes an artifact in the store. It exists before the first chunk, and until the last is gone. */
 export const artifactRecordSchema = z.object({
-  bytes: z.number().int().min(1).max(artifactLimits.maxStoredBytes),
+  bytes: z.number().int().min(1).max(artifactLimits.maxDirectoryBytes),
+  /** Whether the artifact is a manifest of shared chunks instead of a whole archive. */
+  isShared: z.boolean().optional(),
   /** False until all chunks have been written. */
   isComplete: z.boolean(),
 });
 
+export type GitCommit = z.output<typeof gitCommitSchema>;
 export type Artifact = z.output<typeof artifactSchema>;
 export type ArtifactRecord = z.output<typeof artifactRecordSchema>;
 

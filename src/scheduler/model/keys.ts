@@ -35,6 +35,7 @@ export const prefixes = {
   /** Artifacts are outside `root` for the same reason. */
   artifacts: "scheduler-artifacts/records/",
   artifactChunks: "scheduler-artifacts/chunks/",
+  chunkIndex: "scheduler-artifacts/index/",
 } as const;
 
 /**
@@ -85,6 +86,11 @@ export const keys = {
    */
   logChunk: (id: string, number: number) => `${prefixes.logChunks}${id}/${padded(number)}`,
   artifact: (sha256: string) => `${prefixes.artifacts}${sha256}`,
+  /** The manifest takes the place of the first chunk, so that earlier releases delete it too. */
+  manifest: (sha256: string) => `${prefixes.artifactChunks}${sha256}/${padded(0)}`,
+  sharedChunk: (id: string) => `${prefixes.artifactChunks}${id}`,
+  chunkIndex: (id: string) => `${prefixes.chunkIndex}${id}`,
+  uploadFence: "scheduler-artifacts/fence",
   artifactChunk: (sha256: string, number: number) =>
     `${prefixes.artifactChunks}${sha256}/${padded(number)}`,
 } as const;

@@ -2,6 +2,7 @@
 // the writer's clock. They are for display, and no decision compares the times of two machines.
 
 import { z } from "zod";
+import { gitCommitSchema } from "./artifact.ts";
 import { nameSchema, slotSchema } from "./names.ts";
 import { signalSchema } from "./signals.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
@@ -32,6 +33,8 @@ export const workerRecordSchema = z.object({
   sameAs: generation.optional(),
   /** Set by a rollback: `sameAs`, and the generations that it restored if it was a rollback too. */
   restores: z.array(generation).optional(),
+  /** The patterns that the next deploy of a directory omits. */
+  exclude: z.array(z.string()).optional(),
   changedAt: time,
   changedBy: z.string(),
 });
@@ -68,6 +71,7 @@ export const revisionRecordSchema = z.object({
    * to 3".
    */
   reason: z.string(),
+  commit: gitCommitSchema.optional(),
   /** The `restores` field of the worker's record in this generation. */
   restores: z.array(generation).optional(),
 });

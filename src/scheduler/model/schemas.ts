@@ -26,7 +26,7 @@ import {
   workerRecordSchema,
 } from "./records.ts";
 
-type Kind = Exclude<keyof typeof prefixes, "all" | "logChunks" | "artifactChunks">;
+type Kind = Exclude<keyof typeof prefixes, "all" | "logChunks" | "artifactChunks" | "chunkIndex">;
 
 /** Chunks of logs and artifacts are raw bytes and have no schema. */
 export const recordSchemas = {

@@ -266,7 +266,15 @@ function rollBack(
   const sameAs = good.generation;
   const next: WorkerRecord = { ...record, ...by, spec, generation, sameAs, restores };
   const reason = `rolled back to ${good.generation}: ${why.message}`;
-  const revision: RevisionRecord = { spec, generation, at, by: "planner", reason, restores };
+  const revision: RevisionRecord = {
+    ...good,
+    spec,
+    generation,
+    at,
+    by: "planner",
+    reason,
+    restores,
+  };
   const deployment: DeploymentRecord = {
     generation,
     state: "rolling",

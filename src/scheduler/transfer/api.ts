@@ -9,6 +9,7 @@
 //     await server.register(dashboardPlugin, { client, ... });
 
 import { z } from "zod";
+import { gitCommitSchema } from "../model/artifact.ts";
 import { nameSchema, slotSchema } from "../model/names.ts";
 import {
   agentRecordSchema,
@@ -268,6 +269,8 @@ export const generationViewSchema = z
     by: z.string(),
     /** Free-text description of the change, such as "created", "changed" or "rolled back to 3". */
     reason: z.string(),
+    /** The Git commit of the directory that the code was deployed from. */
+    commit: gitCommitSchema.optional(),
     /** Whether this is the generation that is running or being rolled out. */
     isCurrent: z.boolean(),
     /** Differences from the previous generation, such as "run.command: [...] -> [...]". */

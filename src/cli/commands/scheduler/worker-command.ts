@@ -34,6 +34,7 @@ export function workerCommand(cli: Cli, program: Command): Command {
   addLifecycleCommands(cli, group);
   addOperationCommands(cli, group);
   execCommand(cli, group);
+  pruneCommand(cli, group);
   webhookCommand(cli, group);
   return group;
 }
@@ -43,7 +44,7 @@ function deployCommand(cli: Cli, group: Command): void {
     usage: "deploy <name> <directory|archive|url> [KEY=VALUE...] [-- <command> [arguments...]]",
     summary: "Ship code to the agents and run it, rolling back if it fails",
     details:
-      "Creates the worker, or changes it as `portal worker set` does. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 64 MiB. Agents download a URL themselves.",
+      "Creates the worker, or changes it as `portal worker set` does. Waits for the result, and exits with status 1 if the new code fails. A directory is packed without .git and kept in the store, up to 512 MiB. Only its changed parts are uploaded. Agents download a URL themselves.",
     examples: [
       "portal worker deploy web ./app --count 3 --port 8080 --check /health -- node server.js",
       "portal worker deploy web ./app --exclude .env --exclude '*.log'",
@@ -54,7 +55,12 @@ function deployCommand(cli: Cli, group: Command): void {
     .option("--sha256 <checksum>", "checksum of the archive; required for a URL")
     .option(
       "--exclude <pattern>",
-      "omit matching files from the directory, e.g. '*.log' or /test",
+      "omit matching files from this and later deploys, e.g. '*.log' or /test",
+      (pattern, before?: string[]) => [...(before ?? []), pattern],
+    )
+    .option(
+      "--drop-exclude <pattern>",
+      "forget a pattern that an earlier deploy excluded",
       (pattern, before?: string[]) => [...(before ?? []), pattern],
     )
     .option("--unset <keys>", unsetHelp, names);
@@ -66,6 +72,17 @@ function deployCommand(cli: Cli, group: Command): void {
   for (const option of withWait(addSpecFlags(command)).options) {
     option.description = descriptions[option.long ?? ""] ?? option.description;
   }
+}
+
+function pruneCommand(cli: Cli, group: Command): void {
+  clientCommand(cli, group, {
+    usage: "prune [names...]",
+    summary: "Delete unused code from the store now",
+    details:
+      "The named workers also lose their earlier generations with other code, except the last one that succeeded. You cannot roll back to those afterwards.",
+    examples: ["portal worker prune", "portal worker prune web"],
+    load: async () => (await import("../../worker/prune-action.ts")).prune,
+  });
 }
 
 function addCreateCommands(cli: Cli, group: Command): void {

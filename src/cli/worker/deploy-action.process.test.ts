@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -38,7 +39,9 @@ test("a deploy keeps the other settings, ignores unchanged code, and can be roll
   expect(first).toMatchObject({ count: 3, directory: "src", environment: { A: "1", B: "2" } });
   writeTree(root, { "app/.git/HEAD": "", "app/a.log": "" });
   expect((await worker("deploy web ~/app --no-wait --exclude *.log")).out).toContain("unchanged");
-  await worker("deploy web ~/app --no-wait");
+  expect((await worker("deploy web ~/app --no-wait")).out).toContain("unchanged");
+  expect((await worker("deploy web ~/app --drop-exclude a")).err).toContain("its patterns: *.log");
+  await worker("deploy web ~/app --no-wait --drop-exclude *.log");
   expect(await specOf("web")).toEqual({ ...first, artifact: { sha256: expect.any(String) } });
   expect(await specOf("web")).not.toEqual(first);
   await worker("rollback web");
@@ -57,6 +60,54 @@ test("a worker file names a directory relative to itself", async () => {
   expect((await worker("deploy filed ~/files/code --exclude b --no-wait")).out).toContain(
     "unchanged",
   );
+});
+
+function git(directory: string, line: string): string {
+  const settings = ["user.name=a", "user.email=a@example.com", "commit.gpgsign=false"];
+  const words = [...settings.flatMap((setting) => ["-c", setting]), ...line.split(" ")];
+  return execFileSync("git", words, { cwd: join(root, directory), encoding: "utf8" }).trim();
+}
+
+test("warns about secret files until they are excluded, and a rollback keeps the exclusions", async () => {
+  const names = [".env", ".env.example", "ca.pem", "tls.key", "node_modules/a/.env"];
+  writeTree(join(root, "leaky"), {
+    ...Object.fromEntries(names.map((name) => [name, ""])),
+    ".gitignore": "*.key",
+  });
+  git("leaky", "init -q");
+  const deploy = async (rest = "") => (await worker(`deploy leaky ~/leaky --no-wait${rest}`)).err;
+  expect(await deploy(" -- x")).toContain('look secret: ".env", "tls.key". ');
+  await deploy(" --exclude .env");
+  await deploy(" --exclude *.key");
+  await worker("rollback leaky");
+  expect(await deploy()).not.toContain("look secret");
+});
+
+test("the history follows the Git commit, and pruning shortens it", async () => {
+  const deploy = () => worker("deploy repo ~/repo --no-wait -- x");
+  const commits = async () => {
+    const { generations } = JSON.parse((await worker("history repo -w json")).out);
+    return generations.map(({ commit }: { commit: unknown }) => commit);
+  };
+  const commit = () => {
+    git("repo", "add .");
+    git("repo", "commit -qm change");
+    return { id: git("repo", "rev-parse HEAD"), isModified: false };
+  };
+  writeTree(root, { "repo/a": "1" });
+  git("repo", "init -q");
+  const first = commit();
+  await deploy();
+  writeTree(root, { "repo/a": "2" });
+  await deploy();
+  expect((await worker("history repo")).out).toContain(`${first.id.slice(0, 12)} (modified)`);
+  const second = commit();
+  expect((await deploy()).out).toContain("unchanged");
+  await worker("rollback repo");
+  await worker("set repo A=1");
+  expect(await commits()).toEqual([first, first, second, first]);
+  expect((await worker("prune repo")).out).toContain("portal compact --physical");
+  expect(await commits()).toEqual([first, first, first]);
 });
 
 test("refuses bad input without creating the worker", async () => {

@@ -1,0 +1,19 @@
+// Implements `portal worker prune`, which deletes stored code without waiting for the planner.
+
+import { pruneArtifacts } from "../../scheduler/artifacts/artifact-pruner.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
+import { keys } from "../../scheduler/model/keys.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { withAuthor } from "./scheduler-run.ts";
+
+export async function prune(run: CommandRun, names: string[]): Promise<void> {
+  await withAuthor(run, async ({ store }) => {
+    for (const name of names) if (!(await findWorker(store, name))) throw noSuchWorker(name);
+    const deleted = await pruneArtifacts(store, { withoutHistory: names, mayDelete: () => true });
+    const { revision } = await store.readKeys([keys.uploadFence]);
+    if (run.isJson) return run.printJson({ deleted, revision });
+    await run.cli.print(
+      `unused artifacts deleted: ${deleted}\nTo free their space, discard the history of all keys with \`portal compact --physical ${revision}\`, and then run \`portal defrag --cluster\`.\n`,
+    );
+  });
+}
