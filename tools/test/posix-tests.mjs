@@ -14,7 +14,7 @@ export const posixTests = {
     ["src/scheduler/worker/agent-link.", "resends readiness"],
   ],
   "they need file modes, symbolic links or names that Windows forbids": [
-    ["src/cli/worker/deploy-action.member.", "refuses bad input", "keeps the link"],
+    ["src/cli/worker/deploy-action.process.", "refuses bad input", "keeps the link"],
     ["src/io/archive/pack-directory.", "a tree survives", "the archive ignores times"],
     ["src/io/archive/pack-directory.", "makes an absolute link"],
     ["src/io/archive/unpack-archive.", "unpacks files, executable bits", "no combination of paths"],
