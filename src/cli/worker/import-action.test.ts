@@ -20,9 +20,12 @@ async function imported(files: Record<string, string | Buffer | null>, ...flags:
   const folder = mkdtempSync(join(root, "app"));
   for (const [name, content] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
-    if (content !== null) writeFileSync(join(folder, name), content);
+    if (content !== null)
+      writeFileSync(join(folder, name), content, {
+        mode: name.startsWith("path/") ? 0o755 : 0o644,
+      });
   }
-  const { io, out, err } = testIo({ env: { GIVEN: "given" } });
+  const { io, out, err } = testIo({ env: { GIVEN: "given", PATH: join(folder, "path") } });
   const file = join(folder, Object.keys(files)[0]!);
   const exitCode = await runCommandLine(
     ["worker", "import", file, "--dry-run", "-w", "json", ...flags],
@@ -42,6 +45,24 @@ async function imported(files: Record<string, string | Buffer | null>, ...flags:
 describe("pm2", () => {
   const app = (fields: object, ...flags: string[]) =>
     imported({ "pm2.json": JSON.stringify({ apps: [{ script: "a.js", ...fields }] }) }, ...flags);
+
+  test.skipIf(process.platform === "win32").each([
+    ["next", "node", "cluster", ["node", "HERE/path/next"], 2],
+    ["next", "node", undefined, ["node", "HERE/path/next"], 2],
+    ["next", "node", "fork", undefined, undefined],
+    ["npm", "node", "cluster", undefined, undefined],
+    ["gunicorn", "python3", "cluster", undefined, undefined],
+  ])(
+    "imports %s from the PATH, a %s script, in mode %s",
+    async (script, language, mode, command, processes) => {
+      const { spec } = await imported({
+        "pm2.json": JSON.stringify({ script, instances: 2, exec_mode: mode }),
+        [`path/${script}`]: `#!/usr/bin/env ${language}\n`,
+      });
+      expect(spec.run.cluster?.processes).toBe(processes);
+      expect(spec).toMatchObject(command ? { run: { command } } : { count: 2 });
+    },
+  );
 
   test.each([
     [

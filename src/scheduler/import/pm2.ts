@@ -163,7 +163,9 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
     interpreter = "node";
   }
   if (interpreter === undefined) {
-    interpreter = interpreters[extname(script)] ?? (isFile && isNodeScript(path) ? "node" : "none");
+    // A command from the PATH keeps its portable name unless a cluster has to load its file.
+    const file = isFile ? path : needsFile(draft, script) && find(script);
+    interpreter = interpreters[extname(script)] ?? (file && isNodeScript(file) ? "node" : "none");
     if (interpreter === "python" && !find("python")) interpreter = "python3";
     if (interpreter === "bun" && !find("bun")) interpreter = "node";
   }
@@ -172,6 +174,15 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
   }
   if (flags.length > 0) draft.noteIgnored("node_args", `${script} is run without an interpreter`);
   return [isFile ? path : script, ...args];
+}
+
+/** A package manager runs the app in a child process, which a cluster's ports do not reach. */
+function needsFile(draft: Draft, command: string): boolean {
+  return modeOf(draft).startsWith("cluster") && !/^(p?np[mx]|yarn)$/.test(command);
+}
+
+function modeOf(draft: Draft): string {
+  return draft.text("exec_mode") ?? (draft.has("instances") ? "cluster" : "fork");
 }
 
 /**
@@ -185,7 +196,7 @@ function processesOf(
   app: { readonly isJob: boolean; readonly restarts: boolean; readonly hasChannel: boolean },
 ) {
   const instances = instancesOf(draft);
-  const mode = draft.text("exec_mode") ?? (draft.has("instances") ? "cluster" : "fork");
+  const mode = modeOf(draft);
   const numberAs = draft.text("instance_var") ?? "NODE_APP_INSTANCE";
   const counted = draft.text("increment_var");
   if (![numberAs, counted ?? "_"].every((name) => variableName.test(name))) {
