@@ -3,7 +3,7 @@
 
 import { anySignal } from "../../base/async/abort.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import { keys } from "../model/keys.ts";
+import { keys, prefixes } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { claimRecordSchema } from "../model/records.ts";
 import type { TimedLine } from "../model/timed-lines.ts";
@@ -66,6 +66,7 @@ export async function* readWorkerLogs(
       yield* reader.failureLines();
       return yield* omitted;
     }
+    await checkAccess(store, shown);
     yield new Uint8Array(0);
     yield* omitted;
     if (signal.aborted) return;
@@ -83,6 +84,20 @@ export async function* readWorkerLogs(
     done.abort();
     dispose();
   }
+}
+
+/**
+ * Rejects unless the user may send requests to agents and consume the responses. A caller takes the
+ * first chunk as success, so the refusal must come before it. Deleting absent keys changes nothing.
+ */
+async function checkAccess(store: Store, logs: readonly Log[]): Promise<void> {
+  const log = logs.find(({ isTailOnly }) => !isTailOnly);
+  if (!log) return;
+  const absent = [keys.logRequest(log.agent, "check"), `${prefixes.logChunks}check`];
+  await store.commit(
+    [],
+    absent.map((key) => ({ delete: key })),
+  );
 }
 
 /** Reads logs as entries that are formatted for output. */
