@@ -122,7 +122,27 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await page.getByRole("link", { name: "History" }).click();
     await expect
       .poll(() => page.locator(".generations").innerText())
-      .toContain(`${release} created`);
+      .toMatch(new RegExp(`${release} (commit \\w{7}.*)?created`));
+    await page.context().close();
+  });
+
+  test("shows both versions during an update, and rolls it back", async () => {
+    await create("shop", "exec sleep 1000", {
+      count: 3,
+      update: { order: "start-first", healthyMs: 0 },
+    });
+    await scheduler.running("shop", ({ deployment }) => deployment?.state === "succeeded");
+    await scheduler.portal("worker", "set", "shop", "update.healthyMs=4m", "--no-wait");
+    const page = await open("workers/shop");
+    const rollout = page.getByRole("region", { name: "Update in progress" });
+    await expect
+      .poll(() => rollout.innerText())
+      .toMatch(/generation 2.*1 of 3 ready.*generation 1.*3 ready/s);
+    expect(await page.locator("main").innerText()).toContain("1 new, 3 old ready");
+    await rollout.getByRole("button", { name: "Roll back" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Roll back" }).click();
+    await rollout.waitFor({ state: "detached" });
+    expect((await scheduler.running("shop")).spec.update.healthyMs).toBe(0);
     await page.context().close();
   });
 });

@@ -11,7 +11,7 @@ import { useNow } from "../lib/timer-hooks.ts";
 import { useScheduler } from "./live-scheduler.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { SchedulerNotice } from "./scheduler-notice.tsx";
-import { reasonsOf } from "./worker-health.ts";
+import { currentReady, reasonsOf } from "./worker-health.ts";
 
 type Deployed = WorkerView & { readonly deployment: DeploymentView };
 
@@ -71,9 +71,9 @@ export function DeploymentsPage() {
 }
 
 function DeploymentRow({ worker }: { readonly worker: Deployed }) {
-  const { name, deployment, instances, wanted } = worker;
+  const { name, deployment, wanted } = worker;
   const { generation, state, startedAt, progressAt, message } = deployment;
-  const done = instances.filter((one) => one.generation === generation && one.ready).length;
+  const done = Math.min(wanted, currentReady(worker));
   const { artifact } = worker.spec;
   const isRolling = state === "rolling";
   return (

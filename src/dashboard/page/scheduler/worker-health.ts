@@ -56,6 +56,20 @@ function withCountdown(cause: string, restartAt: number, now: number): string {
   return `${cause}; restarting ${leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`}`;
 }
 
+/** Counts the ready instances that have the worker's current settings. */
+export function currentReady({ instances, outdated = [] }: WorkerView): number {
+  return instances.filter(({ ready, generation = 0 }) => ready && !outdated.includes(generation))
+    .length;
+}
+
+/** Describes how many instances are ready. There can be more than wanted during an update or a move. */
+export function readyText(worker: WorkerView): string {
+  const { ready, wanted } = worker;
+  const current = currentReady(worker);
+  if (current < ready) return `${current} new, ${ready - current} old`;
+  return ready > wanted ? `${wanted} + ${ready - wanted} extra` : `${ready} of ${wanted}`;
+}
+
 /** Returns the most recent finished run. */
 export function lastRunOf({ runs }: WorkerView): RunView | undefined {
   return runs?.find(({ state }) => state === "succeeded" || state === "failed");

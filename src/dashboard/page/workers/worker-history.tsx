@@ -58,7 +58,7 @@ function Generation(props: {
   readonly generation: GenerationView;
   readonly onRollBack: (() => void) | undefined;
 }) {
-  const { generation, at, by, reason, isCurrent, changes, spec } = props.generation;
+  const { generation, at, by, reason, isCurrent, changes, spec, commit } = props.generation;
   return (
     <li>
       <div class="generation-head">
@@ -67,6 +67,14 @@ function Generation(props: {
           {spec.artifact && (
             <>
               <code title={spec.artifact.sha256}>{formatRelease(spec.artifact)}</code>{" "}
+            </>
+          )}
+          {commit && (
+            <>
+              <span class="tag" title={commit.id}>
+                commit {commit.id.slice(0, 7)}
+                {commit.isModified && ", modified"}
+              </span>{" "}
             </>
           )}
           {reason} <span class="muted">by {by || "an unknown user"} ·</span>{" "}

@@ -17,11 +17,13 @@ import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { statusTone } from "../scheduler/phases.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 import { UsagePlots } from "../scheduler/usage-plots.tsx";
+import { readyText } from "../scheduler/worker-health.ts";
 import { WorkerActions } from "./worker-actions.tsx";
 import { WorkerHistory } from "./worker-history.tsx";
 import { WorkerLogs } from "./worker-logs.tsx";
 import { WorkerOverview } from "./worker-overview.tsx";
 import { WorkerProblems } from "./worker-problems.tsx";
+import { WorkerRollout } from "./worker-rollout.tsx";
 import { WorkerSpec } from "./worker-spec.tsx";
 
 interface WorkerPageProps {
@@ -72,6 +74,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
         {mayChange && worker.status !== "deleting" && <WorkerActions worker={worker} />}
       </Header>
       <SchedulerNotice state={state} connection={connection} />
+      <WorkerRollout worker={worker} />
       <WorkerProblems worker={worker} isBrief={tab !== "instances"} />
       <section class="card" aria-label={name}>
         <nav class="tabs" aria-label="Worker details">
@@ -108,9 +111,10 @@ function Tab(props: { readonly worker: WorkerView; readonly query: Route["query"
   }
 }
 
-function Lead({ worker: { status, ready, wanted, nextRunAt } }: { readonly worker: WorkerView }) {
+function Lead({ worker }: { readonly worker: WorkerView }) {
+  const { status, wanted, nextRunAt } = worker;
   const parts = [
-    wanted > 0 && `${ready} of ${wanted} ready`,
+    wanted > 0 && `${readyText(worker)} ready`,
     nextRunAt && `next run in ${formatDuration(nextRunAt - Date.now())}`,
   ];
   return (

@@ -7,7 +7,7 @@ import { formatAgo, formatBytes, formatDuration, formatPercent } from "../lib/fo
 import { linkTo } from "../lib/route.ts";
 import { statusTone } from "../scheduler/phases.ts";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
-import { isUnhealthy, lastRunOf, reasonsOf } from "../scheduler/worker-health.ts";
+import { isUnhealthy, lastRunOf, readyText, reasonsOf } from "../scheduler/worker-health.ts";
 import { RunMarks } from "./run-table.tsx";
 
 const metricLabels = { restarts: "Restarts", cpuUsed: "CPU", memoryBytes: "Memory" } as const;
@@ -107,12 +107,12 @@ function WorkerRow({ worker, now }: RowProps) {
 }
 
 function MetricCells({ worker }: { readonly worker: WorkerView }) {
-  const { ready, wanted, running, instances } = worker;
+  const { running, instances } = worker;
   const agents = [...new Set(instances.flatMap(({ agent }) => agent ?? []))].sort();
   return (
     <>
       <td data-label="Ready" class="cut">
-        {ready} of {wanted}
+        {readyText(worker)}
       </td>
       <td data-label="Restarts" class="number">
         {sum(worker, "restarts")}
