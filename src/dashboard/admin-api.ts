@@ -7,6 +7,8 @@
 export interface ExportPreview {
   readonly revision: number;
   readonly count: number;
+  /** Number of keys with stored code, which only `includeCode` exports. */
+  readonly codeCount: number;
   /** The first few keys. */
   readonly keys: readonly string[];
 }

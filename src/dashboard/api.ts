@@ -274,7 +274,9 @@ export interface SearchView {
   readonly scanned: number;
   /** Number of those keys whose values were not searched, because they are secrets. */
   readonly skippedSecrets: number;
-  /** Number of keys under the prefix. Only the first step has it. */
+  /** Number of keys that are left out because they hold stored code. Only the first step has it. */
+  readonly skippedCode?: number;
+  /** Number of keys to search. Only the first step has it. */
   readonly total?: number;
   /** The `from` parameter for the next step. Absent once the search is complete. */
   readonly next?: string;

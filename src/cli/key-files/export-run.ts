@@ -16,6 +16,7 @@ export interface ExportFlags {
   readonly output?: string;
   readonly rev?: number;
   readonly dryRun?: boolean;
+  readonly includeCode?: boolean;
 }
 
 export async function runExport(run: CommandRun, args: string[], flags: ExportFlags) {
@@ -27,15 +28,16 @@ export async function runExport(run: CommandRun, args: string[], flags: ExportFl
   if ((flags.rev ?? 0) < 0) throw new UsageError("--rev must not be negative");
   const { cli } = run;
   const path = flags.dryRun || flags.output === "-" ? undefined : flags.output;
-  const totals = { keys: 0, leased: 0, bytes: 0, revision: 0 };
+  const totals = { keys: 0, leased: 0, bytes: 0, revision: 0, skippedCode: 0 };
   async function* counted(chunks: AsyncIterable<ExportChunk>) {
     const sharesTerminal = path === undefined && cli.io.stdout.isTTY === true;
     using bar = new ProgressBar(cli, "exporting", { sharesTerminal });
-    for await (const { text, kvs, revision, count } of chunks) {
+    for await (const { text, kvs, revision, count, skippedCode } of chunks) {
       totals.keys += kvs.length;
       totals.leased += kvs.filter(({ lease }) => lease !== 0n).length;
       totals.bytes += Buffer.byteLength(text);
       totals.revision = revision;
+      totals.skippedCode = skippedCode;
       bar.update(totals.keys, count);
       yield flags.dryRun ? kvs.map(({ key }) => `${keyText(key)}\n`).join("") : text;
     }
@@ -43,7 +45,11 @@ export async function runExport(run: CommandRun, args: string[], flags: ExportFl
   await run.withClient(async (client) => {
     const isAsciiOnly = path === undefined && platform.shellRecodesOutput;
     const texts = counted(
-      exportKeys(client, Buffer.from(prefix), { revision: flags.rev, isAsciiOnly }),
+      exportKeys(client, Buffer.from(prefix), {
+        revision: flags.rev,
+        includeCode: flags.includeCode,
+        isAsciiOnly,
+      }),
     );
     try {
       if (path !== undefined) await saveExport(path, texts);
@@ -57,7 +63,11 @@ export async function runExport(run: CommandRun, args: string[], flags: ExportFl
   const summary = `${keyCount(totals.keys)} (${humanBytes(totals.bytes)}) at revision ${totals.revision}`;
   if (flags.dryRun) await cli.print(`Would export ${summary}\n`);
   else if (path !== undefined) await cli.print(`Exported ${summary} to ${path}\n`);
-  else if (totals.keys === 0) cli.note("Warning: no key starts with this prefix.");
+  else if (totals.keys + totals.skippedCode === 0)
+    cli.note("Warning: no key starts with this prefix.");
+  if (totals.skippedCode > 0) {
+    cli.note("Note: the workers' stored code is left out. Pass --include-code to export it too.");
+  }
   if (totals.leased > 0) {
     cli.note(
       `Note: an import skips the ${keyCount(totals.leased)} with a lease, unless you pass --include-leased.`,

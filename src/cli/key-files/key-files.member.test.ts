@@ -91,3 +91,19 @@ test("a preview hides secrets, also under a new name, until they are requested",
   expect(await preview("--dest-prefix", "x/")).toContain("create x/db/key: (hidden");
   expect(await preview("--show-secrets")).toContain("hunter1 -> hunter2");
 });
+
+test("leaves out stored code unless the flag or the prefix asks for it", async () => {
+  const all = ["schedule", "scheduler-artifacts/chunks/a", "scheduler/workers/web"];
+  for (const key of all) await client.put(key, "x");
+  const keysOf = async (...argv: string[]) =>
+    JSON.parse((await run(["export", ...argv])).out).keys.map(({ key }: { key: string }) => key);
+  expect(await keysOf("sched")).toEqual([all[0], all[2]]);
+  expect(await keysOf("scheduler")).toEqual([all[2]]);
+  expect(await keysOf("")).not.toContain(all[1]);
+  expect((await run(["export", "sched"])).err).toContain("--include-code");
+  expect(await keysOf("sched", "--include-code")).toEqual(all);
+  expect(await keysOf("scheduler-artifacts")).toEqual([all[1]]);
+  const { revision } = await client.put("schedule", "y");
+  await client.put("scheduler/workers/later", "x");
+  expect(await keysOf("sched", "--rev", `${revision}`)).toEqual([all[0], all[2]]);
+});

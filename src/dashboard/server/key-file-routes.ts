@@ -11,6 +11,7 @@ import {
 } from "../../operations/key-files/key-import.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
+import { countKeys, spansOf } from "../../operations/key-files/stored-code.ts";
 import type { ExportPreview, SecretsReply } from "../admin-api.ts";
 import type { ErrorReply } from "../api.ts";
 import { parseInput, toRequestError } from "./request-error.ts";
@@ -26,6 +27,7 @@ const exportQuery = z.strictObject({
     .string()
     .max(64 * 1024)
     .default(""),
+  includeCode: z.stringbool().default(false),
 });
 const bytes = z
   .string()
@@ -76,23 +78,33 @@ export async function keyFileRoutes(server: FastifyInstance, context: RouteConte
 
 function exportRoutes(server: FastifyInstance, context: RouteContext): void {
   server.get("/api/export/preview", async (request): Promise<ExportPreview> => {
-    const prefix = keyOf(parseInput(exportQuery, request.query).prefix, true);
+    const { prefix: text, includeCode } = parseInput(exportQuery, request.query);
+    const prefix = keyOf(text, true);
     context.downloads.check(request);
     const client = await context.clientOf(request);
-    const options = { keysOnly: true, limit: previewedKeys };
-    const { revision, count, kvs } = await client.getAll({ prefix }, options);
-    return { revision, count, keys: kvs.map(({ key }) => keyText(key)) };
+    const { revision, count, codeCount } = await countKeys(client, prefix);
+    const options = { keysOnly: true, limit: previewedKeys, revision };
+    const pages = await Promise.all(
+      spansOf(prefix, includeCode).map((span) => client.getAll(span, options)),
+    );
+    const keys = pages
+      .flatMap(({ kvs }) => kvs.map(({ key }) => keyText(key)))
+      .slice(0, previewedKeys);
+    return { revision, count: includeCode ? count : count - codeCount, codeCount, keys };
   });
 
   server.get("/api/export", { exposeHeadRoute: false }, async (request, reply) => {
-    const { prefix: text } = parseInput(exportQuery, request.query);
+    const { prefix: text, includeCode } = parseInput(exportQuery, request.query);
     const prefix = keyOf(text, true);
     const client = await context.clientOf(request);
     const stem = text.match(/[A-Za-z0-9_]+/g)?.join("-") ?? "keys";
     return context.downloads.send(
       reply,
       async function* (signal) {
-        for await (const { text, revision } of exportKeys(client, prefix, { signal })) {
+        for await (const { text, revision } of exportKeys(client, prefix, {
+          includeCode,
+          signal,
+        })) {
           yield { bytes: Buffer.from(text), revision };
         }
       },

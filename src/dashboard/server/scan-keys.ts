@@ -5,17 +5,12 @@
 
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { keyAfter } from "../../client/kv/key-range.ts";
+import type { KeySpan } from "../../operations/key-files/stored-code.ts";
 
 const timeoutMs = 30_000;
 const targetPageBytes = 1024 * 1024;
 const minPageKeys = 8;
 const maxPageKeys = 1_000;
-
-export interface KeySpan {
-  readonly from: Uint8Array;
-  /** The exclusive end. A single zero byte means that there is none. */
-  readonly to: Uint8Array;
-}
 
 export interface ScanKeysOptions {
   readonly keysOnly?: boolean;

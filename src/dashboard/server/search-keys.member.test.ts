@@ -91,3 +91,24 @@ test("keeps the matches out of the browser's cache", async () => {
   const { headers } = await dashboard.request("GET", urlOf({ text: "abc" }));
   expect(headers["cache-control"]).toBe("no-store");
 });
+
+test.skipIf(process.env.PORTAL_TEST_ENDPOINTS)(
+  "search and export skip stored code unless asked",
+  async () => {
+    const all = ["schedule", "scheduler-artifacts/chunks/a", "scheduler/a"];
+    for (const key of all) await dashboard.client.put(key, "needle");
+    const query = { prefix: "sched", text: "needle", limit: "1" };
+    expect(await search(query)).toMatchObject({ next: all[2], skippedCode: 1 });
+    expect((await search({ ...query, from: "scheduler/a" })).matches).toMatchObject([
+      { key: all[2] },
+    ]);
+    expect((await search({ ...query, prefix: "scheduler-artifacts/" })).matches).toHaveLength(1);
+    for (const route of ["/api/export", "/api/export/preview"]) {
+      const read = async (more: string) =>
+        JSON.stringify((await dashboard.request("GET", `${route}?prefix=sched${more}`)).body);
+      expect(await read("")).toContain(all[2]);
+      expect(await read("")).not.toContain(all[1]);
+      expect(await read("&includeCode=true")).toContain(all[1]);
+    }
+  },
+);

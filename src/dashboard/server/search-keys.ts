@@ -5,9 +5,9 @@
 
 import { asBuffer } from "../../base/bytes.ts";
 import type { Client, KeyValue } from "../../client/index.ts";
-import { prefixEnd } from "../../client/kv/key-range.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import type { Secrets } from "../../operations/key-files/secret-keys.ts";
+import { countKeys, spansOf } from "../../operations/key-files/stored-code.ts";
 import type { Excerpt, SearchMatch, SearchScope, SearchView } from "../api.ts";
 import { scanKeys } from "./scan-keys.ts";
 import { shownValue } from "./values.ts";
@@ -40,13 +40,16 @@ export async function searchKeys(
 ): Promise<SearchView> {
   const { prefix, from, scope, limit } = query;
   const pattern = new RegExp(query.text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&"), "iu");
-  const total = from ? undefined : (await client.kv.count({ prefix }, { signal })).count;
+  const counts = from ? undefined : await countKeys(client, prefix, { signal });
+  const totals = counts && {
+    total: counts.count - counts.codeCount,
+    ...(counts.codeCount > 0 && { skippedCode: counts.codeCount }),
+  };
   const matches: SearchMatch[] = [];
   let [scanned, scannedBytes, skippedSecrets] = [0, 0, 0];
-  const view = () => ({ matches, scanned, skippedSecrets, ...(total !== undefined && { total }) });
-  const span = { from: from ?? prefix, to: prefixEnd(prefix) };
+  const view = () => ({ matches, scanned, skippedSecrets, ...totals });
   const deadline = performance.now() + maxDurationMs;
-  for await (const kvs of scanKeys(client, span, { keysOnly: scope === "keys", signal })) {
+  for await (const kvs of remainingKeys(client, query, signal)) {
     for (const kv of kvs) {
       const isAtLimit =
         matches.length === limit ||
@@ -71,6 +74,19 @@ export async function searchKeys(
     }
   }
   return view();
+}
+
+async function* remainingKeys(
+  client: Client,
+  { prefix, from = prefix, scope }: SearchQuery,
+  signal: AbortSignal,
+): AsyncGenerator<readonly KeyValue[], void> {
+  const spans = spansOf(prefix);
+  for (const span of spans) {
+    if (span !== spans.at(-1) && Buffer.compare(from, span.to) >= 0) continue;
+    const rest = Buffer.compare(from, span.from) > 0 ? { ...span, from } : span;
+    yield* scanKeys(client, rest, { keysOnly: scope === "keys", signal });
+  }
 }
 
 /** Matches the key as the page shows it, with escapes, and also as the user's programs write it. */

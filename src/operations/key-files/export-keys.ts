@@ -13,12 +13,14 @@ import { asBuffer } from "../../base/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import type { KeyValue } from "../../client/kv/key-value.ts";
 import { formatName, formatVersion } from "./key-file.ts";
+import { countKeys, spansOf } from "./stored-code.ts";
 
 export interface ExportOptions {
   /** The revision to read. The default is the current one. */
   readonly revision?: number | undefined;
   /** Escapes all other characters too, for output that a shell may decode with a code page. */
   readonly isAsciiOnly?: boolean;
+  readonly includeCode?: boolean | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -29,6 +31,8 @@ export interface ExportChunk {
   readonly revision: number;
   /** The number of keys in the whole export. */
   readonly count: number;
+  /** The number of keys that are left out because they hold stored code. */
+  readonly skippedCode: number;
 }
 
 /** A page of large values is split, because its text could exceed the heap or a string's limit. */
@@ -49,30 +53,31 @@ export async function* exportKeys(
 ): AsyncGenerator<ExportChunk, void> {
   const { signal } = options;
   const escaped = options.isAsciiOnly ? nonAsciiCharacters : invisibleCharacters;
-  const pages = client.kv.pages(
-    { prefix },
-    { ...(options.revision && { revision: options.revision }), ...(signal && { signal }) },
-  );
-  let totals: Pick<ExportChunk, "revision" | "count"> | undefined;
+  const call = {
+    ...(options.revision && { revision: options.revision }),
+    ...(signal && { signal }),
+  };
+  const { revision, count, codeCount } = await countKeys(client, prefix, call);
+  const skippedCode = options.includeCode ? 0 : codeCount;
+  const totals = { revision, count: count - skippedCode, skippedCode };
+  let text = `{"format": "${formatName}", "version": ${formatVersion}, "revision": ${revision}, ${field("prefix", prefix, escaped)}, "keys": [`;
+  let kvs: KeyValue[] = [];
   let separator = "\n";
-  for await (const { kvs, more, count, revision } of pages) {
-    let text = "";
-    if (totals === undefined) {
-      totals = { revision: options.revision || revision, count };
-      text = `{"format": "${formatName}", "version": ${formatVersion}, "revision": ${totals.revision}, ${field("prefix", prefix, escaped)}, "keys": [`;
-    }
-    let start = 0;
-    for (const [index, { key, value, lease }] of kvs.entries()) {
-      if (text.length > maxChunkLength) {
-        yield { text, kvs: kvs.slice(start, index), ...totals };
-        [text, start] = ["", index];
+  for (const span of spansOf(prefix, skippedCode === 0)) {
+    for await (const page of client.kv.pages(span, { ...call, revision })) {
+      for (const kv of page.kvs) {
+        const leased = kv.lease === 0n ? "" : ', "leased": true';
+        text += `${separator}  {${field("key", kv.key, escaped)}, ${field("value", kv.value, escaped)}${leased}}`;
+        separator = ",\n";
+        kvs.push(kv);
+        const awaitsPage = page.more && kv === page.kvs.at(-1);
+        if (text.length <= maxChunkLength && !awaitsPage) continue;
+        yield { text, kvs, ...totals };
+        [text, kvs] = ["", []];
       }
-      const leased = lease === 0n ? "" : ', "leased": true';
-      text += `${separator}  {${field("key", key, escaped)}, ${field("value", value, escaped)}${leased}}`;
-      separator = ",\n";
     }
-    yield { text: more ? text : `${text}\n]}\n`, kvs: kvs.slice(start), ...totals };
   }
+  yield { text: `${text}\n]}\n`, kvs, ...totals };
 }
 
 function field(name: string, bytes: Uint8Array, escaped: RegExp): string {

@@ -10,7 +10,7 @@ export function exportCommand(cli: Cli, program: Command): Command {
       usage: "export <prefix>",
       summary: "Write the keys under a prefix as JSON",
       details:
-        "All keys are read at one revision. The output has one key per line, with binary data in base64, and `portal import` reads it. It includes secrets, but no history, leases or users. The prefix '' exports every key.",
+        "All keys are read at one revision. The output has one key per line, with binary data in base64, and `portal import` reads it. It includes secrets, but no history, leases or users. The prefix '' exports every key except the workers' stored code.",
       examples: [
         "portal export config/ --output config.json",
         "portal export config/ --dry-run",
@@ -20,6 +20,7 @@ export function exportCommand(cli: Cli, program: Command): Command {
     })
       .option("-o, --output <file>", "write to this file, which appears only when it is complete")
       .option("--rev <revision>", "export the keys as of this revision", integerOption("rev"))
+      .option("--include-code", "also export the code that `portal worker deploy` has stored")
       .option("--dry-run", "list the keys and the size of the export, and write nothing")
       // Users of `get --prefix` type this flag from habit.
       .addOption(new Option("--prefix").hideHelp())

@@ -1,7 +1,9 @@
 // The dialog that previews and downloads an export.
 
+import { useState } from "preact/hooks";
 import { maxFileKeys } from "../../../operations/key-files/key-file.ts";
 import type { ExportPreview } from "../../admin-api.ts";
+import { Checkbox } from "../components/controls.tsx";
 import { FormDialog } from "../components/dialog.tsx";
 import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { startDownload } from "../lib/download.ts";
@@ -11,7 +13,9 @@ import { useResource } from "../lib/use-resource.ts";
 
 export function ExportDialog(props: { readonly prefix: string; readonly onClose: () => void }) {
   const { prefix, onClose } = props;
-  const previewUrl = withQuery("/api/export/preview", { prefix });
+  const [includeCode, setIncludeCode] = useState(false);
+  const query = { prefix, includeCode: String(includeCode) };
+  const previewUrl = withQuery("/api/export/preview", query);
   const { value, failure } = useResource<ExportPreview>(previewUrl);
   const preview = failure ? undefined : value;
   return (
@@ -19,12 +23,12 @@ export function ExportDialog(props: { readonly prefix: string; readonly onClose:
       title={prefix === "" ? "Export all keys" : `Export ${prefix}`}
       action={preview ? `Export ${formatNumberOf(preview.count, "key")}` : "Export"}
       isDisabled={!preview?.count}
-      onSubmit={() => startDownload(withQuery("/api/export", { prefix }), previewUrl)}
+      onSubmit={() => startDownload(withQuery("/api/export", query), previewUrl)}
       onClose={onClose}
     >
       <FailureNotice failure={failure} />
       {!value && !failure && <Loading />}
-      {preview?.count === 0 && <p>No key starts with this prefix.</p>}
+      {preview?.count === 0 && preview.codeCount === 0 && <p>No key starts with this prefix.</p>}
       {preview && preview.count > 0 && (
         <div class="dialog-text">
           <ul class="plain mono export-keys">
@@ -41,6 +45,11 @@ export function ExportDialog(props: { readonly prefix: string; readonly onClose:
             skips them by default.
           </p>
         </div>
+      )}
+      {(includeCode || Boolean(preview?.codeCount)) && (
+        <Checkbox isChecked={includeCode} onChange={setIncludeCode}>
+          Include the workers' stored code
+        </Checkbox>
       )}
       {preview && preview.count > maxFileKeys && (
         <Notice tone="warn">

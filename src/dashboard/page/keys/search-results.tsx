@@ -60,6 +60,14 @@ export function SearchResults({ listing, selected }: SearchResultsProps) {
             : `The values of ${formatCount(skippedSecrets)} secrets were not searched.`}
         </p>
       )}
+      {search.skippedCode > 0 && (
+        <p class="hint search-note">
+          The workers' stored code was left out.{" "}
+          <a href={linkToKeys({ ...listing, prefix: "scheduler-artifacts/" }, undefined)}>
+            Search its keys
+          </a>
+        </p>
+      )}
       {failure?.code !== "forbidden" && <Progress search={search} />}
     </>
   );

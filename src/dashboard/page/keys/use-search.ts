@@ -15,6 +15,7 @@ export interface SearchState {
   readonly matches: readonly SearchMatch[];
   readonly scanned: number;
   readonly skippedSecrets: number;
+  readonly skippedCode: number;
   readonly total: number | undefined;
   readonly next: string | undefined;
   readonly failure: RequestFailure | undefined;
@@ -25,6 +26,7 @@ const initial: SearchState = {
   matches: [],
   scanned: 0,
   skippedSecrets: 0,
+  skippedCode: 0,
   total: undefined,
   next: undefined,
   failure: undefined,
@@ -76,6 +78,7 @@ async function searchPage(
         matches: [...state.matches, ...step.matches],
         scanned: state.scanned + step.scanned,
         skippedSecrets: state.skippedSecrets + step.skippedSecrets,
+        skippedCode: step.skippedCode ?? state.skippedCode,
         total: step.total ?? state.total,
         next: step.next,
       };
