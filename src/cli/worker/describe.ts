@@ -46,6 +46,7 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
     ["release", spec.artifact && releaseId(spec.artifact)],
     ["source", spec.artifact?.url],
     ["directory", spec.directory],
+    ["data", worker.data ? dataText(worker.data) : spec.keep?.join(", ")],
     ["address", addressText(worker)],
     ["schedule", spec.schedule && `${spec.schedule.cron} (${spec.schedule.timeZone})`],
     ["next run", nextRunAt === undefined ? undefined : new Date(nextRunAt).toISOString()],
@@ -68,6 +69,10 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
   return (
     [title, ...lines, ...instances].join("\n") + ended + problems + lastOutputText(worker.lastWords)
   );
+}
+
+export function dataText({ agent, directory, paths }: NonNullable<WorkerView["data"]>): string {
+  return `${paths?.join(", ") || "nothing yet"} on agent ${agent}${directory ? `, in ${directory}` : ""}`;
 }
 
 export function instanceTable(instances: readonly InstanceView[], screen: Screen): string {

@@ -3,7 +3,11 @@
 
 import type { Applied } from "../../scheduler/control/apply-workers.ts";
 import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
+import { unkeptEventKind } from "../../scheduler/model/kept-data.ts";
+import { prefixes } from "../../scheduler/model/keys.ts";
+import { eventRecordSchema } from "../../scheduler/model/records.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { recordsUnder } from "../../scheduler/store/record.ts";
 import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -51,6 +55,30 @@ export async function waitIfRequested(
   if (!shouldWait(run, flags)) return;
   const print = (line: string) => void run.printText(spellQuotedCommands(line, run.cli.name));
   await waitForChanges(store, changes, { print, timeoutMs: flags.waitTimeout });
+  await warnOfUnkeptFiles(run, store, changes);
+}
+
+/** Prints the agents' warnings about data in the releases that the changes have replaced. */
+async function warnOfUnkeptFiles(
+  run: CommandRun,
+  store: Author["store"],
+  changes: readonly AwaitedChange[],
+): Promise<void> {
+  const deployed = changes.flatMap((it) => ("record" in it && it.record.spec.artifact ? [it] : []));
+  if (deployed.length === 0) return;
+  // The changes have succeeded, even if this user may not read events.
+  const { entries } = await store.read([prefixes.events]).catch(() => ({ entries: [] }));
+  for (const { record, revision } of deployed) {
+    const recent = entries.filter(({ createRevision }) => createRevision > revision);
+    for (const { kind, worker, message } of recordsUnder(
+      recent,
+      prefixes.events,
+      eventRecordSchema,
+    )) {
+      if (kind === unkeptEventKind && worker === record.spec.name)
+        run.cli.note(`Warning: ${message}`);
+    }
+  }
 }
 
 export function shouldWait(run: CommandRun, { wait }: WaitFlags): boolean {

@@ -22,6 +22,7 @@ export interface SpecFlags {
   readonly overlap?: "skip" | "allow" | "replace";
   readonly timeLimit?: number;
   readonly cwd?: string;
+  readonly keep?: readonly string[];
   readonly runAs?: string;
   readonly env?: Pairs;
   readonly envFile?: readonly string[];
@@ -126,6 +127,7 @@ export function addSpecFlags(command: Command): Command {
     "on-failure",
     "never",
   ]);
+  add("--keep <directories>", "keep these directories of the code across deploys", list);
   addPortFlags(add);
   add("--ready-http <url>", "mark an instance as ready when this URL responds");
   add("--ready-tcp <host:port>", "mark an instance as ready when this address accepts connections");
@@ -211,6 +213,8 @@ export function settingsOfFlags(
     artifact: noFlag,
     directory: flags.cwd && resolveKeepingLinks(flags.cwd, env.PWD),
     user: flags.runAs,
+    keep: flags.keep,
+    dataOf: noFlag,
     stdin: noFlag,
     ipc: noFlag,
     environment: flags.env && withInheritedValues(flags.env, env),

@@ -14,11 +14,13 @@ import { outboundAddress } from "../../io/net/udp.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { KeptDirectories } from "../artifacts/kept-directories.ts";
 import { Releases } from "../artifacts/releases.ts";
+import { EventWriter } from "../events/event-writer.ts";
 import { createInstances } from "../instance/create-instances.ts";
 import type { PortRange } from "../instance/port-allocator.ts";
 import { PlannerLoop } from "../planner/planner-loop.ts";
-import type { Store } from "../store/store.ts";
+import type { Store, StoreDependencies } from "../store/store.ts";
 import { advertisedHost, Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
@@ -91,7 +93,7 @@ export async function openAgent(
       planner: options.plans
         ? new PlannerLoop({ name: `agent ${options.name}` }, { store, clock, log })
         : undefined,
-      releases: new Releases(dataFolder, { store, clock, log }),
+      releases: openReleases(options.name, folder, { store, clock, log }),
       machine: systemMachine(dataFolder),
       guard: new GuardSupervisor(dataFolder, common),
       orphans: new OrphanReaper(dataFolder, { ...common, log }),
@@ -116,4 +118,14 @@ export async function openAgent(
     await lock.release();
     throw error;
   }
+}
+
+function openReleases(
+  agent: string,
+  { path, identity }: AgentDirectory,
+  common: StoreDependencies,
+): Releases {
+  const events = new EventWriter(`${agent}-data`, common);
+  const kept = new KeptDirectories({ dataFolder: path, agent, identity }, { ...common, events });
+  return new Releases(path, { ...common, kept });
 }

@@ -111,7 +111,10 @@ export class SlotRelease {
     this.#running?.close();
   }
 
-  #open({ worker, spec: { artifact, user } }: OrderRecord): ReleaseHandle | undefined {
-    return artifact && this.#releases?.open({ worker, artifact, user });
+  #open({
+    worker,
+    spec: { artifact, user, keep, dataOf },
+  }: OrderRecord): ReleaseHandle | undefined {
+    return artifact && this.#releases?.open({ worker, artifact, user, keep, dataOf });
   }
 }

@@ -21,10 +21,15 @@ import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { withFile } from "../../io/disk/with-file.ts";
 import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
+import { repeat } from "../../io/time/repeat.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
+import { isOneOffName } from "../model/names.ts";
 import type { StoreDependencies } from "../store/store.ts";
+import { estimateInstallation } from "./compat/estimate-installation.ts";
 import { fetchArtifact } from "./fetch-artifact.ts";
+import type { KeptDirectories } from "./kept-directories.ts";
+import type { InstalledRelease } from "./written-files.ts";
 
 export interface ReleaseRequest {
   readonly worker: string;
@@ -33,6 +38,9 @@ export interface ReleaseRequest {
   readonly user: string | undefined;
   /** Identifies the build. Releases that are built differently have separate directories. */
   readonly build?: string | undefined;
+  readonly keep?: readonly string[] | undefined;
+  /** The worker whose kept directories the release links to. Default: `worker`. */
+  readonly dataOf?: string | undefined;
 }
 
 /** Builds an unpacked release in place. It must not settle while any of its processes is alive. */
@@ -49,7 +57,12 @@ export interface ReleaseHandle {
   close(): void;
 }
 
+interface ReleasesDependencies extends StoreDependencies<"readKeys"> {
+  readonly kept: KeptDirectories;
+}
+
 interface Use {
+  readonly request: ReleaseRequest;
   handles: number;
   installation?: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
 }
@@ -57,16 +70,19 @@ interface Use {
 /** Number of unused releases to keep of each worker, so that a rollback needs no download. */
 const maxUnused = 2;
 const pruneIntervalMs = 600_000;
+const dataSyncIntervalMs = 5_000;
 const incomplete = "incomplete\n";
 
 export class Releases {
   readonly #root: string;
   readonly #staging: string;
-  readonly #dependencies: StoreDependencies<"readKeys">;
+  readonly #dependencies: ReleasesDependencies;
   /** The releases that have open handles, by path. */
   readonly #uses = new Map<string, Use>();
   /** The paths of the releases that this process has used, least recently closed first. */
   readonly #recent = new Set<string>();
+  /** The release that each worker installed last. */
+  readonly #latest = new Map<string, string>();
   /** The paths in staging/ that this process is working on. */
   readonly #staged = new Set<string>();
   /** The latest installation of each path, including a cancelled one that has not ended yet. */
@@ -74,11 +90,15 @@ export class Releases {
   /** Orders the moves into and out of releases/, and the checks that they depend on. */
   readonly #moves = new SerialQueue();
   readonly #passes = new SerialQueue();
+  /** Orders the changes to kept directories, and the removals of the releases that they adopt from. */
+  readonly #dataChanges = new SerialQueue();
+  readonly #dataSyncs = new SerialQueue();
+  #dataTimer: Timer | undefined;
   #isPassQueued = false;
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(dataFolder: string, dependencies: StoreDependencies<"readKeys">) {
+  constructor(dataFolder: string, dependencies: ReleasesDependencies) {
     this.#root = join(dataFolder, "releases");
     this.#staging = join(dataFolder, "staging");
     this.#dependencies = dependencies;
@@ -86,21 +106,25 @@ export class Releases {
 
   open(request: ReleaseRequest): ReleaseHandle {
     const path = join(this.#root, withCaseTag(request.worker), directoryName(request));
-    const use = this.#uses.get(path) ?? { handles: 0 };
+    const use = this.#uses.get(path) ?? { request, handles: 0 };
     this.#uses.set(path, use);
     use.handles++;
     return {
       path,
-      install: (build) => {
-        if (use.installation) return use.installation.done;
-        const abort = new AbortController();
-        const done = this.#install(request, path, abort.signal, build).finally(() => {
-          use.installation = undefined;
-          if (this.#installing.get(path) === done) this.#installing.delete(path);
-        });
-        this.#installing.set(path, done);
-        use.installation = { done, abort };
-        return done;
+      install: async (build) => {
+        if (!use.installation) {
+          const abort = new AbortController();
+          const done = this.#install(request, path, abort.signal, build).finally(() => {
+            use.installation = undefined;
+            if (this.#installing.get(path) === done) this.#installing.delete(path);
+          });
+          this.#installing.set(path, done);
+          use.installation = { done, abort };
+        }
+        await use.installation.done;
+        // Generations that share a release can differ in `keep`.
+        await this.#linkData(request, path);
+        await this.#warnOfWritten(request.worker, path);
       },
       close: () => {
         if (--use.handles > 0) return;
@@ -121,6 +145,7 @@ export class Releases {
     const { clock, log } = this.#dependencies;
     this.#timer?.cancel();
     this.#timer = clock.setTimer(pruneIntervalMs, () => void this.prune(), { unref: true });
+    this.#dataTimer ??= repeat(clock, dataSyncIntervalMs, () => this.#syncData());
     this.#isPassQueued = true;
     return this.#passes
       .run(() => {
@@ -133,6 +158,7 @@ export class Releases {
   /** Stops pruning, and cancels the installations that are in progress. */
   close(): void {
     this.#isClosed = true;
+    this.#dataTimer?.cancel();
     for (const { installation } of this.#uses.values()) installation?.abort.abort();
     this.#timer?.cancel();
   }
@@ -152,6 +178,7 @@ export class Releases {
         if (request.user !== undefined) await allowTraversal(parent);
       }
       if (!isComplete) {
+        await this.#dependencies.kept.requireHere(request.dataOf ?? request.worker);
         await build?.(path, signal);
         signal.throwIfAborted();
         await this.#mark(path, "complete\n");
@@ -162,6 +189,86 @@ export class Releases {
       if (!signal.aborted) this.#dependencies.log.warn(`${request.worker}: ${message}`);
       throw new Error(message, { cause: error });
     }
+  }
+
+  async #linkData(
+    { worker, keep = [], dataOf = worker }: ReleaseRequest,
+    path: string,
+  ): Promise<void> {
+    const { kept } = this.#dependencies;
+    const known = await kept.list(dataOf);
+    if (known.length + keep.length === 0) return;
+    const hasNew = keep.some((name) => !known.includes(name));
+    if (hasNew) await kept.requireHere(dataOf);
+    await this.#dataChanges.run(async () => {
+      const own = await this.#describe(path);
+      if (!own?.isInUse) return;
+      const sources = hasNew ? await this.#releasesOf(dataOf) : [];
+      // The release that is being replaced needs the links too, because it still receives data.
+      for (const release of [own, ...sources.filter(({ isInUse }) => isInUse)]) {
+        await this.#inStaging((trash) =>
+          kept.link(dataOf, [...known, ...keep], release, sources, trash),
+        );
+      }
+      await kept.giveTo(dataOf, path);
+    });
+    if (hasNew) void this.#syncData();
+  }
+
+  /** Checks the release that `path` replaces, once. Never rejects. */
+  async #warnOfWritten(worker: string, path: string): Promise<void> {
+    if (this.#latest.get(worker) === path) return;
+    this.#latest.set(worker, path);
+    try {
+      const previous = (await this.#releasesOf(worker)).find((other) => other.path !== path);
+      if (previous) await this.#dependencies.kept.warnOfWritten(worker, previous);
+    } catch (error) {
+      this.#dependencies.log.warn(`cannot look for files that ${worker} has written`, { error });
+    }
+  }
+
+  #syncData(): Promise<void> {
+    const { kept, log } = this.#dependencies;
+    const removeReleases = async (worker: string) => {
+      for (const { path } of await this.#releasesOf(worker)) await this.#remove(path);
+      return !this.#isClosed && (await this.#releasesOf(worker)).length === 0;
+    };
+    return this.#dataSyncs
+      .run(() => kept.sync(removeReleases))
+      .catch((error) =>
+        log[error?.syscall ? "warn" : "debug"]("cannot update kept data", { error }),
+      );
+  }
+
+  /** Returns the data to the remaining instances, after an update to another user has failed. */
+  async #restoreOwner(worker: string): Promise<void> {
+    const uses = [...this.#uses].filter(
+      ([, { request }]) => (request.dataOf ?? request.worker) === worker,
+    );
+    const users = new Set(uses.map(([, { request }]) => request.user));
+    if (uses[0] && users.size === 1) await this.#dependencies.kept.giveTo(worker, uses[0][0]);
+  }
+
+  /** Lists the complete releases: those in use first, and then the most recently used. */
+  async #releasesOf(worker: string): Promise<InstalledRelease[]> {
+    const folder = join(this.#root, withCaseTag(worker));
+    const all = await Promise.all(
+      (await disk.list(folder)).map((name) => this.#describe(join(folder, name))),
+    );
+    const recent = [...this.#recent];
+    const rank = ({ isInUse, path }: InstalledRelease) =>
+      isInUse ? recent.length : recent.indexOf(path);
+    return all
+      .filter((it) => it !== undefined)
+      .sort((a, b) => rank(b) - rank(a) || b.installedAt - a.installedAt);
+  }
+
+  /** Returns undefined unless the release is complete. */
+  async #describe(path: string): Promise<InstalledRelease | undefined> {
+    if (!(await this.#isComplete(path))) return undefined;
+    const installedAt =
+      (await disk.modifiedAt?.(this.#markOf(path))) ?? (await estimateInstallation(path));
+    return { path, installedAt, isInUse: this.#uses.has(path) };
   }
 
   #markOf(path: string): string {
@@ -217,6 +324,13 @@ export class Releases {
     }
     for (const worker of await disk.list(this.#root)) {
       const folder = join(this.#root, worker);
+      await this.#dataChanges
+        .run(() => this.#restoreOwner(withoutCaseTag(worker)))
+        .catch((error) => {
+          this.#dependencies.log.warn(`cannot change the owner of the data of ${worker}`, {
+            error,
+          });
+        });
       const recent = [...this.#recent];
       const unused = (await disk.list(folder))
         .map((name) => join(folder, name))
@@ -231,6 +345,7 @@ export class Releases {
         });
       }
     }
+    await this.#dependencies.kept.pruneRescued();
   }
 
   async #hasWorker(name: string): Promise<boolean> {
@@ -238,17 +353,21 @@ export class Releases {
   }
 
   #remove(path: string): Promise<void> {
-    return this.#inStaging((staged) =>
+    const worker = withoutCaseTag(basename(dirname(path)));
+    const moveTo = (staged: string) =>
       this.#moves.run(async () => {
         if (this.#uses.has(path) || this.#installing.has(path) || this.#isClosed) return;
+        const release = isOneOffName(worker) ? undefined : await this.#describe(path);
+        if (release) await this.#dependencies.kept.rescue(worker, release);
         await disk.rename(path, join(staged, "release"));
         // Otherwise a power failure could bring the release back with some of its files removed.
         await syncFolderIfPossible(disk, dirname(path));
         this.#recent.delete(path);
+        if (this.#latest.get(worker) === path) this.#latest.delete(worker);
         await disk.remove(this.#markOf(path));
         if ((await disk.list(dirname(path))).length === 0) await disk.remove(dirname(path));
-      }),
-    );
+      });
+    return this.#inStaging((staged) => this.#dataChanges.run(() => moveTo(staged)));
   }
 
   /** Runs `work` with a new directory that only the agent may enter, and removes it afterwards. */

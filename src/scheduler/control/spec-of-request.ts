@@ -44,6 +44,12 @@ function checkConsistency(spec: RequestedSpec): void {
   if ("cluster" in run && run.cluster && run.command.length < 2) {
     throw invalidField("run.cluster", "requires a command such as [node, server.js]");
   }
+  if ((spec.keep || spec.dataOf) && !spec.artifact) {
+    throw invalidField(
+      spec.keep ? "keep" : "dataOf",
+      "applies only to code from `portal worker deploy`",
+    );
+  }
   if (dependsOn.includes(name)) throw invalidField("dependsOn", "a worker cannot depend on itself");
   if (spec.timeLimitMs !== undefined && kind !== "job") {
     throw invalidField("timeLimitMs", "applies only to jobs and schedules");

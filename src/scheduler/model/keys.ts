@@ -12,6 +12,7 @@ export const prefixes = {
   agents: `${root}agents/`,
   accesses: `${root}accesses/`,
   drains: `${root}drains/`,
+  data: `${root}data/`,
   claims: `${root}claims/`,
   orders: `${root}orders/`,
   states: `${root}states/`,
@@ -55,6 +56,7 @@ export const keys = {
   agent: (name: string) => `${prefixes.agents}${name}`,
   access: (agent: string) => `${prefixes.accesses}${agent}`,
   drain: (agent: string) => `${prefixes.drains}${agent}`,
+  data: (worker: string) => `${prefixes.data}${worker}`,
   claim: (worker: string, slot: string) => `${prefixes.claims}${worker}/${slot}`,
   order: (agent: string, worker: string, slot: string) =>
     `${prefixes.orders}${agent}/${worker}/${slot}`,

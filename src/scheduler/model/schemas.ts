@@ -5,6 +5,7 @@ import { z } from "zod";
 import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
 import { endpointRecordSchema, listenerRecordSchema } from "./endpoint-records.ts";
+import { dataRecordSchema } from "./kept-data.ts";
 import type { prefixes } from "./keys.ts";
 import {
   accessRecordSchema,
@@ -36,6 +37,7 @@ export const recordSchemas = {
   agents: agentRecordSchema,
   accesses: accessRecordSchema,
   drains: drainRecordSchema,
+  data: dataRecordSchema,
   claims: claimRecordSchema,
   orders: orderRecordSchema,
   states: stateRecordSchema,

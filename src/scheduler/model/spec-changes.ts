@@ -26,6 +26,8 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   configuration: "restart",
   artifact: "restart",
   directory: "restart",
+  keep: "restart",
+  dataOf: "restart",
   user: "restart",
   ports: "restart",
   expose: "restart",

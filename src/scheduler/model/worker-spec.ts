@@ -5,6 +5,7 @@
 
 import { z } from "zod";
 import { artifactSchema } from "./artifact.ts";
+import { keepSchema } from "./kept-data.ts";
 import { nameSchema } from "./names.ts";
 import { exposeSchema, isProbeUrl, portsSchema, probeVariables, publishSchema } from "./ports.ts";
 
@@ -215,6 +216,10 @@ export const workerSpecSchema = z.strictObject({
   /** The worker's code. Agents unpack it, and `directory` is then relative to the release. */
   artifact: artifactSchema.optional(),
   directory: z.string().max(4096).optional(),
+  /** Directories in the code whose contents outlive releases. They pin the worker to one machine. */
+  keep: keepSchema.optional(),
+  /** Shares the kept directories and the machine of this other worker. */
+  dataOf: nameSchema.optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
   ports: portsSchema.optional(),
@@ -294,6 +299,8 @@ export function describeExcess(bytes: number, count: number): string | undefined
 export const agentFeatures = [
   "artifact",
   "ports",
+  "keep",
+  "dataOf",
   "expose",
   "publish",
   "timeLimitMs",

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
 import { type ListenerRecord, listenerRecordSchema } from "../model/endpoint-records.ts";
+import { type DataRecord, dataRecordSchema } from "../model/kept-data.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
 import {
@@ -42,6 +43,7 @@ export const clusterStatePrefixes = [
   prefixes.agents,
   prefixes.accesses,
   prefixes.drains,
+  prefixes.data,
   prefixes.claims,
   prefixes.orders,
   prefixes.states,
@@ -119,6 +121,8 @@ export class ClusterState {
   readonly accesses = new Map<string, Observed<AccessRecord>>();
   /** Drain records by agent. */
   readonly drains = new Map<string, DrainRecord>();
+  /** The location of kept data by worker, including deleted workers. */
+  readonly data = new Map<string, DataRecord>();
   /** Listener records by worker and agent. `seenMs` is when their addresses last changed. */
   readonly listeners = new Map<string, Map<string, Observed<ListenerRecord>>>();
   /**
@@ -267,6 +271,13 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.drains,
     (cluster, entry, { names: [name = ""] }) => {
       setOrDelete(cluster.drains, name, entry && parseRecord(drainRecordSchema, entry));
+      return true;
+    },
+  ],
+  [
+    prefixes.data,
+    (cluster, entry, { names: [name = ""] }) => {
+      setOrDelete(cluster.data, name, entry && parseRecord(dataRecordSchema, entry));
       return true;
     },
   ],

@@ -1,6 +1,7 @@
 // Tracks each agent's capacity and reservations, and selects the agent for a new instance.
 // Reservations last for one plan. The next plan rebuilds them from the committed orders.
 
+import { type DataRecord, describeMissingData } from "../model/kept-data.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { AgentState, Allocation } from "./cluster-state.ts";
 import type { ResourceRequest } from "./order-facts.ts";
@@ -10,6 +11,8 @@ export interface PlacementRequest extends ResourceRequest {
   readonly labels: Readonly<Record<string, string>>;
   /** The fields of the specification that the agent must support. */
   readonly features?: readonly string[];
+  /** The worker whose data decides the machine. Default: `worker`. */
+  readonly dataOf?: string | undefined;
   readonly strategy: WorkerSpec["placement"]["strategy"];
   /** An agent on which the instance has failed. It is chosen only if no other agent fits. */
   readonly avoid?: string | undefined;
@@ -89,6 +92,10 @@ export class Machine {
     return features.every((feature) => this.agent.features.includes(feature));
   }
 
+  holds({ agent, identity }: DataRecord): boolean {
+    return this.agent.name === agent && this.agent.record?.identity === identity;
+  }
+
   hasLabels(labels: Readonly<Record<string, string>>): boolean {
     for (const name in labels) if (this.agent.labels[name] !== labels[name]) return false;
     return true;
@@ -108,8 +115,14 @@ export class Machine {
 
 export class Machines {
   readonly #machines = new Map<string, Machine>();
+  readonly #data: ReadonlyMap<string, DataRecord> | undefined;
 
-  constructor(agents: ReadonlyMap<string, AgentState>, drains: ReadonlyMap<string, unknown>) {
+  constructor(
+    agents: ReadonlyMap<string, AgentState>,
+    drains: ReadonlyMap<string, unknown>,
+    data?: ReadonlyMap<string, DataRecord>,
+  ) {
+    this.#data = data;
     for (const agent of agents.values()) {
       this.#machines.set(agent.name, new Machine(agent, drains.has(agent.name)));
     }
@@ -133,6 +146,8 @@ export class Machines {
 
   /** Whether the machine satisfies the request's constraints, regardless of free capacity. */
   isEligible(machine: Machine, request: PlacementRequest): boolean {
+    const data = this.#data?.get(request.dataOf ?? request.worker);
+    if (data && (data.isDeleting || !machine.holds(data))) return false;
     if (machine.isDrained || machine.agent.cpus < 0 || machine.agent.name === request.except) {
       return false;
     }
@@ -145,9 +160,20 @@ export class Machines {
 
   /** Explains why no machine can take the request. */
   explainNoFit(request: PlacementRequest): string {
+    const owner = request.dataOf ?? request.worker;
+    const data = this.#data?.get(owner);
+    const home = data && this.#machines.get(data.agent);
+    if (data?.isDeleting) return `its data is being deleted on agent ${data.agent}`;
+    if (data && !home?.holds(data)) {
+      return describeMissingData(
+        owner,
+        data,
+        home ? "now has another data directory" : "is offline",
+      );
+    }
     if (this.#machines.size === 0) return "no agent is registered";
     const counts = { drained: 0, labels: 0, features: 0, antiAffinity: 0, capacity: 0 };
-    for (const machine of this.#machines.values()) {
+    for (const machine of home ? [home] : this.#machines.values()) {
       if (machine.isDrained || machine.agent.name === request.except) counts.drained++;
       else if (!machine.hasLabels(request.labels)) counts.labels++;
       else if (!machine.supports(request)) counts.features++;
@@ -166,6 +192,7 @@ export class Machines {
       part(counts.capacity, ["lacks", "lack"], `free capacity for ${describeResources(request)}`),
       part(counts.drained, ["is", "are"], "drained"),
     ].filter((text) => text !== "");
+    if (data) return describeMissingData(owner, data, parts.join().replace(/^1 /, ""));
     if (this.#machines.size === 1) return `the only agent ${parts.join().replace(/^1 /, "")}`;
     return `0 of ${this.#machines.size} agents are eligible: ${parts.join(", ")}`;
   }

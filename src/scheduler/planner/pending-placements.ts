@@ -78,7 +78,15 @@ export function placementRequestOf(
 ): PlacementRequest {
   const { labels, strategy } = spec.placement;
   const features = featuresOf(spec);
-  return { ...resourceRequestOf(spec.name, spec), labels, features, strategy, avoid, except };
+  return {
+    ...resourceRequestOf(spec.name, spec),
+    labels,
+    features,
+    strategy,
+    dataOf: spec.dataOf,
+    avoid,
+    except,
+  };
 }
 
 function place(

@@ -70,7 +70,7 @@ export class PlanBuilder {
     this.cluster = cluster;
     this.now = now;
     this.#stopOrder = new StopOrder(cluster);
-    this.machines = new Machines(cluster.agents, cluster.drains);
+    this.machines = new Machines(cluster.agents, cluster.drains, cluster.data);
   }
 
   addAction(action: Action): void {

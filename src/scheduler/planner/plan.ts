@@ -5,6 +5,7 @@
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { Allocation, ClusterState, WorkerState } from "./cluster-state.ts";
+import { pinData } from "./data-pins.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
@@ -61,6 +62,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
       cleanUpDeletedWorker(builder, worker, living);
     } else {
       const replicaSet = replicaSetOf(builder, worker, record, living);
+      if (pinData(builder, replicaSet)) continue;
       replicaSet.isWaiting = waitsForDependency(builder, worker);
       const planned = isService(replicaSet) ? replicaSetToPlan(builder, replicaSet) : replicaSet;
       if (!planned) continue;

@@ -10,6 +10,7 @@
 
 import { z } from "zod";
 import { gitCommitSchema } from "../model/artifact.ts";
+import { dataRecordSchema } from "../model/kept-data.ts";
 import { nameSchema, slotSchema } from "../model/names.ts";
 import {
   agentRecordSchema,
@@ -231,6 +232,8 @@ export const workerViewSchema = z
     outdated: z.array(generation).optional(),
     deployment: deploymentViewSchema.optional(),
     instances: z.array(instanceViewSchema),
+    /** Where the kept directories are. Present once the worker is pinned to a machine. */
+    data: dataRecordSchema.optional(),
     /** The stable address on each agent. Present if the worker has `expose`. */
     addresses: z.array(addressViewSchema).optional(),
     /**

@@ -106,6 +106,7 @@ function viewOf(
     instances.push(instance);
   }
   instances.sort(bySlot);
+  const data = cluster.data.get(spec.dataOf ?? name);
   const addresses = addressStates(cluster, name);
   const view = {
     name,
@@ -121,6 +122,7 @@ function viewOf(
     ...outdatedOf(record, instances),
     ...(deployment && { deployment }),
     instances,
+    ...(data && { data }),
     ...((spec.expose || addresses.length > 0) && { addresses }),
     ...problemsOf(cluster, worker, record, { instances, stuck, now }),
     ...(spec.schedule && !stopped && spec.count > 0 && { nextRunAt: dueAt(spec.schedule, now) }),

@@ -35,6 +35,7 @@ export function workerCommand(cli: Cli, program: Command): Command {
   addOperationCommands(cli, group);
   execCommand(cli, group);
   pruneCommand(cli, group);
+  dataCommand(cli, group);
   webhookCommand(cli, group);
   return group;
 }
@@ -337,6 +338,21 @@ function addOperationCommands(cli: Cli, group: Command): void {
       "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
     examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
     load: async () => (await import("../../worker/operation-actions.ts")).signal,
+  });
+}
+
+function dataCommand(cli: Cli, group: Command): void {
+  clientCommand(cli, group, {
+    usage: "data [list|move|forget|delete] [name] [agent]",
+    summary: "List, move or delete the directories that workers keep with --keep",
+    details:
+      "The worker must be stopped or deleted for a change. move pins it to another agent, and forget unpins it; neither copies or deletes files. delete removes the files permanently.",
+    examples: [
+      "portal worker data",
+      "portal worker data move web two",
+      "portal worker data delete web",
+    ],
+    load: async () => (await import("../../worker/data-action.ts")).data,
   });
 }
 

@@ -1,0 +1,109 @@
+// Works in a directory tree that another user's running program can change, without following a
+// symbolic link in it. Linux addresses each directory through its descriptor, so replacing it with
+// a link has no effect. Other systems have no such paths, and only check before they enter.
+
+import { constants, existsSync, renameSync, type Stats, symlinkSync } from "node:fs";
+import { chmod, lchown, lstat, mkdir, open, readdir, readlink } from "node:fs/promises";
+import { join } from "node:path";
+
+export interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+const descriptors = "/proc/self/fd";
+const hasDescriptorPaths = existsSync(descriptors);
+/** A walk holds one descriptor for each level, and fails in a deeper tree. */
+const maxDepth = 100;
+
+/**
+ * Calls `use` with a safe path to the entry `relative` below `root`. The entry itself may be a link
+ * or missing. Missing parents are created with the owner of their own parent.
+ */
+export function withEntry<Result>(
+  root: string,
+  relative: string,
+  use: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const [name = "", ...rest] = relative.split("/");
+  return enter(root, async (directory, owner) => {
+    const path = join(directory, name);
+    if (rest.length === 0) return use(path);
+    if (!(await statEntry(path))) {
+      await mkdir(path);
+      if (process.getuid?.() === 0) await lchown(path, owner.uid, owner.gid);
+    }
+    return withEntry(path, rest.join("/"), use);
+  });
+}
+
+/** Visits the entries below `root`, and enters the directories for which `visit` returns true. */
+export function walkTree(
+  root: string,
+  visit: (relative: string, stats: Stats, path: string) => boolean | Promise<boolean>,
+  parents: readonly string[] = [],
+): Promise<void> {
+  return enter(root, async (directory) => {
+    if (parents.length > maxDepth) throw new Error(`${parents[0]} has over ${maxDepth} levels`);
+    for (const name of await readdir(directory)) {
+      const [path, names] = [join(directory, name), [...parents, name]];
+      const stats = await statEntry(path);
+      if (stats && (await visit(names.join("/"), stats, path)) && stats.isDirectory()) {
+        await walkTree(path, visit, names);
+      }
+    }
+  }).catch(ignoreMissing);
+}
+
+/**
+ * Gives the entries of the tree's present owner to `owner`, if this process is root. The top changes
+ * last, so that a later call completes an interrupted one.
+ */
+export async function transferTree(root: string, { uid, gid }: Owner): Promise<void> {
+  const before = (await lstat(root)).uid;
+  if (process.getuid?.() !== 0 || before === uid) return;
+  await walkTree(root, async (_, stats, path) => {
+    if (stats.uid === before) await lchown(path, uid, gid).catch(ignoreMissing);
+    return true;
+  });
+  await lchown(root, uid, gid);
+}
+
+/** Lets only its owner enter the directory. Rejects if it is a link. */
+export function makePrivate(path: string): Promise<void> {
+  return enter(path, (directory) => chmod(directory, 0o700));
+}
+
+/** Describes the entry itself if it is a link. Returns undefined if it is missing. */
+export function statEntry(path: string): Promise<Stats | undefined> {
+  return lstat(path).catch(ignoreMissing);
+}
+
+export async function isLinkTo(path: string, target: string): Promise<boolean> {
+  return (await readlink(path).catch(() => "")).replace(/\\$/, "") === target;
+}
+
+/**
+ * Links `path` to the directory `target`, after moving the present entry to `moveTo`. The calls are
+ * synchronous, so that a running program misses the path for only microseconds. Windows gets a
+ * junction, which needs no privilege.
+ */
+export function replaceWithLink(path: string, target: string, moveTo?: string): void {
+  if (moveTo !== undefined) renameSync(path, moveTo);
+  symlinkSync(target, path, "junction");
+}
+
+async function enter<Result>(
+  path: string,
+  use: (directory: string, owner: Owner) => Promise<Result>,
+): Promise<Result> {
+  const stats = await lstat(path);
+  if (!stats.isDirectory()) throw new Error("the path leads through a link or a file");
+  if (!hasDescriptorPaths) return use(path, stats);
+  const handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW);
+  return use(`${descriptors}/${handle.fd}`, stats).finally(() => handle.close());
+}
+
+function ignoreMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== "ENOENT") throw error;
+}

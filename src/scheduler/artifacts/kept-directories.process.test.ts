@@ -1,0 +1,150 @@
+// Tests kept and unkept data through Releases, on the real file system.
+
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { silentLogger } from "../../base/log/logger.ts";
+import { tarOf, writeTree } from "../../io/archive/testing/archives.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { keys } from "../model/keys.ts";
+import { putJson, type Store } from "../store/store.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
+import { KeptDirectories } from "./kept-directories.ts";
+import { type BuildStep, type ReleaseHandle, type ReleaseRequest, Releases } from "./releases.ts";
+import { storeArtifact } from "./stored-artifacts.ts";
+
+let root: string;
+let store: Store;
+let kept: KeptDirectories;
+let releases: Releases;
+let warnings: string[];
+
+beforeEach(() => {
+  root = fs.mkdtempSync(join(tmpdir(), "portal-kept-"));
+  store = new MemoryStore(systemClock).client();
+  warnings = [];
+  const common = { store, clock: systemClock, log: silentLogger };
+  kept = new KeptDirectories(
+    { dataFolder: root, agent: "one", identity: "1" },
+    {
+      ...common,
+      events: { write: async (all) => void warnings.push(...all.map((it) => it.message)) },
+    },
+  );
+  releases = new Releases(root, { ...common, kept });
+});
+afterEach(async () => {
+  releases.close();
+  await releases.prune();
+  fs.rmSync(root, { recursive: true, force: true });
+});
+
+async function install(version: string, more: Partial<ReleaseRequest> = {}, build?: BuildStep) {
+  const { sha256 } = await storeArtifact(store, tarOf([{ path: "data/seed", content: version }]));
+  const handle = releases.open({ worker: "web", artifact: { sha256 }, user: undefined, ...more });
+  await handle.install(build);
+  await setTimeout(20); // File times advance in steps of several milliseconds.
+  return handle;
+}
+const read = ({ path }: ReleaseHandle, name: string) => fs.readFileSync(join(path, name), "utf8");
+const pin = (more: object) =>
+  store.commit([], [putJson(keys.data("web"), { agent: "one", identity: "1", ...more })]);
+
+test("adopts a running release's files, and shares them with all later releases", async () => {
+  const first = await install("v1");
+  writeTree(first.path, { "data/a": "early" });
+  const second = await install("v2", { keep: ["data", "public/uploads"] });
+  writeTree(first.path, { "public/uploads/b": "late" });
+  const others = [
+    await install("v3"),
+    await install("v4", { worker: "job", dataOf: "web" }),
+    await install("v5", { keep: ["public", "data/inner"] }),
+  ];
+  for (const release of [first, second, ...others]) {
+    expect(["data/seed", "data/a", "public/uploads/b"].map((name) => read(release, name))).toEqual([
+      "v1",
+      "early",
+      "late",
+    ]);
+    release.close();
+  }
+  await releases.prune();
+  expect(fs.readdirSync(join(root, "releases"))).toEqual([]);
+  expect(read(await install("v6"), "public/uploads/b")).toBe("late");
+  expect(warnings).toEqual([]);
+});
+
+test("warns about data and rescues it, but ignores caches and build output", async () => {
+  const first = await install("v1", {}, async (path) => void writeTree(path, { built: "" }));
+  writeTree(first.path, {
+    "app.db": "",
+    "dist/uploads/a.png": "",
+    "dist/a.js": "",
+    ".next/server/a": "",
+    "a.log": "",
+    "lib/__pycache__/a": "",
+  });
+  await install("v2");
+  expect(warnings).toEqual([
+    expect.stringMatching(/\(app.db, dist\/uploads\/\).*--keep dist\/uploads /),
+  ]);
+  writeTree(root, { "rescued/web/1000/expired": "" });
+  first.close();
+  await releases.prune();
+  const [time = ""] = fs.readdirSync(join(root, "rescued/web"));
+  expect(fs.readdirSync(join(root, "rescued/web", time), { recursive: true }).sort()).toEqual([
+    "app.db",
+    "dist",
+    join("dist/uploads"),
+    join("dist/uploads/a.png"),
+  ]);
+});
+
+test("following the warning recovers the files of an earlier version's release", async () => {
+  const first = await install("v1");
+  fs.rmSync(join(root, "installed"), { recursive: true });
+  await setTimeout(300);
+  writeTree(first.path, { "uploads/a": "paid" });
+  await install("v2");
+  first.close();
+  expect(warnings).toEqual([expect.stringContaining("(uploads/)")]);
+  expect(read(await install("v2", { keep: ["uploads"] }), "uploads/a")).toBe("paid");
+});
+
+test("refuses a file, a path through a link, and another machine's data", async () => {
+  const first = await install("v1");
+  writeTree(root, { "outside/uploads/a": "" });
+  fs.symlinkSync(join(root, "outside"), join(first.path, "public"), "junction");
+  await expect(install("v1", { keep: ["data/seed"] })).rejects.toThrow("only directories");
+  await expect(install("v1", { keep: ["public/uploads"] })).rejects.toThrow("through a link");
+  expect(fs.lstatSync(join(root, "outside/uploads")).isDirectory()).toBe(true);
+  await pin({ identity: "2" });
+  await expect(install("v2")).rejects.toThrow("another data directory");
+});
+
+test.runIf(process.getuid?.() === 0)(
+  "the data follows the user, also back after a failure",
+  async () => {
+    const first = await install("v1", { keep: ["data"] });
+    fs.symlinkSync(root, join(first.path, "data/link"));
+    const owner = () => fs.statSync(join(first.path, "data/seed")).uid;
+    const second = await install("v1", { user: "nobody" });
+    expect(owner()).not.toBe(0);
+    expect(fs.statSync(root).uid).toBe(0);
+    second.close();
+    await releases.prune();
+    expect(owner()).toBe(0);
+  },
+);
+
+test("deletes data on request, once no release uses it", async () => {
+  await install("v1", { keep: ["data"] });
+  await pin({ isDeleting: true });
+  await kept.sync(async () => false);
+  expect(await kept.list("web")).toEqual(["data"]);
+  await kept.sync(async () => true);
+  expect(await kept.list("web")).toEqual([]);
+  expect((await store.readKeys([keys.data("web")])).entries).toEqual([]);
+});

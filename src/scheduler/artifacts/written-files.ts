@@ -1,0 +1,67 @@
+// Finds the files that a worker has written into a release. A file counts if its inode has changed
+// since the installation, which also covers a file that was moved in with an old modification time.
+
+import { systemDisk as disk } from "../../io/disk/disk.ts";
+import { walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
+
+export interface InstalledRelease {
+  readonly path: string;
+  /** When the release became complete, on the file system's clock. */
+  readonly installedAt: number;
+  readonly isInUse: boolean;
+}
+
+/** Dependencies, caches, logs and build output, which a worker can do without. */
+const disposable = [
+  /(^|\/)(node_modules|__pycache__|\.?venv|site-packages|(\.[\w-]*)?cache|\.?te?mp)$/,
+  /(^|\/)\.(npm|nuxt|turbo|vite|svelte-kit|next\/(?!standalone$)[^/]+)$/,
+  /\.(pyc|pid|lock|tsbuildinfo|log(\.[\d-]+)?(\.gz)?)$|(^|\/)package-lock\.json$/,
+  // Compiled programs often put their uploads beside themselves, so only code is disposable here.
+  /(^|\/)(dist|build|out|\.output)\/.*\.([cm]?js|ts|css|map|html|node|o)$/,
+];
+const maxNames = 5;
+
+/**
+ * Returns up to five directories, or files at the top, in which the worker has written data. With
+ * `below`, it looks only at that path, where disposable files count too.
+ */
+export async function findWritten(
+  { path, installedAt }: InstalledRelease,
+  below?: string,
+): Promise<string[]> {
+  const found: string[] = [];
+  await walkTree(path, (name, stats) => {
+    if (found.length === maxNames || found.some((one) => one.endsWith("/") && name.startsWith(one)))
+      return false;
+    if (below === undefined ? isDisposable(name) : !isWithin(name, below)) {
+      return below !== undefined && isWithin(below, name);
+    }
+    if (stats.isFile() && stats.ctimeMs > installedAt) found.push(name.replace(/\/[^/]+$/, "/"));
+    return true;
+  });
+  return found;
+}
+
+/** Saves the data that the worker has written under the same paths below `target`. */
+export function saveWritten(
+  { path, installedAt }: InstalledRelease,
+  target: string,
+): Promise<void> {
+  return walkTree(path, async (name, stats, entry) => {
+    if (isDisposable(name)) return false;
+    if (!stats.isFile() || stats.ctimeMs <= installedAt) return true;
+    // A hard link leaves the release intact, in case its removal is interrupted.
+    await withEntry(target, name, (saved) =>
+      (disk.link ?? disk.rename)(entry, saved).catch(() => disk.rename(entry, saved)),
+    );
+    return false;
+  });
+}
+
+export function isWithin(path: string, directory: string): boolean {
+  return `${path}/`.startsWith(`${directory}/`);
+}
+
+function isDisposable(name: string): boolean {
+  return disposable.some((pattern) => pattern.test(name));
+}

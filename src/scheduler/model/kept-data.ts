@@ -1,0 +1,48 @@
+// The schemas of kept directories, which hold a worker's data on one machine across releases.
+
+import { z } from "zod";
+import { nameSchema } from "./names.ts";
+
+/** Keeping one file cannot work, because programs replace files by renaming and add journals. */
+export const keepFileRemedy =
+  "only directories can be kept, so put the file in one, as in data/app.db, and use --keep data";
+
+const pathSchema = z
+  .string()
+  .max(200)
+  .overwrite((path) => path.replaceAll("\\", "/").replace(/^(\.\/)+|\/+$/g, ""))
+  .refine(
+    (path) => path.split("/").every((name) => /^(?!\.+$)[^\p{Cc}+:*?"<>|,]+$/u.test(name)),
+    'must be a directory inside the code, such as public/uploads, without any of +:*?"<>|,',
+  )
+  .refine(
+    (path) => !/\.(db3?|sqlite3?|json|csv|txt|log|env)$/i.test(path),
+    `names a file, but ${keepFileRemedy}`,
+  );
+
+export const keepSchema = z.array(pathSchema).max(32);
+
+/**
+ * Pins a worker to the machine that has its data. The planner creates the record before it places
+ * or updates an instance with `keep`. It outlives the setting and the worker.
+ */
+export const dataRecordSchema = z.object({
+  agent: nameSchema,
+  /** The identity of the agent's data directory. A reinstalled machine has another one. */
+  identity: z.string(),
+  /** Where the data is on that machine, and the paths that are kept. The agent writes both. */
+  directory: z.string().optional(),
+  paths: z.array(z.string()).optional(),
+  /** Asks the agent to delete the data and then this record. */
+  isDeleting: z.boolean().optional(),
+});
+
+export type DataRecord = z.output<typeof dataRecordSchema>;
+
+/** The kind of the event that warns about files that a worker has written into a release. */
+export const unkeptEventKind = "unkept-files";
+
+/** Explains why a worker cannot run on an agent other than that of its record. */
+export function describeMissingData(worker: string, { agent }: DataRecord, state: string): string {
+  return `its data is on agent ${agent}, which ${state}; \`portal worker data move ${worker} AGENT\` lets it run with a copy or without the data`;
+}
