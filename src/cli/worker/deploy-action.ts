@@ -1,6 +1,7 @@
 // Implements `portal worker deploy`, which gives a worker new code and waits for the outcome. It
 // creates the worker if necessary. An existing worker keeps the settings that are not mentioned.
 
+import { isAbsolute, relative, sep } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import { check } from "../../scheduler/control/check.ts";
@@ -61,8 +62,9 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
     }).spec;
   await withAuthor(run, async (user) => {
     const found = await findWorker(user.store, name);
+    const secrets = await change.addSecrets(user.store);
     const remembered = withoutDropped(found?.record.exclude ?? [], flags);
-    const options = { exclude: flags.exclude ?? [], remembered };
+    const options = { exclude: exclusionsOf(source, flags), remembered };
     const dependencies = { store: user.store, note: (line: string) => run.cli.note(line) };
     const local = remote ? undefined : await readLocalArtifact(source, options, dependencies);
     const artifact = remote ?? { sha256: local?.sha256 ?? "" };
@@ -75,6 +77,7 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
     // This validates the settings before anything is uploaded.
     const spec = edit(found?.record.spec ?? newWorker(name, command, flags, artifact));
     const stored = await local?.upload();
+    await secrets.save();
     const author = { ...user, sources: new Map([[name, local?.source]]) };
     const release = `release ${releaseId(artifact)}`;
     const changed = found ? await update(author, name, edit) : await createWorker(author, spec);
@@ -104,6 +107,13 @@ function remoteArtifact(
     "a URL needs --sha256",
     "`sha256sum FILE` prints the checksum of an archive",
   );
+}
+
+/** A secret file inside the directory is excluded too. */
+function exclusionsOf(source: string, { exclude = [], secretFile = [] }: DeployFlags): string[] {
+  const paths = secretFile.filter((file) => file !== "-").map((file) => relative(source, file));
+  const inside = paths.filter((path) => !isAbsolute(path) && !path.startsWith(`..${sep}`));
+  return [...exclude, ...inside.map((path) => `/${path.replaceAll(sep, "/")}`)];
 }
 
 function withoutDropped(patterns: string[], { dropExclude = [] }: DeployFlags): string[] {

@@ -5,10 +5,12 @@ import { parse } from "yaml";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { check } from "../../scheduler/control/check.ts";
+import { prepareSecrets, type SecretImport } from "../../scheduler/control/import-secrets.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
-import { editWorker } from "../../scheduler/control/worker-changes.ts";
+import { editWorker, findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
 import type { Fields } from "../../scheduler/import/draft.ts";
 import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
+import type { Store } from "../../scheduler/store/store.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { parseDurationMs, parseSize } from "../text/parse-number.ts";
@@ -18,11 +20,14 @@ import { readEnvFiles } from "./spec-file.ts";
 import { runOf, type SpecFlags, settingsOfFlags } from "./spec-flags.ts";
 
 export interface SetFlags extends SpecFlags, WaitFlags {
+  readonly secretFile?: readonly string[];
   readonly unset?: readonly string[];
 }
 
 export interface SpecChange {
   readonly isEmpty: boolean;
+  /** Adds the secret files to the change. Save the result after `apply` has accepted it. */
+  addSecrets(store: Store): Promise<SecretImport>;
   /** Returns the validated result, and the names of the fields that the change sets or removes. */
   apply(spec: WorkerSpec): { readonly spec: WorkerSpec; readonly fields: string[] };
 }
@@ -43,6 +48,13 @@ export async function set(run: CommandRun, all: string[], flags: SetFlags): Prom
   const change = await parseSpecChange(run, name, { pairs, command }, flags);
   if (change.isEmpty) throw new UsageError("no changes were specified", example);
   await withAuthor(run, async (author) => {
+    if (flags.secretFile) {
+      const found = await findWorker(author.store, name);
+      if (!found) throw noSuchWorker(name);
+      const secrets = await change.addSecrets(author.store);
+      change.apply(found.record.spec);
+      await secrets.save();
+    }
     let fields: string[] = [];
     const changed = await editWorker(author, name, (spec) => {
       const applied = change.apply(spec);
@@ -67,7 +79,8 @@ export async function parseSpecChange(
   { pairs, command }: { readonly pairs: readonly string[]; readonly command: readonly string[] },
   flags: SetFlags,
 ): Promise<SpecChange> {
-  const { apart, unset = [], ...others } = flags;
+  const { apart, unset = [], secretFile = [], ...others } = flags;
+  const secretValues = await readEnvFiles(secretFile, cli);
   const edits = [
     ...editsOf({ environment: await readEnvFiles(flags.envFile ?? [], cli) }),
     ...editsOf(settingsOfFlags(name, others, cli.io.env)),
@@ -76,7 +89,13 @@ export async function parseSpecChange(
   ];
   const hasRun = command.length > 0 || flags.shell || flags.module;
   return {
-    isEmpty: !hasRun && !apart && !flags.threads && edits.length + unset.length === 0,
+    isEmpty:
+      !hasRun && !apart && !flags.threads && edits.length + unset.length + secretFile.length === 0,
+    async addSecrets(store) {
+      const prepared = await prepareSecrets(store, name, secretValues);
+      edits.unshift(...editsOf({ secrets: prepared.secrets }));
+      return prepared;
+    },
     apply(spec) {
       const apartFrom = [...new Set([...spec.placement.apartFrom, name])];
       const all: Edit[] = [

@@ -1,6 +1,7 @@
 // Determines which keys hold secrets, so that the dashboard can mask their values. A key is a secret
 // if a worker names it under `secrets`, in its current generation or in one that is kept for
-// rollbacks. The webhook's record is one too, because its URL often contains a token.
+// rollbacks, or if it was imported as one. The webhook's record is one too,
+// because its URL often contains a token.
 //
 // Masking keeps secrets off the screen. It is not access control, which remains the store's job.
 //
@@ -12,6 +13,7 @@ import { z } from "zod";
 import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
+import { isImportedSecret } from "../../scheduler/control/import-secrets.ts";
 import { keys, prefixes } from "../../scheduler/model/keys.ts";
 
 /** Limit on the reads that one request of a user has in flight. */
@@ -61,7 +63,10 @@ export class SecretKeys {
     });
     this.#workers = new Map(workers);
     const secrets = new Set([keys.webhook, ...workers.flatMap(([, worker]) => worker.keys)]);
-    return { revision: listing.revision, has: (key) => secrets.has(latin1(key)) };
+    return {
+      revision: listing.revision,
+      has: (key) => secrets.has(latin1(key)) || isImportedSecret(latin1(key)),
+    };
   }
 }
 

@@ -8,6 +8,12 @@ import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 
 const unsetHelp = "remove environment variables, or reset fields to their defaults";
 
+const secretFileOption = [
+  "--secret-file <file>",
+  "store the NAME=value lines of a file, such as .env, as the worker's secrets",
+  (file: string, before?: string[]) => [...(before ?? []), file],
+] as const;
+
 export const waitTimeoutOption = [
   "--wait-timeout <duration>",
   "maximum time to wait (default: until there is no progress for 1m)",
@@ -64,6 +70,7 @@ function deployCommand(cli: Cli, group: Command): void {
       "forget a pattern that an earlier deploy excluded",
       (pattern, before?: string[]) => [...(before ?? []), pattern],
     )
+    .option(...secretFileOption)
     .option("--unset <keys>", unsetHelp, names);
   const descriptions: Record<string, string> = {
     "--cwd": "working directory, relative to the top of the code",
@@ -160,7 +167,9 @@ function setCommand(cli: Cli, group: Command): void {
       "portal worker set demo -- node server.js --fast",
     ],
     load: async () => (await import("../../worker/set-action.ts")).set,
-  }).option("--unset <keys>", unsetHelp, names);
+  })
+    .option(...secretFileOption)
+    .option("--unset <keys>", unsetHelp, names);
   // An omitted flag keeps the current value, so the help must not show the defaults of `create`.
   for (const option of addSpecFlags(command).options) {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
