@@ -17,6 +17,8 @@ export function memberStatus(
 ): ReplicaStatus {
   const { store, appliedIndex, isLearner, fullDisk, diskMonitor } = replica;
   const size = store.size();
+  // The quota counts these bytes, so a client that compares the size with it must see them too.
+  const unflushedBytes = store.memtableBytes - store.longCommandBytes;
   const errors = reportedAlarms(replica).map(({ memberId, type }) => {
     const name = type === AlarmType.noSpace ? "NOSPACE" : "CORRUPT";
     return `memberID:${memberId} alarm:${name} `;
@@ -28,8 +30,8 @@ export function memberStatus(
   return {
     version: etcdServerVersion,
     storageVersion: storageVersionIn(replica.clusterVersion),
-    dbSizeBytes: size.totalBytes,
-    dbSizeInUseBytes: size.inUseBytes,
+    dbSizeBytes: size.totalBytes + unflushedBytes,
+    dbSizeInUseBytes: size.inUseBytes + unflushedBytes,
     quotaBytes,
     leader: raw.leader,
     raftIndex: raw.commit,
