@@ -3,8 +3,10 @@ import { mkdtempSync, rmSync, symlinkSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Client } from "../../client/index.ts";
 import { tarOf, writeTree } from "../../io/archive/testing/archives.ts";
 import { Portal } from "../../portal.ts";
+import { keys } from "../../scheduler/model/keys.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 
@@ -108,6 +110,23 @@ test("the history follows the Git commit, and pruning shortens it", async () => 
   expect(await commits()).toEqual([first, first, second, first]);
   expect((await worker("prune repo")).out).toContain("portal compact --physical");
   expect(await commits()).toEqual([first, first, first]);
+});
+
+test("stores a whole archive while an agent cannot read shared chunks", async () => {
+  const client = new Client({ endpoints: portal.endpoints });
+  try {
+    await client.put(keys.agent("old"), JSON.stringify({ features: ["artifact"] }));
+    writeTree(root, { "whole/a": "whole" });
+    expect((await worker("deploy whole ~/whole --no-wait -- x")).err).toContain("The agent old");
+    const record = await client.get(keys.artifact((await specOf("whole")).artifact.sha256));
+    expect(JSON.parse(Buffer.from(record?.value ?? []).toString())).toEqual({
+      bytes: expect.any(Number),
+      isComplete: true,
+    });
+  } finally {
+    await client.delete(keys.agent("old"));
+    await client.close();
+  }
 });
 
 test("refuses bad input without creating the worker", async () => {

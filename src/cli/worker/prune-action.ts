@@ -13,7 +13,9 @@ export async function prune(run: CommandRun, names: string[]): Promise<void> {
     const { revision } = await store.readKeys([keys.uploadFence]);
     if (run.isJson) return run.printJson({ deleted, revision });
     await run.cli.print(
-      `unused artifacts deleted: ${deleted}\nTo free their space, discard the history of all keys with \`portal compact --physical ${revision}\`, and then run \`portal defrag --cluster\`.\n`,
+      run.cli.spell(
+        `unused artifacts deleted: ${deleted}\nTo free their space, discard the history of all keys with \`portal compact --physical ${revision}\`, and then run \`portal defrag --cluster\`.\n`,
+      ),
     );
   });
 }

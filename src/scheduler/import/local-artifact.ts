@@ -19,7 +19,7 @@ import type { CodeSource } from "../control/code-source.ts";
 import { artifactLimits, localArtifactSchema, sharedChunksFeature } from "../model/artifact.ts";
 import { prefixes } from "../model/keys.ts";
 import { agentRecordSchema } from "../model/records.ts";
-import { recordsUnder } from "../store/record.ts";
+import { parseRecord } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import { findSecretFiles, readCommit } from "./checkout.ts";
 
@@ -162,9 +162,12 @@ function wholeArchive(archive: Buffer, store: Store): LocalArtifact {
 /** Returns the name of an agent that is given artifacts but cannot read shared chunks. */
 async function findOldAgent(store: Store): Promise<string | undefined> {
   const { entries } = await store.read([prefixes.agents]);
-  return recordsUnder(entries, prefixes.agents, agentRecordSchema).find(
-    ({ features }) => features?.includes("artifact") && !features.includes(sharedChunksFeature),
-  )?.name;
+  const schema = agentRecordSchema.pick({ features: true });
+  const old = entries.find((entry) => {
+    const features = parseRecord(schema, entry)?.features ?? [];
+    return features.includes("artifact") && !features.includes(sharedChunksFeature);
+  });
+  return old?.key.slice(prefixes.agents.length);
 }
 
 function listOf(names: readonly string[]): string {
