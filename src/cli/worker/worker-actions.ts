@@ -18,7 +18,7 @@ import {
   scaleWorker,
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";
-import { prefixes } from "../../scheduler/model/keys.ts";
+import { keys, prefixes } from "../../scheduler/model/keys.ts";
 import type { WorkerRecord } from "../../scheduler/model/records.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
 import { readClusterState, type WorkerState } from "../../scheduler/planner/cluster-state.ts";
@@ -183,6 +183,10 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
       const { entries: claims } = await author.store.read([`${prefixes.claims}${name}/`]);
       await run.cli.print(
         `${name}: deleted${claims.length > 0 ? "; its instances are stopping" : ""}\n`,
+      );
+      if ((await author.store.readKeys([keys.data(name)])).entries.length === 0) continue;
+      run.cli.note(
+        spelled(run, `Its data is kept. \`portal worker data delete ${name}\` removes it.`),
       );
     }
     await waitIfRequested(run, author, changes, flags);

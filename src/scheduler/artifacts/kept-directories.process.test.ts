@@ -148,3 +148,33 @@ test("deletes data on request, once no release uses it", async () => {
   expect(await kept.list("web")).toEqual([]);
   expect((await store.readKeys([keys.data("web")])).entries).toEqual([]);
 });
+
+test("merges the files of several releases, unless their names collide", async () => {
+  const first = await install("v1");
+  writeTree(first.path, { "uploads/2025/a": "old", "data/app.db": "old", "data/app.db-wal": "" });
+  const second = await install("v2");
+  writeTree(second.path, { "uploads/b": "new", "data/app.db": "new" });
+  first.close();
+  await install("v2", { keep: ["uploads", "data"] });
+  expect([read(second, "uploads/2025/a"), read(second, "uploads/b")]).toEqual(["old", "new"]);
+  expect(fs.readdirSync(join(second.path, "data"))).toEqual(["app.db", "seed"]);
+  expect(warnings.at(-1)).toContain(join(first.path, "data"));
+});
+
+test("warns again when a failed deploy is repeated", async () => {
+  writeTree((await install("v1")).path, { "uploads/a": "" });
+  (await install("v2")).close();
+  await install("v2");
+  await install("v2");
+  expect(warnings).toHaveLength(2);
+});
+
+test("a failed build does not count among the releases that are kept for rollbacks", async () => {
+  await store.commit([], [putJson(keys.worker("web"), {})]);
+  const { sha256 } = await storeArtifact(store, tarOf([{ path: "a" }]));
+  const handle = releases.open({ worker: "web", artifact: { sha256 }, user: undefined });
+  await expect(handle.install(() => Promise.reject(new Error("broken")))).rejects.toThrow("broken");
+  handle.close();
+  await releases.prune();
+  expect(fs.existsSync(handle.path)).toBe(false);
+});

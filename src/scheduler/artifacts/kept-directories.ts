@@ -34,7 +34,13 @@ import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
 import { recordOf } from "../store/record.ts";
 import { putJson, type StoreDependencies, unchangedEntry } from "../store/store.ts";
-import { findWritten, type InstalledRelease, isWithin, saveWritten } from "./written-files.ts";
+import {
+  findWritten,
+  type InstalledRelease,
+  isWithin,
+  mergeWritten,
+  saveWritten,
+} from "./written-files.ts";
 
 export interface KeptDirectoriesOptions {
   readonly dataFolder: string;
@@ -96,7 +102,7 @@ export class KeptDirectories {
       try {
         const isNew = !(await statEntry(target));
         if (isNew && outer !== undefined) continue;
-        if (isNew) await adopt(path, target, release, sources);
+        if (isNew) await this.#adopt(worker, path, release, sources);
         await makePrivate(target);
         const root = outer === undefined ? release.path : join(folder, flatten(outer));
         await withEntry(
@@ -184,6 +190,31 @@ export class KeptDirectories {
     }
   }
 
+  /** Creates a kept directory by renaming, so that a running program keeps its open files. */
+  async #adopt(
+    worker: string,
+    path: string,
+    release: InstalledRelease,
+    sources: readonly InstalledRelease[],
+  ): Promise<void> {
+    const target = join(this.#folder("kept", worker), flatten(path));
+    const found = await Promise.all(sources.map((source) => findWritten(source, path)));
+    const [first = release, ...others] = sources.filter((_, at) => found[at]?.length);
+    await withEntry(first.path, path, async (entry) => {
+      const stats = await statEntry(entry);
+      if (stats?.isFile()) throw new Error(`it is a file, but ${keepFileRemedy}`);
+      if (stats?.isDirectory()) replaceWithLink(entry, target, target);
+      else await disk.makeFolder(target);
+    });
+    for (const other of others) {
+      if (await mergeWritten(other, path, target).catch(() => false)) continue;
+      this.#warn(
+        worker,
+        `has older files in ${join(other.path, path)} that --keep cannot merge with the newer ones. They will be deleted: stop the worker and copy those that you need to ${target}`,
+      );
+    }
+  }
+
   /** Creates and announces a directory for rescued files. */
   async #startRescue(worker: string, names: readonly string[]): Promise<string> {
     const parent = this.#folder("rescued", worker);
@@ -211,25 +242,6 @@ export class KeptDirectories {
   #folder(kind: "kept" | "rescued", worker: string): string {
     return join(this.#options.dataFolder, kind, withCaseTag(worker));
   }
-}
-
-/** Creates a kept directory. It is renamed, not copied, so a running program keeps its open files. */
-async function adopt(
-  path: string,
-  target: string,
-  release: InstalledRelease,
-  sources: readonly InstalledRelease[],
-): Promise<void> {
-  let written: InstalledRelease | undefined;
-  for (const source of sources) {
-    if (!written && (await findWritten(source, path)).length > 0) written = source;
-  }
-  await withEntry((written ?? release).path, path, async (entry) => {
-    const stats = await statEntry(entry);
-    if (stats?.isFile()) throw new Error(`it is a file, but ${keepFileRemedy}`);
-    if (stats?.isDirectory()) replaceWithLink(entry, target, target);
-    else await disk.makeFolder(target);
-  });
 }
 
 function flatten(path: string): string {

@@ -81,7 +81,7 @@ export class Releases {
   readonly #uses = new Map<string, Use>();
   /** The paths of the releases that this process has used, least recently closed first. */
   readonly #recent = new Set<string>();
-  /** The release that each worker installed last. */
+  /** The release that each worker runs or is changing to. */
   readonly #latest = new Map<string, string>();
   /** The paths in staging/ that this process is working on. */
   readonly #staged = new Set<string>();
@@ -130,6 +130,9 @@ export class Releases {
         if (--use.handles > 0) return;
         use.installation?.abort.abort();
         this.#uses.delete(path);
+        const remaining = [...this.#uses.keys()].find((other) => dirname(other) === dirname(path));
+        if (remaining && this.#latest.get(request.worker) === path)
+          this.#latest.set(request.worker, remaining);
         if (this.#recent.delete(path)) this.#recent.add(path);
         if (this.#timer) void this.prune();
       },
@@ -177,6 +180,8 @@ export class Releases {
       for (const parent of [dirname(this.#root), this.#root, dirname(path)]) {
         if (request.user !== undefined) await allowTraversal(parent);
       }
+      // A restarted agent replaces nothing, and a search for written files would delay adoption.
+      if (isComplete && !this.#latest.has(request.worker)) this.#latest.set(request.worker, path);
       if (!isComplete) {
         await this.#dependencies.kept.requireHere(request.dataOf ?? request.worker);
         await build?.(path, signal);
@@ -338,7 +343,8 @@ export class Releases {
         .sort((a, b) => recent.indexOf(b) - recent.indexOf(a));
       const kept =
         unused.length > 0 && (await this.#hasWorker(withoutCaseTag(worker))) ? maxUnused : 0;
-      for (const path of unused.slice(kept)) {
+      for (const [at, path] of unused.entries()) {
+        if (at < kept && (await this.#isComplete(path))) continue;
         // Windows cannot move a release while any program, such as a shell, is in its directory.
         await this.#remove(path).catch((error) => {
           this.#dependencies.log.warn(`cannot remove ${path}, retrying later`, { error });

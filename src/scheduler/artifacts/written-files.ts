@@ -2,7 +2,7 @@
 // since the installation, which also covers a file that was moved in with an old modification time.
 
 import { systemDisk as disk } from "../../io/disk/disk.ts";
-import { walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
+import { statEntry, walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
 
 export interface InstalledRelease {
   readonly path: string;
@@ -56,6 +56,31 @@ export function saveWritten(
     );
     return false;
   });
+}
+
+/**
+ * Moves the files that the worker has written below the path `below` into the directory `target`.
+ * If any of them exists there, it moves none and returns false, because mixing the files of two
+ * databases would corrupt them.
+ */
+export async function mergeWritten(
+  { path, installedAt }: InstalledRelease,
+  below: string,
+  target: string,
+): Promise<boolean> {
+  const forEachFile = (act: (from: string, to: string) => Promise<void>) =>
+    walkTree(path, async (name, stats, entry) => {
+      if (!name.startsWith(`${below}/`)) return isWithin(below, name);
+      if (!stats.isFile() || stats.ctimeMs <= installedAt) return true;
+      await withEntry(target, name.slice(below.length + 1), (to) => act(entry, to));
+      return false;
+    });
+  let hasCollision = false;
+  await forEachFile(async (_, to) => {
+    hasCollision ||= (await statEntry(to)) !== undefined;
+  });
+  if (!hasCollision) await forEachFile(disk.rename);
+  return !hasCollision;
 }
 
 export function isWithin(path: string, directory: string): boolean {
