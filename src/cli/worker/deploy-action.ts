@@ -15,10 +15,12 @@ import {
 } from "../../scheduler/control/worker-changes.ts";
 import { readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
 import { type Artifact, releaseId } from "../../scheduler/model/artifact.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import { deploymentRecordSchema } from "../../scheduler/model/records.ts";
+import { keys, prefixes } from "../../scheduler/model/keys.ts";
+import { deploymentRecordSchema, revisionRecordSchema } from "../../scheduler/model/records.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
-import { recordOf } from "../../scheduler/store/record.ts";
+import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
+import { recordOf, recordsUnder } from "../../scheduler/store/record.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError, exitCodeFor } from "../exit-code.ts";
 import { reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
@@ -87,12 +89,34 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
       changed.isNew && generation !== changed.previous?.generation
         ? `${stopped ? "stored" : "deploying"} ${release}${size} as generation ${generation}`
         : `${changed.isNew ? "scaled, still" : "unchanged,"} at ${release}`;
+    await warnOfOtherCode(run, author, changed.record.spec);
     const wait = { ...flags, wait: flags.wait ?? true };
     await reportChanges(run, author, [[changed, done]], wait).catch(async (error) => {
       if (error instanceof OperationError) await awaitRollback(run, author, changed, error, wait);
       throw error;
     });
   });
+}
+
+/** Warns of dependencies, such as a migration job, that still have an earlier release of this code. */
+async function warnOfOtherCode(
+  run: CommandRun,
+  { store }: Author,
+  spec: WorkerSpec,
+): Promise<void> {
+  if (spec.dependsOn.length === 0) return;
+  const cluster = await readClusterState(store);
+  const { entries } = await store.read([`${prefixes.revisions}${spec.name}/`]);
+  const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
+  const earlier = new Set(revisions.map((revision) => revision.spec.artifact?.sha256));
+  earlier.delete(spec.artifact?.sha256);
+  for (const name of dependenciesOf(cluster, spec.name).keys()) {
+    const artifact = cluster.workers.get(name)?.record?.value.spec.artifact;
+    if (!artifact || !earlier.has(artifact.sha256)) continue;
+    run.cli.note(
+      `Warning: ${spec.name} depends on ${name}, which still has the old code (release ${releaseId(artifact)}). Deploy ${name} too, or use --release for a command that must run before new code starts.`,
+    );
+  }
 }
 
 /** Returns undefined if `source` is not a URL. */

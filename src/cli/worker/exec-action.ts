@@ -22,8 +22,10 @@ import {
 } from "../../scheduler/control/worker-changes.ts";
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { inherit } from "../../scheduler/instance/create-instances.ts";
+import { commandJob } from "../../scheduler/model/commands.ts";
+import { keys } from "../../scheduler/model/keys.ts";
 import { oneOffName } from "../../scheduler/model/names.ts";
-import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
+import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -56,7 +58,9 @@ export async function exec(
     const own = { PORTAL_WORKER: name, PORTAL_SLOT: slot, PORTAL_GENERATION: String(generation) };
     if (flags.remote) {
       const asWorker = ["env", ...Object.entries(own).map((pair) => pair.join("=")), ...command];
-      return runAsJob(run, author, jobOf(spec, asWorker), flags.waitTimeout ?? 600_000);
+      const { entries } = await author.store.readKeys([keys.data(name)]);
+      const job = jobOf(spec, asWorker, entries.length > 0);
+      return runAsJob(run, author, job, flags.waitTimeout ?? 600_000);
     }
     if (spec.artifact) {
       const message = `the code of ${name} is an artifact, which only agents unpack`;
@@ -110,25 +114,12 @@ async function runLocally(
   }
 }
 
-/**
- * Returns the specification of the one-off job. It has the worker's limits but reserves no
- * resources, so it can be placed even when the worker fills every machine.
- */
-function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
-  const { environment, secrets, configuration, artifact, directory, user } = spec;
-  return workerSpecSchema.parse({
+function jobOf(spec: WorkerSpec, command: readonly string[], hasData: boolean): WorkerSpec {
+  const sharesFiles = spec.artifact && (hasData || spec.keep || spec.buildCommand);
+  return commandJob(spec, {
     name: oneOffName(spec.name, randomUUID()),
-    kind: "job",
-    run: { command },
-    environment,
-    secrets,
-    configuration,
-    ...(artifact && { artifact }),
-    directory,
-    user,
-    resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },
-    placement: { labels: spec.placement.labels },
-    restart: { policy: "never" },
+    run: { command: [...command] },
+    ...(sharesFiles && { dataOf: spec.dataOf ?? spec.name }),
     // The output may contain secrets, so keep it out of the stored log tails.
     logs: { localOnly: true },
   });

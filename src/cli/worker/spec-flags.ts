@@ -24,6 +24,8 @@ export interface SpecFlags {
   readonly cwd?: string;
   readonly keep?: readonly string[];
   readonly runAs?: string;
+  readonly build?: string;
+  readonly release?: string;
   readonly env?: Pairs;
   readonly envFile?: readonly string[];
   readonly secret?: Pairs;
@@ -128,6 +130,7 @@ export function addSpecFlags(command: Command): Command {
     "never",
   ]);
   add("--keep <directories>", "keep these directories of the code across deploys", list);
+  addCommandFlags(add);
   addPortFlags(add);
   add("--ready-http <url>", "mark an instance as ready when this URL responds");
   add("--ready-tcp <host:port>", "mark an instance as ready when this address accepts connections");
@@ -150,6 +153,11 @@ export function addSpecFlags(command: Command): Command {
     whole("max-parallel"),
   );
   return command;
+}
+
+function addCommandFlags(add: (flags: string, help: string) => void): void {
+  add("--build <command>", "shell command that builds new code on each agent, e.g. 'npm ci'");
+  add("--release <command>", "shell command to run once before new code starts, e.g. a migration");
 }
 
 function addPortFlags(add: (flags: string, help: string, parse?: Parse) => void): void {
@@ -212,6 +220,10 @@ export function settingsOfFlags(
     timeLimitMs: flags.timeLimit,
     artifact: noFlag,
     directory: flags.cwd && resolveKeepingLinks(flags.cwd, env.PWD),
+    buildCommand: flags.build,
+    buildTimeoutMs: noFlag,
+    releaseCommand: flags.release,
+    releaseTimeoutMs: noFlag,
     user: flags.runAs,
     keep: flags.keep,
     dataOf: noFlag,

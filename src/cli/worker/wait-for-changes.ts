@@ -2,6 +2,7 @@
 
 import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { buildSlot, releaseSlot } from "../../scheduler/model/names.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
 import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
@@ -116,6 +117,8 @@ class ChangeWait {
   #lastChangeMs: number;
   #progressMs: number;
   #hasExplained = false;
+  /** The agents whose builds have been announced. */
+  readonly #building = new Set<string>();
 
   constructor(
     change: AwaitedChange,
@@ -163,6 +166,12 @@ class ChangeWait {
     const { print } = this.#options;
     if (this.#shown.size === 0) markEarlierAsShown(worker, this.#record.generation, this.#shown);
     if (printStateChanges(print, worker, this.#shown)) this.#lastChangeMs = nowMs;
+    for (const { state } of this.#cluster.workers.get(this.name)?.slots.values() ?? []) {
+      if (!state?.isBuilding || this.#building.has(state.agent)) continue;
+      this.#building.add(state.agent);
+      const logs = `\`portal worker logs ${this.name}/${buildSlot} -f\` shows the output`;
+      print(`  ${state.message} on ${state.agent}; ${logs}`);
+    }
     // Instances that exist have already printed their own reasons.
     const isMissing = this.#shown.size < worker.wanted || worker.deployment?.halted === "waiting";
     if (!isMissing || this.#hasExplained || nowMs - this.#lastChangeMs <= explainAfterMs) return;
@@ -171,8 +180,9 @@ class ChangeWait {
   }
 
   /**
-   * Whether the worker or one of its dependencies is making progress: a job is running, or an instance has become ready
-   * for the first time and is within `update.healthyMs`.
+   * Whether the worker or one of its dependencies is making progress: a job, build or release command
+   * is running, or an instance has become ready for the first time and is within
+   * `update.healthyMs`.
    */
   #isProgressing(nowMs: number): boolean {
     let isProgressing = false;
@@ -181,6 +191,7 @@ class ChangeWait {
       const record = worker?.record?.value;
       if (!worker || !record || record.stopped || record.spec.schedule) continue;
       for (const { slot, state } of worker.slots.values()) {
+        if (state?.isBuilding || (slot === releaseSlot && state?.pid)) isProgressing = true;
         if (!state || !isCurrent(record, state.generation)) continue;
         if (record.spec.kind === "job") {
           isProgressing ||= state.pid !== undefined;

@@ -93,7 +93,7 @@ async function sync(directory: string, entries: readonly ArchiveEntry[]): Promis
 }
 
 /** Returns false if the system has no `sync` command that can do this. */
-function syncFileSystem(directory: string): Promise<boolean> {
+export function syncFileSystem(directory: string): Promise<boolean> {
   return promisify(execFile)("sync", ["-f", directory]).then(
     () => true,
     () => false,

@@ -82,6 +82,8 @@ export class AgentDirectory {
    * is being removed.
    */
   readonly #queue = new SerialQueue();
+  /** The work in progress of `useExclusively`, by directory. */
+  readonly #exclusive = new Map<string, Promise<unknown>>();
 
   private constructor(options: AgentDirectoryOptions, disk: Disk, generated: Identity) {
     this.path = options.path;
@@ -146,6 +148,24 @@ export class AgentDirectory {
       await this.#disk.makeFolder(folder);
       return folder;
     });
+  }
+
+  /** Runs `work` in the directory of a slot that no claim protects, after any other such work. */
+  async useExclusively<Result>(
+    worker: string,
+    slot: string,
+    work: (folder: string) => Promise<Result>,
+  ): Promise<Result> {
+    const folder = this.instanceFolder(worker, slot);
+    while (this.#exclusive.has(folder)) await this.#exclusive.get(folder)?.catch(() => undefined);
+    const done = this.acquire(worker, slot)
+      .then(work)
+      .finally(() => {
+        this.#exclusive.delete(folder);
+        this.#retired.add(folder);
+      });
+    this.#exclusive.set(folder, done);
+    return done;
   }
 
   instanceFolder(worker: string, slot: string): string {

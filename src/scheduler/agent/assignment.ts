@@ -30,6 +30,7 @@ import {
   type Occupant,
   transition,
 } from "./assignment-state.ts";
+import { buildRelease } from "./build-release.ts";
 import { EnvironmentError, EnvironmentWait, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
 import type { KeyWatches } from "./key-watches.ts";
@@ -254,7 +255,7 @@ export class Assignment {
       if (slot.kind !== "empty") return this.#stop();
       return goal.kind === "stop" ? this.#finish(undefined) : this.#wakeup.wait();
     }
-    const release = this.#release.require(order);
+    const release = this.#release.require(order, buildRelease(order, this.#dependencies));
     if (release.state !== "ready") return this.#stepWithoutRelease(release);
     if (isCurrent) return this.#wakeup.wait();
     const mustStop = "instance" in slot && !slot.instance.canReload(order.spec);
@@ -262,11 +263,11 @@ export class Assignment {
   }
 
   /** A service keeps its earlier generation running until the new release is installed. */
-  #stepWithoutRelease({ state, message }: ReleaseStatus): Promise<void> {
+  #stepWithoutRelease({ state, message, lastLines }: ReleaseStatus): Promise<void> {
     const { order, slot } = this.#state;
     if (slot.kind === "ended") return this.#stop();
     if (order.spec.kind === "job" && state === "failed") {
-      return slot.kind === "empty" ? this.#failUnstarted(message) : this.#stop();
+      return slot.kind === "empty" ? this.#failUnstarted(message, lastLines) : this.#stop();
     }
     this.#changed();
     return this.#wakeup.wait();
@@ -337,9 +338,9 @@ export class Assignment {
     this.#changed();
   }
 
-  #failUnstarted(message: string): Promise<void> {
+  #failUnstarted(message: string, lastLines?: string[]): Promise<void> {
     const endedAt = Math.round(this.#dependencies.clock.wallNow());
-    return this.#finish({ succeeded: false, message, endedAt });
+    return this.#finish({ succeeded: false, message, endedAt, lastLines });
   }
 
   async #environment(order: OrderRecord): Promise<Record<string, string>> {

@@ -4,6 +4,7 @@
 import { Backoff } from "../../base/async/backoff.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { InstanceOutcome } from "../instance/types.ts";
+import { releaseKeyOf } from "../model/commands.ts";
 import { keys } from "../model/keys.ts";
 import type { OrderRecord, ResultRecord } from "../model/records.ts";
 import { type Change, putJson, type StoreDependencies } from "../store/store.ts";
@@ -39,7 +40,8 @@ export async function finishOrder(
     { delete: keys.state(agent, worker, slot) },
   ];
   if (outcome !== undefined) {
-    const result: ResultRecord = { worker, slot, generation, agent, ...outcome };
+    const releaseKey = releaseKeyOf(order.spec);
+    const result: ResultRecord = { worker, slot, generation, agent, releaseKey, ...outcome };
     changes.push(putJson(keys.result(worker, slot, generation), result));
   }
   const backoff = new Backoff(retryBackoff);

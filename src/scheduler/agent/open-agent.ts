@@ -83,6 +83,8 @@ export async function openAgent(
       { agent: options.name, machine: `${hostname()}/${bootId}` },
       { store, clock, log, network: systemNetwork, findHost },
     );
+    const orphans = new OrphanReaper(dataFolder, { ...common, log });
+    await orphans.killBuilds();
     const agent = new Agent(options, {
       store,
       log,
@@ -96,7 +98,7 @@ export async function openAgent(
       releases: openReleases(options.name, folder, { store, clock, log }),
       machine: systemMachine(dataFolder),
       guard: new GuardSupervisor(dataFolder, common),
-      orphans: new OrphanReaper(dataFolder, { ...common, log }),
+      orphans,
       openChannel: async (channel) => {
         await sockets.ensure();
         // Workers that run as other users must be able to traverse the directories above their

@@ -10,6 +10,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { ProcessTree, type ProcessTreeDependencies } from "../instance/process-tree.ts";
 import { parseRunRecord, type RunRecord, runFileName } from "../instance/run-record.ts";
+import { buildSlot } from "../model/names.ts";
 
 export const instancesFolderName = "instances";
 
@@ -99,7 +100,12 @@ export class OrphanReaper {
    * been read.
    */
   async killAllExcept(isWanted: (run: RunRecord) => boolean): Promise<void> {
-    await this.#kill((run) => !isWanted(run));
+    await this.#kill((run) => run.slot !== buildSlot && !isWanted(run));
+  }
+
+  /** Kills all builds, which `killAllExcept` spares. Call it before this agent can start one. */
+  async killBuilds(): Promise<void> {
+    await this.#kill((run) => run.slot === buildSlot);
   }
 
   async #kill(shouldKill: (run: RunRecord) => boolean): Promise<void> {

@@ -4,16 +4,20 @@
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { ReleaseHandle, Releases } from "../artifacts/releases.ts";
+import type { BuildStep, ReleaseHandle, Releases } from "../artifacts/releases.ts";
 import type { Instance } from "../instance/types.ts";
 import { type Artifact, releaseId } from "../model/artifact.ts";
+import { isOneOffName, releaseSlot } from "../model/names.ts";
 import type { OrderRecord, StateRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import { BuildError } from "./build-release.ts";
 
 export interface ReleaseStatus {
   readonly state: "ready" | "installing" | "failed";
   /** Explains why the release is not ready. */
   readonly message: string;
+  /** The last output of a failed build. */
+  readonly lastLines?: string[] | undefined;
 }
 
 interface Held {
@@ -44,7 +48,7 @@ export class SlotRelease {
   }
 
   /** Starts the installation if necessary. `onSettled` is called when it has succeeded or failed. */
-  require(order: OrderRecord): ReleaseStatus {
+  require(order: OrderRecord, build?: BuildStep): ReleaseStatus {
     const { generation, spec } = order;
     if (this.#wanted?.generation !== generation) {
       const handle = this.#open(order);
@@ -59,13 +63,16 @@ export class SlotRelease {
       held.status = status;
       this.#onSettled();
     };
-    held.handle.install().then(
+    held.handle.install(build).then(
       () => settle(ready),
-      (error) => settle({ state: "failed", message: errorText(error) }),
+      (error) => {
+        const lastLines = error.cause instanceof BuildError ? error.cause.lastLines : undefined;
+        settle({ state: "failed", message: errorText(error), lastLines });
+      },
     );
     held.status = {
       state: "installing",
-      message: `installing release ${releaseId(spec.artifact)}`,
+      message: `${build ? "building" : "installing"} release ${releaseId(spec.artifact)}`,
     };
     return held.status;
   }
@@ -80,6 +87,8 @@ export class SlotRelease {
     return {
       ...(artifact && { release: releaseId(artifact) }),
       ...(isWanted && this.#reportInstallation(order, instance)),
+      // A release command must not count as a ready instance of its service.
+      ...(order.slot === releaseSlot && { ready: false, readySince: undefined }),
     };
   }
 
@@ -89,11 +98,11 @@ export class SlotRelease {
   ): Partial<StateRecord> {
     const status = this.#wanted?.generation === generation ? this.#wanted.status : undefined;
     if (status === undefined || status.state === "ready") return {};
-    const { state, message } = status;
-    if (state === "installing") return { message };
+    const { state, message, lastLines } = status;
+    if (state === "installing") return { message, ...(spec.buildCommand && { isBuilding: true }) };
     // The instance's last lines come from the old release, and do not explain this failure.
-    if (instance) return { message, refusal: { generation, message }, lastLines: undefined };
-    return spec.kind === "job" ? { message } : { message, phase: "failed" };
+    if (instance) return { message, refusal: { generation, message }, lastLines };
+    return spec.kind === "job" ? { message } : { message, lastLines, phase: "failed" };
   }
 
   /** Holds the order's release for a new instance, and returns the specification to run it with. */
@@ -111,10 +120,11 @@ export class SlotRelease {
     this.#running?.close();
   }
 
-  #open({
-    worker,
-    spec: { artifact, user, keep, dataOf },
-  }: OrderRecord): ReleaseHandle | undefined {
-    return artifact && this.#releases?.open({ worker, artifact, user, keep, dataOf });
+  #open({ worker: name, spec }: OrderRecord): ReleaseHandle | undefined {
+    const { artifact, user, keep, dataOf, buildCommand, directory = "" } = spec;
+    const build = buildCommand && JSON.stringify([directory, buildCommand]);
+    // `worker exec` uses its worker's release, so that it does not have to build another one.
+    const worker = build && dataOf && isOneOffName(name) ? dataOf : name;
+    return artifact && this.#releases?.open({ worker, artifact, user, keep, dataOf, build });
   }
 }

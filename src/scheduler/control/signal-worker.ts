@@ -1,7 +1,7 @@
 // Sends a signal to the instances of a worker through their agents, and collects the results.
 
 import { keys } from "../model/keys.ts";
-import { instanceId } from "../model/names.ts";
+import { instanceId, releaseSlot } from "../model/names.ts";
 import type { SignalRequest } from "../model/records.ts";
 import {
   type Delivery,
@@ -45,6 +45,7 @@ export async function signalWorker(
   if (!known) throw noSuchWorker(worker);
   const slotsByAgent = new Map<string, string[]>();
   for (const allocation of known.slots.values()) {
+    if (allocation.slot === releaseSlot && slot === undefined) continue;
     if (slot !== undefined && allocation.slot !== slot) continue;
     const slots = slotsByAgent.get(agentOf(allocation)) ?? [];
     slots.push(allocation.slot);

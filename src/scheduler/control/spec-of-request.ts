@@ -50,6 +50,13 @@ function checkConsistency(spec: RequestedSpec): void {
       "applies only to code from `portal worker deploy`",
     );
   }
+  for (const field of ["buildCommand", "releaseCommand"] as const) {
+    if (!spec[field] || spec.artifact) continue;
+    throw invalidField(field, "applies only to code from `portal worker deploy`");
+  }
+  if (spec.releaseCommand && kind === "job") {
+    throw invalidField("releaseCommand", "applies only to services");
+  }
   if (dependsOn.includes(name)) throw invalidField("dependsOn", "a worker cannot depend on itself");
   if (spec.timeLimitMs !== undefined && kind !== "job") {
     throw invalidField("timeLimitMs", "applies only to jobs and schedules");

@@ -29,9 +29,13 @@ export function isName(text: string): boolean {
 export const slotSchema = z
   .string()
   .regex(
-    /^(?:\d{1,6}|at-\d{1,12}(?:-\d{1,6})?)$/,
+    /^(?:\d{1,6}|build|release|at-\d{1,12}(?:-\d{1,6})?)$/,
     'must be a slot, such as "0" or "at-1767225600"',
   );
+
+/** The slots of a worker's build command and release command. */
+export const buildSlot = "build";
+export const releaseSlot = "release";
 
 /** Returns a name for the temporary job of `portal worker exec`. `id` is a random UUID. */
 export function oneOffName(worker: string, id: string): string {

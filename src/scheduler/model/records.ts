@@ -97,15 +97,15 @@ export const deploymentRecordSchema = z.object({
   healthy: z.number().int().default(0),
   message: z.string().default(""),
   /**
-   * Why the rollout is paused: no instances are wanted, or a dependency is unmet. The deadline
-   * restarts when it resumes.
+   * Why the rollout is paused: no instances are wanted, or it waits for a dependency, a build or the
+   * release command. The deadline restarts when it resumes.
    */
   halted: z.enum(["stopped", "waiting"]).optional(),
   /** The generation of each direct and indirect dependency when this deployment began. */
   dependencies: z.record(z.string(), generation).optional(),
   /**
    * The oldest generation that had instances most recently, or null after a stop. Only services
-   * with dependencies have it.
+   * with dependencies or a release command have it.
    */
   serving: generation.nullable().optional(),
   /**
@@ -306,6 +306,8 @@ export const stateRecordSchema = z.object({
    * With phase `running`: the agent is not permitted to publish it.
    */
   isBlocked: z.boolean().optional(),
+  /** True while the agent installs a release that has a build command. */
+  isBuilding: z.boolean().optional(),
   /** The first digits of the checksum of the artifact that the instance runs. */
   release: z.string().optional(),
   /** Set if the instance keeps running because its next generation cannot be installed or reloaded. */
@@ -334,6 +336,8 @@ export const resultRecordSchema = z.object({
   endedAt: time,
   message: z.string().default(""),
   lastLines,
+  /** Identifies the code and the command line of a release command. */
+  releaseKey: z.string().optional(),
   /** Set by the planner once it has queued an alert about the failure. */
   isReported: z.boolean().optional(),
 });

@@ -220,6 +220,12 @@ export const workerSpecSchema = z.strictObject({
   keep: keepSchema.optional(),
   /** Shares the kept directories and the machine of this other worker. */
   dataOf: nameSchema.optional(),
+  /** A shell line that each agent runs once in a new release, before anything else uses it. */
+  buildCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
+  buildTimeoutMs: milliseconds.min(1).optional(),
+  /** A shell line that runs once in the cluster with a service's new code, before that code starts. */
+  releaseCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
+  releaseTimeoutMs: milliseconds.min(1).optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
   ports: portsSchema.optional(),
@@ -306,6 +312,8 @@ export const agentFeatures = [
   "timeLimitMs",
   "ipc",
   "stdin",
+  "buildCommand",
+  "releaseCommand",
 ] as const satisfies readonly (keyof WorkerSpec)[];
 
 export function featuresOf(spec: WorkerSpec): string[] {

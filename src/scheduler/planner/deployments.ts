@@ -57,6 +57,10 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   const { state } = deployment;
   if (needsServingUpdate(replicaSet, deployment)) return write(builder, replicaSet, deployment);
   if (state === "succeeded" || state === "rolled-back") return;
+  if (state === "rolling" && replicaSet.releaseFailure !== undefined) {
+    prefetchGoodRevision(builder, replicaSet);
+    return fail(builder, replicaSet, replicaSet.releaseFailure);
+  }
   const halted = haltReason(replicaSet);
   if (state === "rolling" && halted !== deployment.halted) {
     return write(builder, replicaSet, { ...deployment, halted, healthy: 0 });
@@ -133,7 +137,10 @@ function prefetchGoodRevision(builder: PlanBuilder, replicaSet: ReplicaSet): voi
 
 function haltReason(replicaSet: ReplicaSet): DeploymentRecord["halted"] {
   if (desiredCount(replicaSet) === 0) return "stopped";
-  return replicaSet.isWaiting ? "waiting" : undefined;
+  const { isWaiting, unplaced, fresh, failure } = replicaSet;
+  // Builds and release commands have their own time limits, but only once an agent has them.
+  const isBuilding = failure === undefined && fresh.some(({ state }) => state?.isBuilding);
+  return isBuilding || (isWaiting && unplaced === 0) ? "waiting" : undefined;
 }
 
 function begin(builder: PlanBuilder, replicaSet: ReplicaSet): void {

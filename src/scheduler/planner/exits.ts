@@ -10,7 +10,7 @@
 // planners know nothing of `final` and would fill an empty slot.
 
 import { keys } from "../model/keys.ts";
-import { instanceId } from "../model/names.ts";
+import { instanceId, releaseSlot } from "../model/names.ts";
 import {
   type FinalExit,
   isCurrent,
@@ -40,6 +40,7 @@ export function exitsOf(worker: WorkerState, record: WorkerRecord): Exit[] {
   }
   const neverRestarts = restartPolicy(record.spec) === "never";
   for (const { slot, state, order } of worker.slots.values()) {
+    if (slot === releaseSlot) continue;
     if (!state || state.generation !== order?.value.generation || order.value.stop) continue;
     const { generation, agent, message, lastLines, exitCode, signal } = state;
     const succeeded = state.isDone === true;

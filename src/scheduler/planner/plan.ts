@@ -13,6 +13,7 @@ import { alertFailedResults, planJob } from "./jobs.ts";
 import { pruneAccessRecords } from "./lost-agents.ts";
 import { type PendingPlacement, placePending } from "./pending-placements.ts";
 import { type Action, type Now, PlanBuilder, type SlotReason } from "./plan-builder.ts";
+import { planReleaseCommand } from "./release-command.ts";
 import {
   collectInstances,
   describeAllocation,
@@ -64,6 +65,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
       const replicaSet = replicaSetOf(builder, worker, record, living);
       if (pinData(builder, replicaSet)) continue;
       replicaSet.isWaiting = waitsForDependency(builder, worker);
+      planReleaseCommand(builder, replicaSet);
       const planned = isService(replicaSet) ? replicaSetToPlan(builder, replicaSet) : replicaSet;
       if (!planned) continue;
       for (const placement of planWorker(builder, planned)) placements.push(placement);

@@ -1,7 +1,7 @@
 // Groups a worker's current instances by what the plan must do with them.
 
 import { keys } from "../model/keys.ts";
-import { instanceId } from "../model/names.ts";
+import { instanceId, releaseSlot } from "../model/names.ts";
 import { isCurrent, type LastWords, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { putJson, unchangedKey } from "../store/store.ts";
@@ -27,8 +27,10 @@ export interface ReplicaSet {
   pending: number;
   /** Number of desired slots that no agent can take. */
   unplaced: number;
-  /** Whether the worker is waiting for a dependency. */
+  /** Whether the worker is waiting for a dependency or for its release command. */
   isWaiting: boolean;
+  /** Why the release command of the newest generation has failed, if it has. */
+  releaseFailure?: string;
   /** Why an agent has given up an instance of the newest generation, if one has. */
   failure: string | undefined;
 }
@@ -65,7 +67,7 @@ export function replicaSetOf(
   const exits = exitsOf(worker, record);
   const exited = new Set(exits.map(({ slot }) => slot));
   for (const allocation of living) {
-    if (exited.has(allocation.slot)) continue;
+    if (exited.has(allocation.slot) || allocation.slot === releaseSlot) continue;
     const isWanted = isCurrent(record, allocation.order?.value.generation);
     const isDrained = builder.machineOf(allocation)?.isDrained ?? false;
     (isWanted && !isDrained && !allocation.order?.value.move ? fresh : stale).push(allocation);
@@ -83,6 +85,7 @@ export function replicaSetOf(
 export function currentResults(worker: WorkerState, record: WorkerRecord): Map<string, Result> {
   const results = new Map<string, Result>();
   for (const result of worker.results.values()) {
+    if (result.slot === releaseSlot) continue;
     if (!isCurrent(record, result.generation) || Number(result.slot) >= record.spec.count) continue;
     const other = results.get(result.slot);
     if (!other || other.generation < result.generation) results.set(result.slot, result);
@@ -126,6 +129,8 @@ export function describeAllocation({ worker, slot, state }: Allocation): string 
  * given up and has no ready successor.
  */
 export function lastWordsIn(worker: WorkerState, generation: number): LastWords | undefined {
+  const lines = worker.results.get(keys.result(worker.name, releaseSlot, generation))?.lastLines;
+  if (lines) return { instance: instanceId(worker.name, releaseSlot), lines };
   for (const { slot, state } of worker.slots.values()) {
     if ((state?.refusal ?? state)?.generation !== generation || !state?.lastLines) continue;
     return { instance: instanceId(worker.name, slot), lines: state.lastLines };

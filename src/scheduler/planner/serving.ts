@@ -1,4 +1,4 @@
-// Keeps a service at its count while its update waits for a dependency.
+// Keeps a service at its count while its update waits for a dependency or its release command.
 //
 // The new generation must not start during the wait, so the planner plans the old one in its place:
 // it replaces lost instances, follows drains and scaling, and honours the old restart policy. The
@@ -51,11 +51,11 @@ export function replicaSetToPlan(
 
 /**
  * Returns the value for the deployment record's `serving` field. Only services with dependencies
- * need one.
+ * or a release command need one.
  */
 export function servingGeneration(replicaSet: ReplicaSet): DeploymentRecord["serving"] {
   const { worker, record, fresh, stale } = replicaSet;
-  if (record.spec.dependsOn.length === 0) return undefined;
+  if (record.spec.dependsOn.length === 0 && !record.spec.releaseCommand) return undefined;
   if (desiredCount(replicaSet) === 0) return null;
   const deployment = worker.deployment?.value;
   // Ignore an older record, because the worker may have been a job since it was written.

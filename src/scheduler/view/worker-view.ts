@@ -1,6 +1,6 @@
 // Builds the API view of a worker: its desired and actual instances, its status and its problems.
 
-import { instanceId } from "../model/names.ts";
+import { instanceId, releaseSlot } from "../model/names.ts";
 import {
   type DeploymentRecord,
   isCurrent,
@@ -259,6 +259,7 @@ function problemsOf(
   const byMessage = new Map<string, InstanceView[]>();
   for (const instance of instances) {
     const { id, message } = instance;
+    if (instance.slot === releaseSlot && !instance.isBlocked) continue;
     if (!hasProblem(instance) && !stuck.has(id)) continue;
     const text = message || `is ${instance.phase === "running" ? "not ready" : instance.phase}`;
     byMessage.set(text, [...(byMessage.get(text) ?? []), instance]);

@@ -1,0 +1,33 @@
+// Describes the jobs that run beside a worker's instances, with its code and settings: the build
+// command, the release command and `portal worker exec --remote`.
+
+import { createHash } from "node:crypto";
+import { type WorkerSpec, type WorkerSpecInput, workerSpecSchema } from "./worker-spec.ts";
+
+/**
+ * Returns a job that runs once with the worker's code, variables, user and data. It has the worker's
+ * limits but reserves no resources, so it can be placed even when the worker fills every machine.
+ */
+export function commandJob(
+  spec: WorkerSpec,
+  own: Partial<WorkerSpecInput> & Pick<WorkerSpecInput, "run">,
+): WorkerSpec {
+  const { name, environment, secrets, configuration, artifact, directory, user } = spec;
+  const { keep, dataOf, buildCommand, buildTimeoutMs } = spec;
+  return workerSpecSchema.parse({
+    ...{ name, environment, secrets, configuration, artifact, directory, user },
+    ...{ keep, dataOf, buildCommand, buildTimeoutMs },
+    kind: "job",
+    resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },
+    placement: { labels: spec.placement.labels },
+    restart: { policy: "never" },
+    logs: { ...spec.logs, stderrApart: undefined },
+    ...own,
+  });
+}
+
+/** Identifies a release command together with its code. The command succeeds once for each key. */
+export function releaseKeyOf({ artifact, releaseCommand }: WorkerSpec): string | undefined {
+  if (releaseCommand === undefined) return undefined;
+  return createHash("sha256").update(`${artifact?.sha256} ${releaseCommand}`).digest("base64url");
+}
