@@ -70,14 +70,10 @@ async function warnOfUnkeptFiles(
   const { entries } = await store.read([prefixes.events]).catch(() => ({ entries: [] }));
   for (const { record, revision } of deployed) {
     const recent = entries.filter(({ createRevision }) => createRevision > revision);
-    for (const { kind, worker, message } of recordsUnder(
-      recent,
-      prefixes.events,
-      eventRecordSchema,
-    )) {
-      if (kind === unkeptEventKind && worker === record.spec.name)
-        run.cli.note(`Warning: ${message}`);
-    }
+    const messages = recordsUnder(recent, prefixes.events, eventRecordSchema)
+      .filter(({ kind, worker }) => kind === unkeptEventKind && worker === record.spec.name)
+      .map(({ message }) => message);
+    for (const message of new Set(messages)) run.cli.note(`Warning: ${message}`);
   }
 }
 

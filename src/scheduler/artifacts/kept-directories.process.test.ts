@@ -4,8 +4,10 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
+import { Status } from "../../base/status.ts";
+import { PortalError } from "../../client/index.ts";
 import { tarOf, writeTree } from "../../io/archive/testing/archives.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
@@ -177,4 +179,10 @@ test("a failed build does not count among the releases that are kept for rollbac
   handle.close();
   await releases.prune();
   expect(fs.existsSync(handle.path)).toBe(false);
+});
+
+test("an unreachable store delays an installation instead of failing it", async () => {
+  const outage = new PortalError(Status.UNAVAILABLE, "no leader", { notExecuted: true });
+  vi.spyOn(kept, "requireHere").mockRejectedValueOnce(outage);
+  expect(read(await install("v1", { keep: ["data"] }), "data/seed")).toBe("v1");
 });

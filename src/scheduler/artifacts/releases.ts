@@ -13,6 +13,7 @@ import { createHash, randomUUID } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
+import { PortalError } from "../../client/index.ts";
 import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
 import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
@@ -21,10 +22,12 @@ import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { withFile } from "../../io/disk/with-file.ts";
 import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
+import { delay } from "../../io/time/delay.ts";
 import { repeat } from "../../io/time/repeat.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { isOneOffName } from "../model/names.ts";
+import { isAuthError } from "../store/auth-errors.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { estimateInstallation } from "./compat/estimate-installation.ts";
 import { fetchArtifact } from "./fetch-artifact.ts";
@@ -71,6 +74,7 @@ interface Use {
 const maxUnused = 2;
 const pruneIntervalMs = 600_000;
 const dataSyncIntervalMs = 5_000;
+const storeRetryMs = 1_000;
 const incomplete = "incomplete\n";
 
 export class Releases {
@@ -183,7 +187,7 @@ export class Releases {
       // A restarted agent replaces nothing, and a search for written files would delay adoption.
       if (isComplete && !this.#latest.has(request.worker)) this.#latest.set(request.worker, path);
       if (!isComplete) {
-        await this.#dependencies.kept.requireHere(request.dataOf ?? request.worker);
+        await this.#requireData(request.dataOf ?? request.worker, path);
         await build?.(path, signal);
         signal.throwIfAborted();
         await this.#mark(path, "complete\n");
@@ -196,6 +200,19 @@ export class Releases {
     }
   }
 
+  /** Rejects if the data is on another machine. Retries the store while the release is wanted. */
+  async #requireData(worker: string, path: string): Promise<void> {
+    for (;;) {
+      try {
+        return await this.#dependencies.kept.requireHere(worker);
+      } catch (error) {
+        const isTransient = error instanceof PortalError && !isAuthError(error);
+        if (!isTransient || this.#isClosed || !this.#uses.has(path)) throw error;
+      }
+      await delay(this.#dependencies.clock, storeRetryMs);
+    }
+  }
+
   async #linkData(
     { worker, keep = [], dataOf = worker }: ReleaseRequest,
     path: string,
@@ -204,7 +221,7 @@ export class Releases {
     const known = await kept.list(dataOf);
     if (known.length + keep.length === 0) return;
     const hasNew = keep.some((name) => !known.includes(name));
-    if (hasNew) await kept.requireHere(dataOf);
+    if (hasNew) await this.#requireData(dataOf, path);
     await this.#dataChanges.run(async () => {
       const own = await this.#describe(path);
       if (!own?.isInUse) return;
