@@ -97,6 +97,7 @@ test("warns about data and rescues it, but ignores caches and build output", asy
   await releases.prune();
   const [time = ""] = fs.readdirSync(join(root, "rescued/web"));
   expect(fs.readdirSync(join(root, "rescued/web", time), { recursive: true }).sort()).toEqual([
+    "a.log",
     "app.db",
     "dist",
     join("dist/uploads"),
@@ -185,4 +186,15 @@ test("an unreachable store delays an installation instead of failing it", async 
   const outage = new PortalError(Status.UNAVAILABLE, "no leader", { notExecuted: true });
   vi.spyOn(kept, "requireHere").mockRejectedValueOnce(outage);
   expect(read(await install("v1", { keep: ["data"] }), "data/seed")).toBe("v1");
+});
+
+test("rescues logs without a warning, and apart from data that they could displace", async () => {
+  const first = await install("v1");
+  writeTree(first.path, { "audit.log": "" });
+  await install("v2");
+  first.close();
+  await releases.prune();
+  const [time = ""] = fs.readdirSync(join(root, "rescued/web@logs"));
+  expect(fs.readdirSync(join(root, "rescued/web@logs", time))).toEqual(["audit.log"]);
+  expect(warnings).toEqual([]);
 });

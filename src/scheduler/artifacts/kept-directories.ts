@@ -152,7 +152,7 @@ export class KeptDirectories {
   /** Saves the worker's data from a release that is about to be removed. */
   async rescue(worker: string, release: InstalledRelease): Promise<void> {
     const names = await findWritten(release);
-    if (names.length > 0) await saveWritten(release, await this.#startRescue(worker, names));
+    await saveWritten(release, () => this.#startRescue(worker, names));
   }
 
   async pruneRescued(): Promise<void> {
@@ -215,15 +215,17 @@ export class KeptDirectories {
     }
   }
 
-  /** Creates and announces a directory for rescued files. */
+  /** Creates and announces a directory for rescued files. Without `names`, it is for logs only. */
   async #startRescue(worker: string, names: readonly string[]): Promise<string> {
-    const parent = this.#folder("rescued", worker);
+    // Logs have their own limit, so that they never displace data.
+    const parent = this.#folder("rescued", names.length > 0 ? worker : `${worker}@logs`);
     const last = Number((await disk.list(parent)).at(-1)) || 0;
     const folder = join(
       parent,
       String(Math.max(last + 1, Math.floor(this.#dependencies.clock.wallNow()))),
     );
     await makeDurableFolder(disk, folder, this.#options.dataFolder);
+    if (names.length === 0) return folder;
     this.#warn(
       worker,
       `had written files without --keep (${names.join(", ")}). They stay in ${folder} for up to ${rescueDays} days`,

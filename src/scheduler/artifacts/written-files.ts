@@ -11,14 +11,16 @@ export interface InstalledRelease {
   readonly isInUse: boolean;
 }
 
-/** Dependencies, caches, logs and build output, which a worker can do without. */
+/** Dependencies, caches and build output, which a worker can do without. */
 const disposable = [
   /(^|\/)(node_modules|__pycache__|\.?venv|site-packages|(\.[\w-]*)?cache|\.?te?mp)$/,
   /(^|\/)\.(npm|nuxt|turbo|vite|svelte-kit|next\/(?!standalone$)[^/]+)$/,
-  /\.(pyc|pid|lock|tsbuildinfo|log(\.[\d-]+)?(\.gz)?)$|(^|\/)package-lock\.json$/,
+  /\.(pyc|pid|lock|tsbuildinfo)$|(^|\/)package-lock\.json$/,
   // Compiled programs often put their uploads beside themselves, so only code is disposable here.
   /(^|\/)(dist|build|out|\.output)\/.*\.([cm]?js|ts|css|map|html|node|o)$/,
 ];
+/** Logs are saved without a warning. A name such as 000003.log is a database's WAL instead. */
+const logFile = /(?<!(^|\/)\d+)\.log(\.[\d-]+)?(\.gz)?$/;
 const maxNames = 5;
 
 /**
@@ -33,7 +35,11 @@ export async function findWritten(
   await walkTree(path, (name, stats) => {
     if (found.length === maxNames || found.some((one) => one.endsWith("/") && name.startsWith(one)))
       return false;
-    if (below === undefined ? isDisposable(name) : !isWithin(name, below)) {
+    if (
+      below === undefined
+        ? isDisposable(name) || (stats.isFile() && logFile.test(name))
+        : !isWithin(name, below)
+    ) {
       return below !== undefined && isWithin(below, name);
     }
     if (stats.isFile() && stats.ctimeMs > installedAt) found.push(name.replace(/\/[^/]+$/, "/"));
@@ -42,14 +48,16 @@ export async function findWritten(
   return found;
 }
 
-/** Saves the data that the worker has written under the same paths below `target`. */
+/** Saves the data and logs that the worker has written. `makeTarget` is called if there are any. */
 export function saveWritten(
   { path, installedAt }: InstalledRelease,
-  target: string,
+  makeTarget: () => Promise<string>,
 ): Promise<void> {
+  let target: string | undefined;
   return walkTree(path, async (name, stats, entry) => {
     if (isDisposable(name)) return false;
     if (!stats.isFile() || stats.ctimeMs <= installedAt) return true;
+    target ??= await makeTarget();
     // A hard link leaves the release intact, in case its removal is interrupted.
     await withEntry(target, name, (saved) =>
       (disk.link ?? disk.rename)(entry, saved).catch(() => disk.rename(entry, saved)),
