@@ -45,6 +45,8 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
     ["command", commandOf(worker)],
     ["release", spec.artifact && releaseId(spec.artifact)],
     ["source", spec.artifact?.url],
+    ["build", spec.buildCommand],
+    ["on release", spec.releaseCommand],
     ["directory", spec.directory],
     ["data", worker.data ? dataText(worker.data) : spec.keep?.join(", ")],
     ["address", addressText(worker)],

@@ -2,7 +2,7 @@
 // Also selects the logs to show when the user names no instance.
 
 import { prefixes } from "../model/keys.ts";
-import { instanceId } from "../model/names.ts";
+import { instanceId, releaseSlot } from "../model/names.ts";
 import { type TailRecord, tailRecordSchema } from "../model/records.ts";
 import { agentOf, clusterStateOf, clusterStatePrefixes } from "../planner/cluster-state.ts";
 import { recordOf } from "../store/record.ts";
@@ -75,8 +75,10 @@ export async function readLogSources(store: Store, worker: string): Promise<LogS
       spec?.kind === "service" && tail.end !== "well" && Date.now() - tail.at < recentFailureMs;
     add(tail.slot, tail.agent, { isGone: true, category: isTrouble ? "trouble" : "past" }, tail);
   }
-  for (const { slot, agent } of known?.results.values() ?? [])
-    add(slot, agent, { isGone: true, category: "listed" });
+  for (const { slot, agent } of known?.results.values() ?? []) {
+    // A listed release command would hide the logs of a stopped service.
+    add(slot, agent, { isGone: true, category: slot === releaseSlot ? "past" : "listed" });
+  }
   for (const allocation of known?.slots.values() ?? [])
     add(allocation.slot, agentOf(allocation), { isGone: false, category: "listed" });
   if (!known && sources.size === 0) throw noSuchWorker(worker);

@@ -1,0 +1,119 @@
+// Tests build and release commands through the command line, with a real agent and processes.
+
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { silentLogger } from "../../base/log/logger.ts";
+import { patience } from "../../base/testing/patience.ts";
+import { Client } from "../../client/client.ts";
+import { writeTree } from "../../io/archive/testing/archives.ts";
+import { Portal } from "../../portal.ts";
+import type { Agent } from "../../scheduler/agent/agent.ts";
+import { openAgent } from "../../scheduler/agent/open-agent.ts";
+import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { runCommandLine } from "../cli.ts";
+import { testIo } from "../testing/test-io.ts";
+
+ignoreStalls();
+
+let portal: Portal;
+let client: Client;
+let agent: Agent;
+let root: string;
+
+beforeAll(async () => {
+  portal = await Portal.start({ memory: true });
+  client = new Client({ endpoints: portal.endpoints });
+  root = mkdtempSync(join(tmpdir(), "portal-build-"));
+  writeTree(root, { "app/version": "1" });
+  await startAgent();
+});
+
+afterAll(async () => {
+  await agent.end("stop-workers");
+  await client.close();
+  await portal.close();
+  rmSync(root, { recursive: true, force: true });
+});
+
+test("instances, the release command and exec share one build and the kept data", async () => {
+  const build = "echo build >>$ROOT/steps; echo compiled | tee built";
+  const release = "echo release >>$ROOT/steps; cp built db/schema";
+  const flags = ["-n", "2", "--keep", "db", "--build", build, "--release", release];
+  expect(await deploy("web", ...flags)).toMatchObject({ exitCode: 0 });
+  expect((await worker("exec", "web", "--remote", "--", "cat", "db/schema")).out).toBe(
+    "compiled\n",
+  );
+  expect(read("steps")).toBe("build\nrelease\n");
+  expect((await worker("logs", "web/build")).out).toBe("compiled\n");
+  await worker("stop", "web", "--wait");
+  expect((await worker("logs", "web")).out).toContain("serving");
+});
+
+test.each(["build", "release"])(
+  "a %s command that hangs fails the deploy with its redacted output",
+  async (step) => {
+    await client.put("token", "very-secret");
+    const flags = ["--secret", "TOKEN=token", `${step}TimeoutMs=1s`];
+    const { exitCode, err } = await deploy(
+      step,
+      ...flags,
+      `--${step}`,
+      "echo got $TOKEN; sleep 600",
+    );
+    expect(exitCode).toBe(1);
+    expect(err).toMatch(/time limit.*\| got \S/s);
+    expect(err).not.toContain("very-secret");
+    await worker("delete", step);
+  },
+);
+
+test("an agent restart repeats a build from fresh code, but not a release command", async () => {
+  const step = (name: string) =>
+    `mkdir ${name} && echo ${name} >>$ROOT/runs && until [ -e $ROOT/${name} ]; do sleep 0.05; done`;
+  const deployed = deploy("slow", "--build", step("b"), "--release", step("r"));
+  for (const name of ["b", "r"]) {
+    await vi.waitFor(() => expect(read("runs")).toContain(name), patience);
+    await agent.end("leave-workers");
+    await startAgent();
+    writeTree(root, { [name]: "" });
+  }
+  expect(await deployed).toMatchObject({ exitCode: 0 });
+  expect(read("runs")).toBe("b\nb\nr\n");
+});
+
+test("a deploy warns when a dependency is left with the old code", async () => {
+  await deploy("migrate", "--job", "-n", "0", "--no-wait");
+  const flags = ["--depends-on", "migrate", "-n", "0", "--no-wait"];
+  expect((await deploy("site", ...flags)).err).not.toContain("old code");
+  writeTree(root, { "app/version": "2" });
+  expect((await deploy("site", ...flags)).err).toContain("migrate, which still has the old code");
+});
+
+async function startAgent(): Promise<void> {
+  const limits = { leaseTtlMs: 60_000, reserveCpu: 0, reserveMemoryBytes: 0 };
+  const machine = { dataFolder: join(root, "agent"), environment: process.env };
+  agent = await openAgent(
+    { name: "one", version: "1", labels: {}, endpoints: "", plans: true, ...limits, ...machine },
+    { store: new ClientStore(client), log: silentLogger },
+  );
+  await agent.registered;
+}
+
+function deploy(name: string, ...flags: string[]) {
+  const settings = [`ROOT=${root}`, "update.healthyMs=0", ...flags];
+  const command = ["sh", "-c", "echo serving; exec sleep 600"];
+  return worker("deploy", name, join(root, "app"), ...settings, "--", ...command);
+}
+
+async function worker(...words: string[]) {
+  const { io, out, err } = testIo({ env: { PORTAL_ENDPOINTS: portal.endpoints.join(",") } });
+  const exitCode = await runCommandLine(["worker", ...words], io);
+  return { exitCode, out: out(), err: err() };
+}
+
+function read(name: string): string {
+  return readFileSync(join(root, name), "utf8");
+}
