@@ -44,6 +44,9 @@ export interface SpecFlags {
   readonly publish?: readonly string[];
   readonly drainTimeout?: number;
   readonly check?: string;
+  readonly checkHeader?: Pairs;
+  readonly checkStatus?: number;
+  readonly rollBackWindow?: number;
   readonly readyHttp?: string;
   readonly readyTcp?: string;
   readonly readyMessage?: boolean;
@@ -132,6 +135,7 @@ export function addSpecFlags(command: Command): Command {
   add("--keep <directories>", "keep these directories of the code across deploys", list);
   addCommandFlags(add);
   addPortFlags(add);
+  addHealthFlags(add);
   add("--ready-http <url>", "mark an instance as ready when this URL responds");
   add("--ready-tcp <host:port>", "mark an instance as ready when this address accepts connections");
   add("--ready-message", "mark an instance as ready when it reports so through portal-kv/worker");
@@ -176,6 +180,20 @@ function addPortFlags(add: (flags: string, help: string, parse?: Parse) => void)
   add("--check <path>", "mark an instance as ready when this path responds on its $PORT");
 }
 
+function addHealthFlags(add: (flags: string, help: string, parse?: Parse) => void): void {
+  add("--check-header <name=value>", "send this header with HTTP checks", pairs("check-header"));
+  add(
+    "--check-status <status>",
+    "status that HTTP checks require (default: 200 to 399)",
+    whole("check-status"),
+  );
+  add(
+    "--roll-back-window <duration>",
+    "roll back if instances keep crashing within this time after an update",
+    duration("roll-back-window"),
+  );
+}
+
 /**
  * Builds the request for `portal worker create`. If `isLocal` is set, the cluster is on this
  * machine, so the working directory defaults to the current one.
@@ -201,8 +219,9 @@ export function settingsOfFlags(
   env: Readonly<Record<string, string | undefined>>,
 ): object {
   const { readyHttp = flags.check, readyTcp, readyMessage, liveHttp, schedule, apart } = flags;
+  const httpOptions = httpOptionsOf(flags);
   const ready = readyHttp
-    ? { http: readyHttp }
+    ? { http: readyHttp, ...httpOptions }
     : readyTcp
       ? { tcp: readyTcp }
       : readyMessage && { message: "ready" as const };
@@ -259,7 +278,7 @@ export function settingsOfFlags(
       start: noFlag,
       startTimeoutMs: noFlag,
       ready: ready && { probe: ready },
-      live: liveHttp && { probe: { http: liveHttp } },
+      live: liveHttp && { probe: { http: liveHttp, ...httpOptions } },
     }),
     stop: group<"stop">({
       signal: noFlag,
@@ -280,10 +299,20 @@ export function settingsOfFlags(
       healthyMs: noFlag,
       deadlineMs: noFlag,
       rollBack: noFlag,
+      rollBackWindowMs: flags.rollBackWindow,
     }),
     whenCutOff: noFlag,
   };
   return defined(request) ?? {};
+}
+
+function httpOptionsOf(flags: SpecFlags) {
+  const options = defined({ headers: flags.checkHeader, status: flags.checkStatus });
+  if (!options || flags.check || flags.readyHttp || flags.liveHttp) return options;
+  throw new UsageError(
+    "--check-header and --check-status require --check, --ready-http or --live-http",
+    "e.g. --check /health --check-status 200",
+  );
 }
 
 export function runOf(words: readonly string[], flags: SpecFlags): CreateRequest["run"] {
@@ -335,7 +364,9 @@ export function pairs(flag: string) {
     const at = text.indexOf("=");
     if (at < 0 && flag === "env" && text !== "") return { ...before, [text]: "\0" };
     if (at > 0) return { ...before, [text.slice(0, at)]: text.slice(at + 1) };
-    const example = { env: "PORT=80", label: "zone=a" }[flag] ?? "PASSWORD=secrets/database";
+    const example =
+      { env: "PORT=80", label: "zone=a", "check-header": "Host=example.com" }[flag] ??
+      "PASSWORD=secrets/database";
     throw new UsageError(`--${flag}: "${text}" is not name=value`, `e.g. --${flag} ${example}`);
   };
 }

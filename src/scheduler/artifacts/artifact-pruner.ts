@@ -163,9 +163,9 @@ async function shortenHistories(
 /** Lists the generations that the planner may start, or roll back to. */
 function neededGenerations(worker: Entry | undefined, deployment: Entry | undefined): unknown[] {
   const record = worker && parseRecord(referenceSchema, worker);
-  const { generation, goodGeneration, serving } =
+  const { generation, goodGeneration, serving, fallback } =
     (deployment && parseRecord(deploymentRecordSchema, deployment)) ?? {};
-  return [record?.generation, generation, goodGeneration, serving];
+  return [record?.generation, generation, goodGeneration, serving, fallback?.generation];
 }
 
 function storedChecksumOf(entry: Entry): string | undefined {

@@ -21,7 +21,10 @@ class Fixture {
 
   constructor(checks: object, options: Partial<HealthMonitorOptions> = {}) {
     const listener = {
-      onReady: (isReady: boolean, why: string) => void this.#record(isReady ? "ready" : why),
+      onReady: (isReady: boolean, why: string, isUnconfirmed?: boolean) => {
+        const readiness = isUnconfirmed ? "unconfirmed" : "ready";
+        this.#record(isReady ? readiness : why);
+      },
       onUnhealthy: (why: string) => void this.#record(`restart: ${why}`),
     };
     const runProbe = async (probe: ActiveProbe): Promise<string | undefined> => {
@@ -64,6 +67,18 @@ describe("checks", () => {
     const probed = fixture.probed.length;
     await fixture.advance(50_000);
     expect(fixture.probed.length - probed).toBeLessThanOrEqual(11);
+  });
+
+  test("confirm readiness only after an unbroken series of passed probes", async () => {
+    const fixture = new Fixture({ ready: { probe: tcp } }, { confirmMs: 4_000 });
+    await fixture.advance(500);
+    fixture.failures = { tcp: "refused" };
+    await fixture.advance(1_500);
+    fixture.failures = {};
+    await fixture.advance(7_000);
+    expect(fixture.reports).toEqual(["unconfirmed"]);
+    await fixture.advance(3_000);
+    expect(fixture.reports).toEqual(["unconfirmed", "ready"]);
   });
 
   test("fail only after the configured number of consecutive failures", async () => {

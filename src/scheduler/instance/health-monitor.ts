@@ -1,5 +1,9 @@
 // Runs the health checks for one run of an instance. The startup check comes first. The readiness
 // and liveness checks then run concurrently. A run without checks becomes ready after one second.
+//
+// One passed probe makes a run ready, and it stays ready through several failures. That suits
+// traffic, but is too little evidence for an update. Readiness is therefore reported as unconfirmed
+// until probes have passed without a failure from the start to the end of `confirmMs`.
 
 import type { Timer } from "../../io/time/clock.ts";
 import type { Check, WorkerSpec } from "../model/worker-spec.ts";
@@ -10,11 +14,13 @@ export interface HealthMonitorOptions {
   readonly checks: WorkerSpec["checks"];
   /** True if the run was ready under an earlier agent. It stays ready until a check fails. */
   readonly isReady: boolean;
+  /** How long the readiness probes must keep passing to confirm readiness. The default is 0. */
+  readonly confirmMs?: number;
 }
 
 export interface HealthListener {
   /** Reports the run's readiness. `why` explains why it is not ready. */
-  onReady(isReady: boolean, why: string): void;
+  onReady(isReady: boolean, why: string, isUnconfirmed?: boolean): void;
   /** Reports that the run must be restarted. Called at most once. */
   onUnhealthy(why: string): void;
 }
@@ -25,6 +31,8 @@ const defaultHeartbeatTimeoutMs = 30_000;
 /** Lower bound of the heartbeat timeout. Workers send a heartbeat every two seconds. */
 const minHeartbeatTimeoutMs = 5_000;
 const heartbeatSteps = 10;
+/** Minimum number of probes that follow the first success before readiness is confirmed. */
+const confirmingProbes = 4;
 
 export class HealthMonitor {
   readonly #checks: WorkerSpec["checks"];
@@ -32,6 +40,7 @@ export class HealthMonitor {
   readonly #dependencies: RepeatedCheckDependencies;
   readonly #running = new Set<RepeatedCheck>();
   readonly #timers = new Map<"start" | "ready" | "heartbeat", Timer>();
+  readonly #confirmMs: number;
   #isStarted = false;
   #isReady: boolean;
   #hasReportedReady = false;
@@ -47,6 +56,7 @@ export class HealthMonitor {
     this.#listener = listener;
     this.#dependencies = dependencies;
     this.#isReady = options.isReady;
+    this.#confirmMs = options.confirmMs ?? 0;
     const { start } = this.#checks;
     if (start === undefined || options.isReady) this.#noteStarted(readyAfterMs);
     else this.#runStartupCheck(start);
@@ -100,11 +110,7 @@ export class HealthMonitor {
     if (ready === undefined) {
       this.#setTimer("ready", readyAfterMs, () => this.#setReady(true, ""));
     } else if (!isMessage(ready)) {
-      this.#repeat(ready, !this.#isReady, (why, failures) => {
-        if (why === undefined) this.#setReady(true, "");
-        else if (!this.#isReady || failures >= ready.failures)
-          this.#setReady(false, `not ready: ${why}`);
-      });
+      this.#runReadinessCheck(ready);
     } else if (this.#hasReportedReady) this.#setReady(true, "");
     else if (!this.#isReady) this.#listener.onReady(false, "has not reported readiness yet");
     if (live === undefined) return;
@@ -112,6 +118,27 @@ export class HealthMonitor {
     this.#repeat(live, false, (why, failures) => {
       if (why !== undefined && failures >= live.failures)
         this.#fail(`failed its liveness check: ${why}`);
+    });
+  }
+
+  #runReadinessCheck(ready: Check): void {
+    const { clock } = this.#dependencies;
+    let isConfirmed = false;
+    let confirmAtMs: number | undefined;
+    const onResult = (why: string | undefined, failures: number): void => {
+      if (why === undefined) {
+        confirmAtMs ??= clock.now() + this.#confirmMs;
+        isConfirmed ||= clock.now() >= confirmAtMs;
+        return this.#setReady(true, "", !isConfirmed);
+      }
+      confirmAtMs = undefined;
+      if (this.#isReady && failures < ready.failures) return;
+      isConfirmed = false;
+      this.#setReady(false, `not ready: ${why}`);
+    };
+    this.#repeat(ready, !this.#isReady, onResult, () => {
+      if (isConfirmed || confirmAtMs === undefined) return Number.POSITIVE_INFINITY;
+      return Math.max(1, Math.min(confirmAtMs - clock.now(), this.#confirmMs / confirmingProbes));
     });
   }
 
@@ -130,9 +157,9 @@ export class HealthMonitor {
     });
   }
 
-  #setReady(isReady: boolean, why: string): void {
+  #setReady(isReady: boolean, why: string, isUnconfirmed = false): void {
     this.#isReady = isReady;
-    this.#listener.onReady(isReady, why);
+    this.#listener.onReady(isReady, why, isUnconfirmed);
   }
 
   #fail(why: string): void {
@@ -145,10 +172,14 @@ export class HealthMonitor {
     check: Check,
     isEager: boolean,
     onResult: (why: string | undefined, failures: number) => void,
+    maxDelayMs?: () => number,
   ): RepeatedCheck | undefined {
     const { probe } = check;
     if ("message" in probe) return undefined;
-    const repeated = new RepeatedCheck({ check, probe, isEager, onResult }, this.#dependencies);
+    const repeated = new RepeatedCheck(
+      { check, probe, isEager, onResult, maxDelayMs },
+      this.#dependencies,
+    );
     this.#running.add(repeated);
     return repeated;
   }

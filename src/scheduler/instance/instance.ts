@@ -411,8 +411,10 @@ export class ProcessInstance implements Instance {
   }
 
   readonly #listener: HealthListener = {
-    onReady: (ready, message) => {
+    onReady: (ready, message, needsMoreProbes) => {
+      const isUnconfirmed = needsMoreProbes || undefined;
       if (!ready) return this.#set({ ready, readySince: undefined, message });
+      if (isUnconfirmed !== this.#facts.isUnconfirmed) this.#set({ isUnconfirmed });
       if (this.#facts.ready) return;
       this.#set({
         phase: "running",

@@ -63,6 +63,15 @@ test("an HTTP probe passes for statuses 200 to 399 and closes its connection", a
     .toBe(0);
 });
 
+test("an HTTP probe sends its headers and demands its status", async () => {
+  const http = `http://127.0.0.1:${webPort}/302`;
+  const sent = new Promise((resolve) => web.once("request", ({ headers }) => resolve(headers)));
+  const headers = { host: "shop.test", "X-Forwarded-Proto": "https" };
+  expect(await runProbe({ http, headers, status: 200 }, 10_000)).toContain("302 instead of 200");
+  expect(await sent).toMatchObject({ host: "shop.test", "x-forwarded-proto": "https" });
+  expect(await runProbe({ http, status: 302 }, 10_000)).toBeUndefined();
+});
+
 test("a TCP probe passes if the port accepts a connection", async () => {
   expect(await runProbe({ tcp: `127.0.0.1:${silentPort}` }, 10_000)).toBeUndefined();
   expect(await runProbe({ tcp: "127.0.0.1:1" }, 10_000)).toMatch(/ECONNREFUSED.*on \$PORT/);

@@ -45,7 +45,9 @@ export function createProbes(
         return await probeCommand(processes, { ...context, command: probe.command, timeoutMs });
       }
       return await withTimeout(clock, timeoutMs, (signal) => {
-        if ("http" in probe) return probeHttp(expand(probeUrl(probe.http)), network, signal);
+        if ("http" in probe) {
+          return probeHttp({ ...probe, http: expand(probeUrl(probe.http)) }, network, signal);
+        }
         if ("tcp" in probe) return probeTcp(expand(probe.tcp), network, signal);
         return probeGrpc({ ...probe, grpc: expand(probe.grpc) }, timeoutMs, dependencies);
       });
@@ -107,7 +109,7 @@ async function probeTcp(
  * the server's graceful shutdown.
  */
 async function probeHttp(
-  text: string,
+  { http: text, headers = {}, status: expected }: Extract<Probe, { http: string }>,
   network: Network,
   signal: AbortSignal,
 ): Promise<string | undefined> {
@@ -125,16 +127,17 @@ async function probeHttp(
   };
   const connection = await network.connect(options);
   const statusLine = readStatusLine(connection, signal);
-  const head = [
-    `GET ${url.pathname}${url.search} HTTP/1.1`,
-    `Host: ${url.host}`,
-    `User-Agent: ${userAgent}`,
-    "Accept: */*",
-    "Connection: close",
-  ];
+  const defaults = { Host: url.host, "User-Agent": userAgent, Accept: "*/*", Connection: "close" };
+  const lines = new Map<string, string>();
+  for (const [name, value] of Object.entries({ ...defaults, ...headers })) {
+    lines.set(name.toLowerCase(), `${name}: ${value}`);
+  }
+  const head = [`GET ${url.pathname}${url.search} HTTP/1.1`, ...lines.values()];
   connection.write(Buffer.from(`${head.join("\r\n")}\r\n\r\n`));
   const status = Number(/^HTTP\/1\.[01] (\d{3})\b/.exec(await statusLine)?.[1]);
   if (Number.isNaN(status)) return `${text} did not send an HTTP/1.1 response`;
+  if (status === expected) return undefined;
+  if (expected !== undefined) return `${text} returned status ${status} instead of ${expected}`;
   return status >= 200 && status < 400 ? undefined : `${text} returned status ${status}`;
 }
 

@@ -14,6 +14,8 @@ export interface RepeatedCheckOptions {
    * interval.
    */
   readonly isEager: boolean;
+  /** Returns an upper bound for the delay before the next probe. */
+  readonly maxDelayMs?: (() => number) | undefined;
   /**
    * Receives the reason for a failure, or undefined on success, and the number of consecutive
    * failures.
@@ -55,8 +57,9 @@ export class RepeatedCheck {
     const { clock, random } = this.#dependencies;
     const maxMs = this.#options.check.intervalMs;
     const rule = { initialMs: this.#isEager ? eagerDelayMs : maxMs, maxMs, jitter };
+    const limitMs = this.#options.maxDelayMs?.() ?? Number.POSITIVE_INFINITY;
     this.#timer = clock.setTimer(
-      backoffDelayMs(rule, this.#failures, random),
+      Math.min(backoffDelayMs(rule, this.#failures, random), limitMs),
       () => void this.#probe(),
     );
   }

@@ -65,10 +65,12 @@ export class RunMonitor {
     this.#startedMs = dependencies.clock.now();
     // CPU time that an adopted run used earlier must not count towards the first interval.
     this.#last = { atMs: this.#startedMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
+    const isReady = record.readySince !== undefined;
+    const confirmMs = isReady ? 0 : spec.update.healthyMs;
     this.health = new HealthMonitor(
-      { checks: checksOf(spec, record), isReady: record.readySince !== undefined },
+      { checks: checksOf(spec, record), isReady, confirmMs },
       {
-        onReady: (isReady, why) => this.#noteReady(isReady, why),
+        onReady: (...report) => this.#noteReady(...report),
         onUnhealthy: (why) => this.fail(why),
       },
       dependencies,
@@ -120,7 +122,7 @@ export class RunMonitor {
     this.#listener.onUnhealthy(why);
   }
 
-  #noteReady(isReady: boolean, why: string): void {
+  #noteReady(isReady: boolean, why: string, isUnconfirmed?: boolean): void {
     const { clock, files } = this.#dependencies;
     const { readySince, ...record } = this.#record;
     if (isReady !== (readySince !== undefined)) {
@@ -129,7 +131,7 @@ export class RunMonitor {
       this.#record = isReady ? { ...record, readySince: clock.wallNow() } : record;
       files.writeRun(this.#record).catch(() => undefined);
     }
-    this.#listener.onReady(isReady, isReady ? this.#limitWarning() : why);
+    this.#listener.onReady(isReady, isReady ? this.#limitWarning() : why, isUnconfirmed);
   }
 
   #limitWarning(): string {

@@ -86,6 +86,11 @@ export const deploymentRecordSchema = z.object({
   /** The last generation that succeeded. It is the target of an automatic rollback. */
   goodGeneration: generation.optional(),
   /**
+   * Present during `update.rollBackWindowMs`. It holds the generation to roll back to, and the
+   * restart counts by slot at the time of the success.
+   */
+  fallback: z.object({ generation, restarts: z.record(z.string(), z.number()) }).optional(),
+  /**
    * If this generation is an automatic rollback, the generation that failed. A rollback is never
    * rolled back automatically.
    */
@@ -276,6 +281,8 @@ export const stateRecordSchema = z.object({
   ready: z.boolean(),
   /** Start of the current period of uninterrupted readiness. */
   readySince: time.optional(),
+  /** With `ready`: the readiness check has not yet kept passing for `update.healthyMs`. */
+  isUnconfirmed: z.boolean().optional(),
   pid: z.number().int().optional(),
   /** The ports that the agent has assigned, by name. */
   ports: z.record(z.string(), z.number().int()).optional(),

@@ -27,6 +27,10 @@ const labels = z.record(z.string().min(1).max(63), scalar(255));
 const variable = z
   .string()
   .regex(/^[A-Za-z_][A-Za-z0-9_]*$/, "is not a valid environment variable name");
+const headerName = z.string().regex(/^[\w!#$%&'*+.^`|~-]{1,256}$/, "is not a valid header name");
+const headerValue = scalar(8192).refine((value) => /^[\t -~]*$/.test(value), {
+  error: "must be one line of printable ASCII",
+});
 const keyText = z.string().min(1).max(1024);
 
 /**
@@ -63,7 +67,7 @@ export const runSchema = z.union([
 export const probeSchema = z.union([
   z.strictObject({ message: z.literal("ready") }),
   z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
-  /** Passes if the status is between 200 and 399. A path addresses the instance's own port. */
+  /** By default, a status from 200 to 399 passes. A path addresses the instance's own port. */
   z.strictObject({
     http: z
       .string()
@@ -72,6 +76,10 @@ export const probeSchema = z.union([
         isProbeUrl,
         `must be a URL, or a path such as /health; \${PORT} stands for the instance's port`,
       ),
+    /** Request headers. They replace the default ones of the same name, including Host. */
+    headers: z.record(headerName, headerValue).optional(),
+    /** The only status that passes. */
+    status: z.number().int().min(200).max(599).optional(),
   }),
   /** Passes if a connection to "host:port" succeeds. */
   z.strictObject({ tcp: z.string().min(1) }),
@@ -170,6 +178,8 @@ export const updateSchema = z.strictObject({
   deadlineMs: milliseconds.default(300_000),
   /** Whether a failed deployment is rolled back to the last successful generation. */
   rollBack: z.boolean().default(true),
+  /** How long after its success a deployment is still rolled back if its instances crash. */
+  rollBackWindowMs: milliseconds.optional(),
 });
 
 export const logsSchema = z.strictObject({
@@ -297,6 +307,8 @@ export function describeExcess(bytes: number, count: number): string | undefined
   return `${count} instances of ${bytes} bytes each exceed the limit of ${maxOrdersBytes} bytes; ${hint}`;
 }
 
+const httpProbeFeature = "probe.headers/status";
+
 /**
  * The fields that an agent must support. Agents list them as `features` in their record.
  * Agents of earlier releases drop the fields of a specification that they do not know. For some
@@ -314,15 +326,18 @@ export const agentFeatures = [
   "stdin",
   "buildCommand",
   "releaseCommand",
-] as const satisfies readonly (keyof WorkerSpec)[];
+  httpProbeFeature,
+] as const satisfies readonly (keyof WorkerSpec | typeof httpProbeFeature)[];
 
 export function featuresOf(spec: WorkerSpec): string[] {
   // Earlier agents would take a probe's placeholders literally, or fail to read the order.
   const probes = [spec.checks.start, spec.checks.ready, spec.checks.live];
   const hasPlaceholder = probes.some((check) => check && probeVariables(check.probe).length > 0);
-  return agentFeatures.filter((field) =>
-    field === "stdin"
-      ? spec.stdin === "open"
-      : spec[field] !== undefined || (field === "ports" && hasPlaceholder),
-  );
+  return agentFeatures.filter((field) => {
+    if (field === "stdin") return spec.stdin === "open";
+    if (field === httpProbeFeature) {
+      return probes.some((check) => check && ("headers" in check.probe || "status" in check.probe));
+    }
+    return spec[field] !== undefined || (field === "ports" && hasPlaceholder);
+  });
 }

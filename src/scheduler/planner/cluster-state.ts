@@ -374,6 +374,7 @@ function applyState(
     affectsPlan = !isSame || before.phase !== phase || before.ready !== ready;
     affectsPlan ||= before?.refusal?.generation !== record.refusal?.generation;
     affectsPlan ||= before?.isBuilding !== record.isBuilding;
+    affectsPlan ||= before?.isUnconfirmed !== record.isUnconfirmed;
     // A program that cannot be started stays in backoff, so only this count shows its crash loop.
     affectsPlan ||= before?.restarts !== record.restarts;
     if (!ready) allocation.readySeenMs = undefined;

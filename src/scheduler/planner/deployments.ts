@@ -3,7 +3,8 @@
 // if there is no progress before the deadline.
 //
 // A failed generation is rolled back once, by a new generation with the last good specification.
-// Instances that still run that specification are kept.
+// Instances that still run that specification are kept. With `update.rollBackWindowMs`, crashes
+// can still fail a generation for that long after its success.
 
 import { describeProcessEnd } from "../instance/describe.ts";
 import { keys } from "../model/keys.ts";
@@ -19,6 +20,7 @@ import {
 } from "../model/records.ts";
 import { type Condition, putJson, unchangedKey } from "../store/store.ts";
 import { findOutage } from "./addresses.ts";
+import type { Allocation } from "./cluster-state.ts";
 import { dependencyGenerations } from "./dependencies.ts";
 import { describeExit } from "./exits.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
@@ -37,6 +39,8 @@ import { servingGeneration } from "./serving.ts";
  * times.
  */
 const maxCrashes = 3;
+/** Number of restarts of one instance that fail a generation within its rollback window. */
+const maxLateCrashes = 2;
 /**
  * A generation fails if no agent can listen on its stable address for this long. A shorter outage
  * is normal while a previous owner releases the port.
@@ -56,7 +60,8 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   if (deployment?.generation !== record.generation) return begin(builder, replicaSet);
   const { state } = deployment;
   if (needsServingUpdate(replicaSet, deployment)) return write(builder, replicaSet, deployment);
-  if (state === "succeeded" || state === "rolled-back") return;
+  if (state === "succeeded") return reviewRollbackWindow(builder, replicaSet);
+  if (state === "rolled-back") return;
   if (state === "rolling" && replicaSet.releaseFailure !== undefined) {
     prefetchGoodRevision(builder, replicaSet);
     return fail(builder, replicaSet, replicaSet.releaseFailure);
@@ -81,6 +86,7 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
       ...deployment,
       healthy,
       goodGeneration: record.generation,
+      fallback: state === "rolling" ? fallbackOf(replicaSet) : undefined,
       state: isRollback ? "rolled-back" : "succeeded",
       message: isRollback ? deployment.message : message,
       lastWords: isRollback ? deployment.lastWords : undefined,
@@ -102,6 +108,43 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
     missedDeadline(builder, replicaSet, healthy);
   if (problem !== undefined) return fail(builder, replicaSet, problem);
   if (healthy > deployment.healthy) write(builder, replicaSet, { ...deployment, healthy });
+}
+
+function fallbackOf(replicaSet: ReplicaSet): DeploymentRecord["fallback"] {
+  const { rollBack, rollBackWindowMs } = replicaSet.spec.update;
+  const generation = goodGenerationOf(replicaSet);
+  if (!rollBack || !rollBackWindowMs || generation === undefined) return undefined;
+  const restarts: Record<string, number> = {};
+  for (const { slot, state } of replicaSet.fresh) {
+    if (state?.restarts) restarts[slot] = state.restarts;
+  }
+  return { generation, restarts };
+}
+
+/**
+ * Rolls back a successful generation that has started to crash. The window is measured on this
+ * planner's clock. Its end is recorded, so that a later planner does not open it again.
+ */
+function reviewRollbackWindow(builder: PlanBuilder, replicaSet: ReplicaSet): void {
+  const { worker, spec, fresh } = replicaSet;
+  if (!worker.deployment?.value.fallback) return;
+  const { fallback, ...closed } = worker.deployment.value;
+  const endsMs = worker.deployment.seenMs + (spec.update.rollBackWindowMs ?? 0);
+  if (endsMs <= builder.now.ms || desiredCount(replicaSet) === 0) {
+    return write(builder, replicaSet, closed);
+  }
+  builder.wakeAt(endsMs);
+  prefetchGoodRevision(builder, replicaSet);
+  const [exit] = failedExits(replicaSet);
+  const crashed = fresh.find(
+    ({ slot, state }) => state && state.restarts - (fallback.restarts[slot] ?? 0) >= maxLateCrashes,
+  );
+  const problem =
+    (exit && describeExit(worker.name, exit)) ??
+    replicaSet.failure ??
+    earlierFailure(replicaSet) ??
+    describeCrashes(crashed);
+  if (problem !== undefined) fail(builder, replicaSet, `${problem}, within the rollback window`);
 }
 
 /** Whether the record has to be written only to update its `serving` field. */
@@ -187,6 +230,10 @@ function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
       allocation.state.restarts >= maxCrashes &&
       !isReady(allocation),
   );
+  return describeCrashes(crashed);
+}
+
+function describeCrashes(crashed: Allocation | undefined): string | undefined {
   const state = crashed?.state;
   if (!crashed || !state) return undefined;
   // The message of a process that has only just started again says nothing about the crashes.
@@ -219,7 +266,11 @@ function missedDeadline(
   }
   const unready = replicaSet.fresh.find((allocation) => !isReady(allocation));
   const [reason] = builder.reasons.get(replicaSet.worker.name) ?? [];
-  const why = unready ? describeAllocation(unready) : (reason ?? "");
+  const unconfirmed = replicaSet.fresh.find(({ state }) => state?.isUnconfirmed);
+  const doubt =
+    unconfirmed &&
+    `${instanceId(unconfirmed.worker, unconfirmed.slot)} has not kept passing its readiness check for update.healthyMs`;
+  const why = unready ? describeAllocation(unready) : (doubt ?? reason ?? "");
   const counts = `${healthy} of ${desiredCount(replicaSet)} instances are healthy`;
   return `no progress for ${Math.round(deadlineMs / 1000)} s, ${counts}${why && `; ${why}`}`;
 }
@@ -252,7 +303,7 @@ function fail(builder: PlanBuilder, replicaSet: ReplicaSet, problem: string): vo
 function goodGenerationOf({ worker, record }: Pick<ReplicaSet, "worker" | "record">) {
   const deployment = worker.deployment?.value;
   if (deployment === undefined || deployment.takesBack !== undefined) return undefined;
-  const { goodGeneration } = deployment;
+  const goodGeneration = deployment.fallback?.generation ?? deployment.goodGeneration;
   return goodGeneration === record.generation ? undefined : goodGeneration;
 }
 

@@ -18,6 +18,8 @@ export interface PlacementRequest extends ResourceRequest {
   readonly avoid?: string | undefined;
   /** An agent that must not be chosen, because the instance is moving away from it. */
   readonly except?: string | undefined;
+  /** The worker's instances of older generations, by agent. `spread` does not count them. */
+  readonly outdated?: ReadonlyMap<string, number>;
 }
 
 /** The resources that one instance holds on a machine. It is a candidate for preemption. */
@@ -219,8 +221,12 @@ export function isBetter(a: Machine, b: Machine, request: PlacementRequest): boo
   if (request.strategy === "pack") {
     return (a.loadWith(nothing) - b.loadWith(nothing) || a.instances - b.instances) > 0;
   }
-  const ofWorker = (a.workers.get(request.worker) ?? 0) - (b.workers.get(request.worker) ?? 0);
+  const ofWorker = countStaying(a, request) - countStaying(b, request);
   return (ofWorker || spreadScore(a, request) - spreadScore(b, request)) < 0;
+}
+
+function countStaying({ workers, agent }: Machine, { worker, outdated }: PlacementRequest): number {
+  return (workers.get(worker) ?? 0) - (outdated?.get(agent.name) ?? 0);
 }
 
 /**

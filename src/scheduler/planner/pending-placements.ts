@@ -4,6 +4,7 @@
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
+import { isCurrent } from "../model/records.ts";
 import { featuresOf } from "../model/worker-spec.ts";
 import { type Condition, putJson } from "../store/store.ts";
 import type { Machine, PlacementRequest, Reservation } from "./machines.ts";
@@ -33,6 +34,7 @@ const maxPreemptions = 100;
 export function placePending(builder: PlanBuilder, placements: PendingPlacement[]): void {
   placements.sort((a, b) => b.replicaSet.spec.priority - a.replicaSet.spec.priority);
   const specs = new Map<ReplicaSet, string>();
+  const outdatedCounts = new Map<ReplicaSet, Map<string, number>>();
   let placementCount = 0;
   let preemptions = 0;
   for (const placement of placements) {
@@ -46,7 +48,9 @@ export function placePending(builder: PlanBuilder, placements: PendingPlacement[
       builder.replanAtMs = builder.now.ms;
       continue;
     }
-    const request = placementRequestOf(replicaSet, placement.avoid);
+    const outdated = outdatedCounts.get(replicaSet) ?? countOutdated(replicaSet);
+    outdatedCounts.set(replicaSet, outdated);
+    const request = { ...placementRequestOf(replicaSet, placement.avoid), outdated };
     const machine = builder.machines.find(request);
     if (machine) {
       machine.reserve(request);
@@ -69,6 +73,17 @@ export function placePending(builder: PlanBuilder, placements: PendingPlacement[
       );
     }
   }
+}
+
+/** Counts, by agent, the instances that an update removes instead of replacing them in place. */
+function countOutdated({ worker, record, spec }: ReplicaSet): Map<string, number> {
+  const counts = new Map<string, number>();
+  if (spec.update.order !== "start-first") return counts;
+  for (const { order } of worker.slots.values()) {
+    if (!order || isCurrent(record, order.value.generation)) continue;
+    counts.set(order.agent, (counts.get(order.agent) ?? 0) + 1);
+  }
+  return counts;
 }
 
 export function placementRequestOf(

@@ -152,6 +152,7 @@ export function isHealthy(
   healthyMs: number,
 ): boolean {
   if (!isReady(allocation) || allocation.readySeenMs === undefined) return false;
+  if (allocation.state?.isUnconfirmed) return false;
   const healthyAtMs = allocation.readySeenMs + healthyMs;
   if (healthyAtMs <= builder.now.ms) return true;
   builder.wakeAt(healthyAtMs);

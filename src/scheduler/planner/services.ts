@@ -10,7 +10,7 @@ import { stableAddress } from "../model/ports.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
 import { putJson } from "../store/store.ts";
 import { findOutage } from "./addresses.ts";
-import { type Allocation, jsonOf } from "./cluster-state.ts";
+import { type Allocation, agentOf, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
 import { cancelImpossibleMoves } from "./moves.ts";
 import { resourceRequestOf } from "./order-facts.ts";
@@ -119,7 +119,7 @@ function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {
     fresh.length + exits.length - (isStartFirst ? countUnhealthy(builder, replicaSet) : 0);
   const staying = Math.max(0, wanted - replaced);
   if (replicaSet.stale.length > staying) {
-    const sorted = replicaSet.stale.sort((a, b) => rank(a) - rank(b));
+    const sorted = sortForKeeping(replicaSet);
     const reason = wanted > 0 && isStartFirst ? "its replacement is healthy" : why;
     for (const allocation of sorted.slice(staying)) builder.stop(allocation, reason);
     replicaSet.stale = sorted.slice(0, staying);
@@ -133,6 +133,24 @@ function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   }
   replicaSet.fresh = fresh.filter(({ slot }) => !surplus.has(slot));
   replicaSet.exits = exits.filter(({ slot }) => !surplus.has(slot));
+}
+
+/**
+ * Sorts the stale instances so that those to stop come last. In a `start-first` update, these are
+ * the ones on the agents with the most instances, so that the service stays spread throughout.
+ */
+function sortForKeeping({ fresh, stale, spec }: ReplicaSet): Allocation[] {
+  stale.sort((a, b) => rank(a) - rank(b));
+  if (spec.update.order !== "start-first" || spec.placement.strategy !== "spread") return stale;
+  const counts = new Map<string, number>();
+  const positions = new Map<Allocation, number>();
+  for (const allocation of [...fresh, ...stale].filter(isReady)) {
+    const position = (counts.get(agentOf(allocation)) ?? 0) + 1;
+    counts.set(agentOf(allocation), position);
+    positions.set(allocation, position);
+  }
+  const positionOf = (allocation: Allocation) => positions.get(allocation) ?? positions.size + 1;
+  return stale.sort((a, b) => positionOf(a) - positionOf(b));
 }
 
 /** Ranks instances for keeping. Ready instances come first, then lower slots. */

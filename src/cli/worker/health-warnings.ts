@@ -1,0 +1,32 @@
+// Finds the settings with which broken code can pass for a successful deploy.
+
+import { portNames, probeVariables, trafficPort } from "../../scheduler/model/ports.ts";
+import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
+
+/** Returns one warning for each weakness. Each names the flag that removes it. */
+export function healthWarnings(spec: WorkerSpec): string[] {
+  if (spec.kind !== "service" || spec.schedule) return [];
+  return [checkWarning(spec), windowWarning(spec)].filter((warning) => warning !== undefined);
+}
+
+function checkWarning(spec: WorkerSpec): string | undefined {
+  const { name, checks, update } = spec;
+  const probe = (checks.ready ?? checks.start)?.probe;
+  if (probe && ("command" in probe || "message" in probe)) return undefined;
+  const needsOwnAddress = update.order === "start-first" || portNames(spec).length > 0;
+  if (probe && needsOwnAddress && probeVariables(probe).length === 0) {
+    return `${name} is checked at a fixed address, where an old instance or another program may answer. Use --check PATH to check each instance's own port.`;
+  }
+  if ((!probe || "tcp" in probe) && trafficPort(spec) !== undefined) {
+    return `${name} counts as healthy once its port is open, even if every request fails. For HTTP, add --check PATH --check-status 200.`;
+  }
+  if (probe && "http" in probe && probe.status === undefined) {
+    return `the check of ${name} also passes on a redirect, such as one to HTTPS. Use --check PATH with --check-status 200.`;
+  }
+  return undefined;
+}
+
+function windowWarning({ name, update }: WorkerSpec): string | undefined {
+  if (!update.rollBack || update.rollBackWindowMs !== undefined) return undefined;
+  return `${name} is not rolled back if it starts crashing after a deploy. Add --roll-back-window 10m, or 0s to accept that.`;
+}

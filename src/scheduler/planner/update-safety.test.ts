@@ -1,0 +1,90 @@
+import { expect, test } from "vitest";
+import { keys } from "../model/keys.ts";
+import { PlanWorld, specOf, type TestSpec } from "./testing/plan-world.ts";
+
+const update = { rollBackWindowMs: 120_000 };
+
+function updated(spec: Partial<TestSpec>) {
+  const world = new PlanWorld();
+  world.agent("a");
+  for (const priority of [0, 1]) {
+    world.worker({ name: "web", priority, ...spec });
+    world.run();
+  }
+  expect(world.view("web")?.deployment?.state).toBe("succeeded");
+  return world;
+}
+
+function report(world: PlanWorld, facts: object) {
+  const key = keys.state("a", "web", "0");
+  world.idle.add("a");
+  world.put(key, { ...world.json<object>(key), ...facts });
+  world.run(2);
+}
+
+test.each([
+  ["restarting", "always"],
+  ["failed", "always"],
+  ["failed", "never"],
+] as const)("rolls back a %s instance with policy %s within the window", (outcome, policy) => {
+  const world = updated({ update, restart: { policy } });
+  world.outcomes.set("web/2", outcome);
+  world.run();
+  expect(world.view("web")?.deployment).toMatchObject({ state: "rolled-back", takesBack: 2 });
+  expect(world.record("web")?.spec.priority).toBe(0);
+});
+
+test("tolerates one crash within the window, but not two", () => {
+  const world = updated({ update });
+  report(world, { restarts: 1 });
+  expect(world.record("web")?.generation).toBe(2);
+  report(world, { restarts: 2 });
+  expect(world.record("web")?.generation).toBe(3);
+});
+
+test.each([{}, { rollBackWindowMs: 10_000 }, { ...update, rollBack: false }])(
+  "does not roll back outside a window: %j",
+  (update) => {
+    const world = updated({ update });
+    report(world, { restarts: 5 });
+    expect(world.view("web")?.deployment).toMatchObject({ state: "succeeded", generation: 2 });
+  },
+);
+
+test("a deployment waits until readiness is confirmed", () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  world.worker({ name: "web" });
+  world.settle();
+  report(world, { isUnconfirmed: true });
+  expect(world.view("web")?.deployment?.state).toBe("rolling");
+  report(world, { isUnconfirmed: undefined });
+  expect(world.view("web")?.deployment?.state).toBe("succeeded");
+});
+
+test.each([2, 3])("start-first updates keep an instance on each of %i agents", (count) => {
+  const world = new PlanWorld();
+  for (const name of ["a", "b", "c"].slice(0, count)) world.agent(name);
+  for (const maxParallel of [1, 1, 2, 1, 2]) {
+    world.worker({ name: "web", count, update: { order: "start-first", maxParallel } });
+    for (let round = 0; round < 20; round++) {
+      world.step();
+      world.runAgents();
+      world.pass(6_000);
+      expect(new Set(world.orders.map(({ agent }) => agent)).size).toBe(count);
+    }
+    expect(world.view("web")?.deployment?.state).toBe("succeeded");
+  }
+});
+
+test("a check with a status is not given to an agent that would ignore it", () => {
+  const world = new PlanWorld();
+  world.agent("a", { features: ["ports"] });
+  world.worker({ name: "web", checks: { ready: { probe: { http: "/", status: 200 } } } });
+  expect(world.explain("web")).toContain("a newer Portal");
+});
+
+test("a check's header cannot contain a line break", () => {
+  const probe = { http: "/", headers: { Host: "a\r\nB: c" } };
+  expect(() => specOf({ name: "web", checks: { ready: { probe } } })).toThrow("printable ASCII");
+});
