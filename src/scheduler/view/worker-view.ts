@@ -143,16 +143,16 @@ function viewOf(
   };
 }
 
-/**
- * Derives the `stopped` state. It is not stored, because planners of earlier releases could not
- * parse it.
- */
 function outdatedOf(record: WorkerRecord, instances: InstanceView[]): Pick<WorkerView, "outdated"> {
   const generations = new Set(instances.flatMap(({ generation }) => generation ?? []));
   const outdated = [...generations].filter((generation) => !isCurrent(record, generation));
   return outdated.length > 0 ? { outdated } : {};
 }
 
+/**
+ * Derives the `stopped` state. It is not stored, because planners of earlier releases could not
+ * parse it.
+ */
 function deploymentView(
   deployment: DeploymentRecord,
   { stopped, spec }: WorkerRecord,
