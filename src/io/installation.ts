@@ -10,6 +10,7 @@ import { threadSources } from "./thread-sources.ts";
 
 /** The programs that an agent starts as separate processes. */
 export type OwnProgram =
+  | "agent/forwarder-process"
   | "agent/guard-process"
   | "agent/wrapper-process"
   | "worker/run-threads"

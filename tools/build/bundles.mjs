@@ -30,6 +30,7 @@ export const threads = [
   compactionThread,
 ];
 export const agentPrograms = [
+  "src/scheduler/agent/forwarder-process",
   "src/scheduler/agent/guard-process",
   "src/scheduler/agent/wrapper-process",
   "src/scheduler/worker/run-cluster",

@@ -133,6 +133,8 @@ class Graph {
   /** Returns the dependencies that cannot be seen in the file's text. */
   #implied(path) {
     if (path === program) return this.#below("src/launch");
+    if (path === "src/scheduler/traffic/forwarder-supervisor.ts")
+      return ["src/scheduler/agent/forwarder-process.ts"];
     if (path === "src/scheduler/agent/guard-supervisor.ts")
       return ["src/scheduler/agent/guard-process.ts"];
     if (path === "src/scheduler/instance/create-instances.ts")

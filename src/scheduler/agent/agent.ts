@@ -189,7 +189,7 @@ export class Agent {
       await Promise.all([
         this.#keyWatches.close(),
         this.#tails.close(),
-        this.#dependencies.traffic.close(),
+        this.#dependencies.traffic.close(this.#shutdownMode === "leave-workers"),
         this.#usage.save(),
         this.#dependencies.planner?.stop(),
       ]);

@@ -1,7 +1,7 @@
 // Creates an Agent on the real machine, with a locked data directory, a guard, and real processes
 // and sockets.
 
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../base/log/logger.ts";
@@ -9,7 +9,7 @@ import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
-import { socketFolder } from "../../io/net/socket-folder.ts";
+import { type SocketFolder, socketFolder } from "../../io/net/socket-folder.ts";
 import { outboundAddress } from "../../io/net/udp.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
@@ -21,6 +21,7 @@ import { createInstances } from "../instance/create-instances.ts";
 import type { PortRange } from "../instance/port-allocator.ts";
 import { PlannerLoop } from "../planner/planner-loop.ts";
 import type { Store, StoreDependencies } from "../store/store.ts";
+import { ForwarderSupervisor } from "../traffic/forwarder-supervisor.ts";
 import { advertisedHost, Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
@@ -76,13 +77,7 @@ export async function openAgent(
       { network: systemNetwork, disk },
     );
     const common = { clock, disk, processes };
-    const findHost = async () =>
-      options.advertiseHost ?? advertisedHost(options.endpoints, outboundAddress);
-    // Containers share their host's boot id, and cloned machines share a host name.
-    const traffic = new Traffic(
-      { agent: options.name, machine: `${hostname()}/${bootId}` },
-      { store, clock, log, network: systemNetwork, findHost },
-    );
+    const traffic = openTraffic({ ...options, bootId }, { store, clock, log, folder, sockets });
     const orphans = new OrphanReaper(dataFolder, { ...common, log });
     await orphans.killBuilds();
     const agent = new Agent(options, {
@@ -130,4 +125,29 @@ function openReleases(
   const events = new EventWriter(`${agent}-data`, common);
   const kept = new KeptDirectories({ dataFolder: path, agent, identity }, { ...common, events });
   return new Releases(path, { ...common, kept });
+}
+
+function openTraffic(
+  options: OpenAgentOptions & { readonly bootId: string },
+  {
+    folder,
+    sockets,
+    ...common
+  }: StoreDependencies & { folder: AgentDirectory; sockets: SocketFolder },
+): Traffic {
+  // Containers share their host's boot id, and cloned machines share a host name.
+  const place = { agent: options.name, machine: `${hostname()}/${options.bootId}` };
+  const name = createHash("sha256").update(`${folder.secret}\nforwarder`).digest("base64url");
+  const socket = join(sockets.path, name.slice(0, socketNameLength));
+  const system = { network: systemNetwork, processes: systemProcesses() };
+  return new Traffic(place, {
+    ...common,
+    findHost: async () =>
+      options.advertiseHost ?? advertisedHost(options.endpoints, outboundAddress),
+    openAddresses: (onReport) =>
+      new ForwarderSupervisor(
+        { ...place, socket, dataFolder: folder.path },
+        { ...common, ...system, onReport, ensureFolder: sockets.ensure },
+      ),
+  });
 }

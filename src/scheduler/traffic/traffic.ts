@@ -4,17 +4,20 @@
 import { hostOf, splitScheme } from "../../base/text/address.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { isExternalAddress, isLocalHost } from "../../io/net/ip-address.ts";
-import type { Network } from "../../io/net/network.ts";
-import { type EndpointRecord, endpointRecordSchema } from "../model/endpoint-records.ts";
+import {
+  type EndpointRecord,
+  endpointRecordSchema,
+  type ListenerRecord,
+} from "../model/endpoint-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { loopback } from "../model/ports.ts";
 import type { OrderRecord } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { KeyChange, StoreDependencies } from "../store/store.ts";
+import type { Addresses, OnReport, Route } from "./address-table.ts";
 import { EndpointPublisher } from "./endpoint-publisher.ts";
 import { InstanceTraffic } from "./instance-traffic.ts";
 import { ListenerReports } from "./listener-reports.ts";
-import { StableAddress } from "./stable-address.ts";
 
 export interface TrafficOptions {
   readonly agent: string;
@@ -23,7 +26,7 @@ export interface TrafficOptions {
 }
 
 export interface TrafficDependencies extends StoreDependencies {
-  readonly network: Network;
+  readonly openAddresses: (onReport: OnReport) => Addresses;
   /** Resolves to the host at which other machines reach this one. Never rejects. */
   readonly findHost: () => Promise<string>;
 }
@@ -33,7 +36,9 @@ export class Traffic {
   readonly #dependencies: TrafficDependencies;
   /** This agent's instances, by the key of their endpoint record. */
   readonly #instances = new Map<string, InstanceTraffic>();
-  readonly #addresses = new Map<string, StableAddress>();
+  readonly #addresses: Addresses;
+  /** The listener records by worker. */
+  readonly #listeners = new Map<string, ListenerRecord>();
   #view: LiveView | undefined;
   #publisher: EndpointPublisher | undefined;
   #reports: ListenerReports | undefined;
@@ -43,6 +48,11 @@ export class Traffic {
   constructor(options: TrafficOptions, dependencies: TrafficDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
+    this.#addresses = dependencies.openAddresses((worker, report) => {
+      if (report) this.#listeners.set(worker, report);
+      else this.#listeners.delete(worker);
+      this.#reports?.enqueue(worker);
+    });
   }
 
   /** Starts publishing on the lease of a new registration. The listeners outlive registrations. */
@@ -58,6 +68,10 @@ export class Traffic {
       { prefixes: [prefixes.endpoints], onChange: (changes) => this.#apply(changes) },
       { store, clock, log },
     );
+    // An empty view reports no changes, but an adopted forwarder may still have routes.
+    void this.#view.ready.then(() => {
+      if (this.#view?.revision) this.#addresses.update([]);
+    });
     this.#publisher = new EndpointPublisher(lease, {
       store,
       clock,
@@ -67,9 +81,9 @@ export class Traffic {
     this.#reports = new ListenerReports(this.#options.agent, lease, {
       store,
       clock,
-      recordOf: (worker) => this.#addresses.get(worker)?.report,
+      recordOf: (worker) => this.#listeners.get(worker),
     });
-    for (const worker of this.#addresses.keys()) this.#reports.enqueue(worker);
+    for (const worker of this.#listeners.keys()) this.#reports.enqueue(worker);
     this.#publishAll();
   }
 
@@ -107,12 +121,12 @@ export class Traffic {
     return instance;
   }
 
-  /** Stops listening. The published keys stay as long as the lease, like the processes. */
-  async close(): Promise<void> {
+  /** See `Addresses.close`. The published keys stay as long as the lease, like the processes. */
+  async close(keepsServing = false): Promise<void> {
     this.#publisher?.close();
     this.#reports?.close();
     await this.#view?.close();
-    await Promise.all([...this.#addresses.values()].map((address) => address.close()));
+    await this.#addresses.close(keepsServing);
   }
 
   #publishAll(): void {
@@ -134,26 +148,16 @@ export class Traffic {
   }
 
   #apply(changes: readonly KeyChange[]): void {
+    const routes: Route[] = [];
     for (const { type, entry } of changes) {
       const { key, modRevision } = entry;
       const [agent = "", worker, slot] = key.slice(prefixes.endpoints.length).split("/");
       if (worker === undefined || slot === undefined) continue;
       this.#publishIfOurs(key);
       const record = type === "put" ? recordOf(endpointRecordSchema, entry) : undefined;
-      if (record?.expose && !this.#addresses.has(worker)) this.#addAddress(worker);
-      this.#addresses.get(worker)?.update({ id: key, agent }, record, modRevision);
+      routes.push({ id: key, agent, worker, record, modRevision });
     }
-  }
-
-  #addAddress(worker: string): void {
-    const onChange = () => {
-      const isOver = address.isUnused && this.#addresses.get(worker) === address;
-      if (isOver) this.#addresses.delete(worker);
-      this.#reports?.enqueue(worker);
-    };
-    const { machine } = this.#options;
-    const address = new StableAddress({ worker, machine }, { ...this.#dependencies, onChange });
-    this.#addresses.set(worker, address);
+    this.#addresses.update(routes);
   }
 }
 

@@ -1,6 +1,7 @@
 // The real Traffic of an agent, on a machine of its own whose listeners never get a connection.
 
 import type { Network } from "../../../io/net/network.ts";
+import { AddressTable } from "../address-table.ts";
 import { Traffic, type TrafficDependencies } from "../traffic.ts";
 
 const silentNetwork: Network = {
@@ -15,6 +16,11 @@ export function fakeTraffic(
   const findHost = async () => `${agent}.test`;
   return new Traffic(
     { agent, machine: agent },
-    { ...dependencies, network: silentNetwork, findHost },
+    {
+      ...dependencies,
+      findHost,
+      openAddresses: (onReport) =>
+        new AddressTable(agent, { ...dependencies, network: silentNetwork, onReport }),
+    },
   );
 }

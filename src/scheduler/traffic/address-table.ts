@@ -1,0 +1,65 @@
+// The stable addresses of all workers on one machine, derived from the endpoint records.
+
+import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
+import { StableAddress, type StableAddressDependencies } from "./stable-address.ts";
+
+/** The new endpoint record of an instance, or its deletion. */
+export interface Route {
+  /** The key of the endpoint record. */
+  readonly id: string;
+  readonly agent: string;
+  readonly worker: string;
+  readonly record?: EndpointRecord | undefined;
+  readonly modRevision: number;
+}
+
+/** Serves the stable addresses, in this process or in the forwarder. */
+export interface Addresses {
+  /** Applies changes. The first call must pass all routes, even if there are none. */
+  update(routes: readonly Route[]): void;
+  /** With `keepsServing`, the addresses stay open for the next agent if that is possible. */
+  close(keepsServing: boolean): Promise<void>;
+}
+
+export type OnReport = (worker: string, report: ListenerRecord | undefined) => void;
+
+export interface AddressTableDependencies extends Omit<StableAddressDependencies, "onChange"> {
+  readonly onReport: OnReport;
+}
+
+export class AddressTable implements Addresses {
+  readonly #machine: string;
+  readonly #dependencies: AddressTableDependencies;
+  readonly #addresses = new Map<string, StableAddress>();
+
+  constructor(machine: string, dependencies: AddressTableDependencies) {
+    this.#machine = machine;
+    this.#dependencies = dependencies;
+  }
+
+  get isUnused(): boolean {
+    return this.#addresses.size === 0;
+  }
+
+  update(routes: readonly Route[]): void {
+    for (const { id, agent, worker, record, modRevision } of routes) {
+      if (record?.expose && !this.#addresses.has(worker)) this.#add(worker);
+      this.#addresses.get(worker)?.update({ id, agent }, record, modRevision);
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#addresses.values()].map((address) => address.close()));
+  }
+
+  #add(worker: string): void {
+    const onChange = () => {
+      const isOver = address.isUnused && this.#addresses.get(worker) === address;
+      if (isOver) this.#addresses.delete(worker);
+      this.#dependencies.onReport(worker, this.#addresses.get(worker)?.report);
+    };
+    const machine = this.#machine;
+    const address = new StableAddress({ worker, machine }, { ...this.#dependencies, onChange });
+    this.#addresses.set(worker, address);
+  }
+}
