@@ -50,3 +50,11 @@ export function isOneOffName(name: string): boolean {
 export function instanceId(worker: string, slot: string): string {
   return `${worker}/${slot}`;
 }
+
+/**
+ * Returns the app that a worker belongs to, which is its name up to the first dot. `shop`,
+ * `shop.mailer` and their one-off jobs are one app.
+ */
+export function appOf(worker: string): string {
+  return worker.replace(/\..*|(?:-exec-[0-9a-f]{6})+$/, "");
+}
