@@ -109,8 +109,9 @@ test("a download resumes after a kill of either end and after a leader change", 
       await leader.client.call("put", { key: Buffer.from(`k${i}`), value: randomBytes(500_000) });
     for (const { client } of [leader, donor]) await client.call("defragment");
     const learner = await cluster.grow("portal", { isLearner: true, wait: false });
+    // Every connection stalls early, so the download cannot finish before the last interruption.
     for (const { name } of [leader, donor])
-      cluster.network.setRule(name, learner.name, { bytesPerSecond: 3_000_000 });
+      cluster.network.setRule(name, learner.name, { maxBytes: 3_000_000 });
     const part = join(learner.dataDir, "member", "fetched.part", "tables", "0");
     const partBytes = () =>
       readdirSync(part).reduce((sum, name) => sum + statSync(join(part, name)).size, 0);
