@@ -21,7 +21,12 @@ export interface RunsAs {
   readonly environment?: Variables;
   /** A warning to show if the supplementary groups cannot be set. */
   readonly warning?: string;
+  /** Whether the working directory must be reachable with the user's own permissions. */
+  readonly isConfined?: boolean;
 }
+
+/** The prefix of the users that app-users.ts creates. */
+export const appUserPrefix = "portal-app-";
 
 /**
  * Prints the user's UID, GID, groups and home directory, and the path of setpriv. `id` and the
@@ -53,7 +58,8 @@ export async function findUser(user: string): Promise<RunsAs> {
     );
   }
   const environment = { HOME: home.startsWith("/") ? home : "/", USER: user, LOGNAME: user };
-  const found = { uid: Number(uid), gid: Number(gid), environment };
+  const confined = user.startsWith(appUserPrefix) && { isConfined: true };
+  const found = { uid: Number(uid), gid: Number(gid), environment, ...confined };
   if (groups === gid) return found;
   if (setpriv.startsWith("/"))
     return { ...found, groups: { ids: groups.split(" ").map(Number), setpriv } };

@@ -168,6 +168,13 @@ export async function collectResult(
 }
 
 function start(options: CommandOptions, runsAs: RunsAs, stdio: StdioOptions): ChildProcess {
+  if (runsAs.isConfined && options.directory !== undefined) {
+    // Node enters the directory before it changes the user, so a link could lead into another
+    // user's private tree.
+    const enter = ["/bin/sh", "-c", 'cd -P -- "$1" && shift && exec "$@"', "sh", options.directory];
+    const command = [...enter, ...options.command];
+    return start({ ...options, command, directory: undefined }, runsAs, stdio);
+  }
   const { command, ...rest } = commandAs(runsAs, options.command, options.environment);
   const [program = "", ...args] = command;
   // `detached` calls setsid, which gives the child its own session and process group.

@@ -27,7 +27,7 @@ import type { Entry, KeyChange, StoreDependencies, StoreLease } from "../store/s
 import type { Traffic } from "../traffic/traffic.ts";
 import { AccessView } from "./access-view.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
-import type { Assignment } from "./assignment.ts";
+import type { Assignment, AssignmentDependencies } from "./assignment.ts";
 import { Assignments } from "./assignments.ts";
 import { describeChange } from "./describe-change.ts";
 import { KeyWatches } from "./key-watches.ts";
@@ -66,6 +66,7 @@ export interface AgentDependencies extends StoreDependencies {
   readonly guard: Guard;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  readonly appUsers?: AssignmentDependencies["appUsers"];
   /** Installs artifacts. It may be omitted if no order has one. */
   readonly releases?: Pick<Releases, "open" | "prune" | "close">;
   readonly traffic: Traffic;
@@ -126,9 +127,8 @@ export class Agent {
     this.#usage = new UsageHistory(dependencies.folder.path, dependencies);
     const events = new EventWriter(options.name, dependencies);
     this.#events = new EventQueue((batch) => events.write(batch), dependencies.clock);
-    const { name, endpoints, workersAs } = options;
     this.#assignments = new Assignments(
-      { agent: name, endpoints, workersAs },
+      { ...options, agent: options.name },
       {
         ...dependencies,
         keyWatches: this.#keyWatches,

@@ -54,6 +54,7 @@ export interface AssignmentDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
+  readonly appUsers?: { prepare(user: string): Promise<void> } | undefined;
   readonly releases?: Pick<Releases, "open"> | undefined;
   readonly tails: LogTails;
   readonly keyWatches: KeyWatches;
@@ -223,14 +224,15 @@ export class Assignment {
   }
 
   async #run(): Promise<void> {
-    const { folder, tails } = this.#dependencies;
+    const { folder, tails, appUsers } = this.#dependencies;
     await this.#options.after;
     if (this.order.spec.schedule) {
       this.#earlierStart = await folder.findStart(this.order, this.createRevision);
     }
     while (!this.#isDetached && !isOver(this.#state)) {
       try {
-        await this.#step();
+        if (appUsers && this.#shouldRun) await appUsers.prepare(this.order.spec.user as string);
+        if (!this.#isDetached) await this.#step();
       } catch (error) {
         this.#setMessage(`Retrying after an error: ${errorText(error)}`);
         await this.#wakeup.wait(retryMs);
@@ -345,7 +347,7 @@ export class Assignment {
 
   async #environment(order: OrderRecord): Promise<Record<string, string>> {
     const { agent, endpoints } = this.#options;
-    const channel = await this.#channel.open(order.spec.user !== undefined);
+    const channel = await this.#channel.open(order.spec.user);
     return resolveEnvironment(
       { order, fencingToken: this.createRevision, agent, endpoints, channel },
       this.#dependencies.store,

@@ -2,8 +2,10 @@
 
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { Logger } from "../../base/log/logger.ts";
+import { appUserName } from "../../io/process/app-users.ts";
 import { DependencyGraph } from "../model/dependency-graph.ts";
 import { keys } from "../model/keys.ts";
+import { appOf } from "../model/names.ts";
 import { type OrderRecord, orderRecordSchema, type StateRecord } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
 import type { Entry, KeyChange } from "../store/store.ts";
@@ -12,6 +14,7 @@ import { Assignment, type AssignmentDependencies, type AssignmentOptions } from 
 export interface AssignmentsOptions extends Pick<AssignmentOptions, "agent" | "endpoints"> {
   /** OS user that all workers run as, regardless of their specification. */
   readonly workersAs?: string | undefined;
+  readonly isolatesApps?: boolean | undefined;
 }
 
 /** Interval between warnings that list the instances that have not stopped yet. */
@@ -150,11 +153,11 @@ export class Assignments {
     // A lagging view can still contain an order that has finished. Following it would run the
     // instance again.
     if (this.#finished.get(entry.key) === entry.createRevision) return;
-    const { agent, endpoints, workersAs } = this.#options;
+    const { agent, endpoints } = this.#options;
     // Ignore the unknown fields of a newer planner's order. Rejecting the order would leave the
     // slot claimed but empty.
     const found = recordOf(orderRecordSchema, entry) ?? parseKnownPart(orderRecordSchema, entry);
-    const order = found && workersAs ? runAs(workersAs, found) : found;
+    const order = found && withUser(found, this.#options);
     // An order that names a different slot than its key would take over that slot's directory and
     // kill its process.
     if (order === undefined || keys.order(agent, order.worker, order.slot) !== entry.key) {
@@ -191,6 +194,9 @@ export class Assignments {
   }
 }
 
-function runAs(user: string, order: OrderRecord): OrderRecord {
-  return { ...order, spec: { ...order.spec, user } };
+/** Applies the agent's choice of user. Workers that share kept data must also share a user. */
+function withUser(order: OrderRecord, options: AssignmentsOptions): OrderRecord {
+  const { worker, spec } = order;
+  const user = options.isolatesApps ? appUserName(appOf(spec.dataOf ?? worker)) : options.workersAs;
+  return user ? { ...order, spec: { ...spec, user } } : order;
 }

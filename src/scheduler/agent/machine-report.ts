@@ -19,6 +19,8 @@ export interface MachineOptions {
   /** Cores that are withheld from workers. They are subtracted from the reported capacity. */
   readonly reserveCpu: number;
   readonly reserveMemoryBytes: number;
+  /** Whether each app runs as its own OS user, with a clean environment. This requires root. */
+  readonly isolatesApps?: boolean | undefined;
 }
 
 const intervalMs = 10_000;
@@ -33,7 +35,11 @@ export function agentRecord(
     name,
     identity,
     version,
-    features: [sharedChunksFeature, ...agentFeatures],
+    features: [
+      sharedChunksFeature,
+      ...agentFeatures,
+      ...(options.isolatesApps ? ["isolation"] : []),
+    ],
     labels: { ...labels },
     startedAt,
     reportedAt: Math.round(clock.wallNow()),

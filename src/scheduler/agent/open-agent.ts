@@ -4,6 +4,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
+import { closeAndThrow } from "../../base/async/close-all.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -11,6 +12,7 @@ import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { type SocketFolder, socketFolder } from "../../io/net/socket-folder.ts";
 import { outboundAddress } from "../../io/net/udp.ts";
+import { AppUsers, giveToUser } from "../../io/process/app-users.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -27,7 +29,7 @@ import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
 import { OrphanReaper } from "./orphan-reaper.ts";
-import { channelsIn, socketNameLength } from "./worker-channel.ts";
+import { channelsIn, type OpenChannel, socketNameLength } from "./worker-channel.ts";
 
 export interface OpenAgentOptions extends AgentOptions {
   /** Data directory, created if missing. Only one agent can use it at a time. */
@@ -72,10 +74,6 @@ export async function openAgent(
       secret: folder.secret,
       nameBytes: socketNameLength,
     });
-    const openChannel = channelsIn(
-      { folder: sockets.path, secret: folder.secret },
-      { network: systemNetwork, disk },
-    );
     const common = { clock, disk, processes };
     const traffic = openTraffic({ ...options, bootId }, { store, clock, log, folder, sockets });
     const orphans = new OrphanReaper(dataFolder, { ...common, log });
@@ -94,17 +92,10 @@ export async function openAgent(
       machine: systemMachine(dataFolder),
       guard: new GuardSupervisor(dataFolder, common),
       orphans,
-      openChannel: async (channel) => {
-        await sockets.ensure();
-        // Workers that run as other users must be able to traverse the directories above their
-        // sockets.
-        if (channel.isForOthers) await Promise.all([dataFolder, sockets.path].map(allowTraversal));
-        const opened = await openChannel(channel);
-        if (!channel.isForOthers) await sockets.restrict(opened.path);
-        return opened;
-      },
+      appUsers: options.isolatesApps ? new AppUsers(dataFolder) : undefined,
+      openChannel: openChannels(options, folder, sockets),
       createInstance: createInstances(
-        { environment: options.environment, portRange: options.portRange },
+        { environment: sharedEnvironment(options), portRange: options.portRange },
         { ...common, network: systemNetwork },
       ),
     });
@@ -115,6 +106,38 @@ export async function openAgent(
     await lock.release();
     throw error;
   }
+}
+
+function sharedEnvironment(options: OpenAgentOptions): OpenAgentOptions["environment"] {
+  if (!options.isolatesApps) return options.environment;
+  const variables = Object.entries(options.environment);
+  return Object.fromEntries(variables.filter(([name]) => /^(?:PATH|TZ|LANG|LC_\w+)$/.test(name)));
+}
+
+function openChannels(
+  { isolatesApps }: OpenAgentOptions,
+  { path, secret }: AgentDirectory,
+  sockets: SocketFolder,
+): OpenChannel {
+  const open = channelsIn(
+    { folder: sockets.path, secret },
+    { network: systemNetwork, disk: systemDisk },
+  );
+  return async (channel) => {
+    await sockets.ensure();
+    // Workers that run as other users must be able to traverse the directories above their sockets.
+    if (channel.isForOthers) await Promise.all([path, sockets.path].map(allowTraversal));
+    // Every user can read the names of sockets in /proc/net/unix, so an app must own its socket.
+    const owner = isolatesApps ? channel.user : undefined;
+    const isForOthers = channel.isForOthers && owner === undefined;
+    const opened = await open({ ...channel, isForOthers });
+    if (!isForOthers) await sockets.restrict(opened.path);
+    if (owner !== undefined)
+      await giveToUser(opened.path, owner).catch((error) =>
+        closeAndThrow(error, () => opened.close()),
+      );
+    return opened;
+  };
 }
 
 function openReleases(

@@ -16,7 +16,7 @@ export class SlotChannel {
   readonly #dependencies: SlotChannelDependencies;
   readonly #onMessage: (message: WorkerMessage) => void;
   #channel: WorkerChannel | undefined;
-  #isForOthers = false;
+  #user: string | undefined;
   #unwatch: (() => void) | undefined;
 
   constructor(
@@ -33,13 +33,14 @@ export class SlotChannel {
    * Opens the socket and returns its path. Reopens it if a new generation runs as another user and
    * needs other permissions.
    */
-  async open(isForOthers: boolean): Promise<string> {
-    if (this.#channel !== undefined && this.#isForOthers !== isForOthers) {
+  async open(user: string | undefined): Promise<string> {
+    if (this.#channel !== undefined && this.#user !== user) {
       await this.#channel.close();
       this.#channel = undefined;
     }
-    this.#isForOthers = isForOthers;
-    const options = { name: this.#name, isForOthers, onMessage: this.#onMessage };
+    this.#user = user;
+    const isForOthers = user !== undefined;
+    const options = { name: this.#name, isForOthers, user, onMessage: this.#onMessage };
     this.#channel ??= await this.#dependencies.openChannel(options);
     return this.#channel.path;
   }

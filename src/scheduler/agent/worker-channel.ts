@@ -16,6 +16,7 @@ export interface ChannelOptions {
   readonly name: string;
   /** Whether the processes run as a different user than the agent. */
   readonly isForOthers: boolean;
+  readonly user?: string | undefined;
   readonly onMessage: (message: WorkerMessage) => void;
 }
 

@@ -27,6 +27,7 @@ interface AgentFlags {
   readonly reserveCpu: number;
   readonly reserveMemory: number;
   readonly workersAs?: string;
+  readonly isolateApps?: boolean;
   readonly advertiseHost?: string;
   readonly portRange?: PortRange;
   readonly plan: boolean;
@@ -81,6 +82,10 @@ function options(): Option[] {
       .default(0),
     new Option("--workers-as <user>", "run all workers as this user, overriding their own setting"),
     new Option(
+      "--isolate-apps",
+      "run each app as its own user, without the agent's environment",
+    ).conflicts("workersAs"),
+    new Option(
       "--advertise-host <host>",
       "host at which other machines reach this agent's instances (default: the local address that reaches the cluster)",
     ).argParser(parseHost),
@@ -124,7 +129,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
       import("../../../scheduler/agent/open-agent.ts"),
       import("../../worker/agent-access.ts"),
     ]);
-    await checkUser(flags.workersAs, log).catch(explainStart);
+    await checkUser(flags, log).catch(explainStart);
     const endpoints = run.globals.endpoints.join(",");
     log.info(`${name}: connecting to the cluster at ${endpoints}`);
     const agent = await openAgent(
@@ -138,6 +143,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
         environment: run.cli.io.env,
         plans: flags.plan,
         workersAs: flags.workersAs,
+        isolatesApps: flags.isolateApps,
         advertiseHost: flags.advertiseHost,
         portRange: flags.portRange,
         ...(await accessOf(run.globals)),
@@ -154,13 +160,20 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
   await run.withClient(serve, run.globals.endpoints, { clock });
 }
 
-async function checkUser(workersAs: string | undefined, log: Logger): Promise<void> {
+async function checkUser({ workersAs, isolateApps }: AgentFlags, log: Logger): Promise<void> {
+  if (isolateApps) {
+    if (process.getuid?.() === 0) return;
+    throw new UsageError(
+      "--isolate-apps creates users, which requires root on Linux",
+      "run the agent as root, or omit the flag",
+    );
+  }
   if (workersAs !== undefined) {
     const { findUser } = await import("../../../io/process/run-as.ts");
     await findUser(workersAs);
   } else if (process.getuid?.() === 0) {
     log.warn(
-      "the agent runs as root, and so will workers that set no user; pass --workers-as to run them as another user",
+      "the agent runs as root, and so will workers that set no user; pass --isolate-apps or --workers-as to run them as other users",
     );
   }
 }

@@ -1,0 +1,67 @@
+// Names and creates the system users that keep apps apart. Each has its own group and a private home.
+
+import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
+import { chown, mkdir } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
+import { errorText } from "../../base/error-text.ts";
+import { allowTraversal } from "../disk/directory-access.ts";
+import { appUserPrefix, findUser } from "./run-as.ts";
+import { preconditionError } from "./spawn-checks.ts";
+
+const useraddTimeoutMs = 30_000;
+
+/** Returns a valid user name of at most 32 characters that no other app shares. */
+export function appUserName(app: string): string {
+  if (/^[a-z0-9-]{1,21}$/.test(app)) return appUserPrefix + app;
+  const digest = createHash("sha256").update(app).digest("hex");
+  return `${appUserPrefix}${app.slice(0, 8).toLowerCase()}_${digest.slice(0, 12)}`;
+}
+
+export class AppUsers {
+  readonly #dataFolder: string;
+  readonly #prepared = new Set<string>();
+  /** Concurrent runs of useradd compete for the lock of the user database. */
+  readonly #changes = new SerialQueue();
+
+  constructor(dataFolder: string) {
+    this.#dataFolder = dataFolder;
+  }
+
+  /** Creates whatever is missing of the user and its home, so it also completes an interrupted call. */
+  async prepare(user: string): Promise<void> {
+    if (this.#prepared.has(user)) return;
+    const homes = join(this.#dataFolder, "homes");
+    const home = join(homes, user);
+    await this.#changes.run(async () => {
+      if (this.#prepared.has(user)) return;
+      await findUser(user).catch(() => addUser(user, home));
+      await mkdir(home, { recursive: true, mode: 0o700 });
+      await giveToUser(home, user);
+      await Promise.all([this.#dataFolder, homes].map(allowTraversal));
+      this.#prepared.add(user);
+    });
+  }
+}
+
+/** Changes the owner of `path`, whose parent directory only root may modify. */
+export async function giveToUser(path: string, user: string): Promise<void> {
+  const { uid, gid } = await findUser(user);
+  if (uid === undefined || gid === undefined)
+    throw preconditionError(`the user ${user} has the same id as the agent: delete that user`);
+  await chown(path, uid, gid);
+}
+
+async function addUser(user: string, home: string): Promise<void> {
+  const flags = ["--system", "--user-group", "--no-create-home", "--shell", "/usr/sbin/nologin"];
+  const options = { timeout: useraddTimeoutMs, env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" } };
+  try {
+    await promisify(execFile)("useradd", [...flags, "--home-dir", home, user], options);
+  } catch (error) {
+    const why = (error as { stderr?: string }).stderr?.trim() || errorText(error);
+    const remedy = `create it yourself, with its own group and the home directory ${home}`;
+    throw preconditionError(`useradd failed for the user ${user} (${why}): ${remedy}`, error);
+  }
+}
