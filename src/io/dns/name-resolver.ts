@@ -17,8 +17,8 @@
 //    cannot delay the others.
 //
 // Invariant: once the direct step has addresses, the caller waits at most `systemGraceMs` more,
-// whatever occupies the pool. This holds only for names that go through this class: never pass a
-// name to Node's `connect`, `listen` or `fetch`.
+// whatever occupies the pool. This holds only for names that go through this class, so resolve a
+// name before calling Node's `connect` or `listen`. `fetch` always resolves names on the pool.
 
 import { isIP } from "node:net";
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
