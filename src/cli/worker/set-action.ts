@@ -17,7 +17,7 @@ import { parseDurationMs, parseSize } from "../text/parse-number.ts";
 import { reportChanges, type WaitFlags } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { readEnvFiles } from "./spec-file.ts";
-import { runOf, type SpecFlags, settingsOfFlags } from "./spec-flags.ts";
+import { runOf, type SpecFlags, settingsOfFlags, withSiteDefaults } from "./spec-flags.ts";
 
 export interface SetFlags extends SpecFlags, WaitFlags {
   readonly secretFile?: readonly string[];
@@ -90,7 +90,11 @@ export async function parseSpecChange(
   const hasRun = command.length > 0 || flags.shell || flags.module;
   return {
     isEmpty:
-      !hasRun && !apart && !flags.threads && edits.length + unset.length + secretFile.length === 0,
+      !hasRun &&
+      !apart &&
+      !flags.site &&
+      !flags.threads &&
+      edits.length + unset.length + secretFile.length === 0,
     async addSecrets(store) {
       const prepared = await prepareSecrets(store, name, secretValues);
       edits.unshift(...editsOf({ secrets: prepared.secrets }));
@@ -104,11 +108,13 @@ export async function parseSpecChange(
         ...editsOf({ threadCount: flags.threads, placement: apart && { apartFrom } }),
         ...edits,
       ];
-      const request = all.flatMap(withOneSource).reduce<Fields>(edited, spec);
+      const request = all
+        .flatMap(withOneSource)
+        .reduce<Fields>(edited, withSiteDefaults(spec, flags));
       return {
         // The count is missing only after `--unset count`, which restores the default.
         spec: withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name)),
-        fields: [...new Set(all.map(([path]) => path.join(".")))],
+        fields: [...new Set(all.map(([path]) => path.join("."))), ...(flags.site ? ["site"] : [])],
       };
     },
   };

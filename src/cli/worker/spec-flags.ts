@@ -1,6 +1,7 @@
 // Defines the flags of `portal worker create` and `portal worker set`, and converts them to a
 // specification. Fields that have no flag can be set in a file for `portal worker apply`.
 
+import { domainToASCII } from "node:url";
 import { type Command, Option } from "commander";
 import { UsageError } from "../../base/operation-error.ts";
 import { parseAddress } from "../../base/text/address.ts";
@@ -40,6 +41,8 @@ export interface SpecFlags {
   readonly priority?: number;
   readonly restart?: "always" | "on-failure" | "never";
   readonly port?: { readonly host?: string; readonly port: number };
+  readonly domain?: readonly string[];
+  readonly site?: boolean;
   readonly assignPorts?: readonly string[];
   readonly publish?: readonly string[];
   readonly drainTimeout?: number;
@@ -170,6 +173,12 @@ function addPortFlags(add: (flags: string, help: string, parse?: Parse) => void)
     "stable address that forwards to the $PORT of the ready instances (default host: 127.0.0.1)",
     stableAddress,
   );
+  add(
+    "--domain <name>",
+    "serve this domain with HTTPS, or http://NAME without; repeatable",
+    domains,
+  );
+  add("--site", "serve --port as HTTP, with forwarding headers and sticky sessions");
   add("--assign-ports <names>", "give each instance free ports, as $PORT and $PORT_<NAME>", list);
   add("--publish <targets>", "list the ready instances for grpc, registry or traefik", list);
   add(
@@ -208,8 +217,23 @@ export function requestOfFlags(
   const here = isLocal && { cwd: "." };
   // Behind a stable address, the old instances can keep serving until the new ones are healthy.
   const order = flags.port && { update: "start-first" as const };
-  const settings = settingsOfFlags(name, { ...here, ...order, ...flags }, env);
-  return { name, run: runOf(words, flags), ...settings };
+  const site = (flags.site || flags.domain) && siteFlags;
+  const settings = settingsOfFlags(name, { ...here, ...order, ...site, ...flags }, env);
+  return { name, run: runOf(words, flags), ...(site && { site: {} }), ...settings };
+}
+
+/** The flags that --domain and --site imply when a worker becomes a site. */
+const siteFlags = { update: "start-first", rollBackWindow: 600_000 } as const;
+
+/** Applies the implied flags to an existing specification, if `flags` make it a site. */
+export function withSiteDefaults(spec: WorkerSpec, flags: SpecFlags): WorkerSpec {
+  if (spec.site || !(flags.site || flags.domain)) return spec;
+  const { rollBackWindowMs = siteFlags.rollBackWindow } = spec.update;
+  return {
+    ...spec,
+    site: {},
+    update: { ...spec.update, order: siteFlags.update, rollBackWindowMs },
+  };
 }
 
 /** Returns only the fields of the specification that the flags set. */
@@ -253,6 +277,7 @@ export function settingsOfFlags(
     configuration: flags.config,
     ports: flags.assignPorts,
     expose: group<"expose">({ port: flags.port?.port, host: flags.port?.host, to: noFlag }),
+    site: group<"site">({ domains: flags.domain, sticky: noFlag }),
     publish: group<"publish">({ to: flags.publish, name: noFlag, port: noFlag, metadata: noFlag }),
     resources: group<"resources">({
       cpu: flags.cpu,
@@ -373,6 +398,16 @@ export function pairs(flag: string) {
 
 export function list(text: string, before: readonly string[] = []): readonly string[] {
   return [...before, ...text.split(",").filter((name) => name !== "")];
+}
+
+/** Accepts names as a browser shows them. The schema rejects those that remain invalid. */
+function domains(text: string, before: readonly string[] = []): readonly string[] {
+  const names = text.split(",").map((word) => {
+    const pattern = /^(?:https:\/\/|(http:\/\/))?([^/\\?#]+?)\.?\/?$/;
+    const [, prefix = "", name = ""] = pattern.exec(word.trim().toLowerCase()) ?? [];
+    return prefix + (domainToASCII(name) || word);
+  });
+  return [...new Set([...before, ...names])];
 }
 
 function stableAddress(text: string): SpecFlags["port"] {

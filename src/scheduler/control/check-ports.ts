@@ -11,6 +11,7 @@ import {
   stableAddress,
 } from "../model/ports.ts";
 import { type WorkerRecord, workerRecordSchema } from "../model/records.ts";
+import { domainsOf } from "../model/site.ts";
 import type { RequestedSpec } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
@@ -34,11 +35,21 @@ export function findPortProblem(spec: RequestedSpec): InvalidField | undefined {
   if (publish?.to.includes("grpc") && /^scheduler(?:$|\/|-)/.test(publish.name ?? spec.name)) {
     return { field: "publish.name", message: "would be inside the scheduler's own keys" };
   }
-  return findVariableProblem(spec);
+  return findSiteProblem(spec) ?? findVariableProblem(spec);
+}
+
+function findSiteProblem({ site, expose, kind }: RequestedSpec): InvalidField | undefined {
+  if (!site) return undefined;
+  if (kind === "job") return { field: "site", message: "applies only to services" };
+  const hosts = domainsOf(site).map(({ host }) => host);
+  if (new Set(hosts).size < hosts.length)
+    return { field: "site.domains", message: "repeats a name" };
+  if (hosts.length > 0 || expose) return undefined;
+  return { field: "site", message: "needs `site.domains` (--domain) or `expose` (--port)" };
 }
 
 /**
- * Throws a ControlError if the change gives the worker a stable address that another worker has.
+ * Throws a ControlError if the change gives the worker another worker's stable address or domain.
  * Concurrent changes can both pass. The agents then report the conflict.
  */
 export async function checkAddressIsFree(
@@ -46,6 +57,7 @@ export async function checkAddressIsFree(
   { spec, stopped }: WorkerRecord,
   before?: WorkerRecord,
 ): Promise<void> {
+  await checkDomainsAreFree(store, spec, before?.spec);
   const { expose, name } = spec;
   if (!expose || stopped) return;
   if (before && !before.stopped && stableAddress(before.spec) === stableAddress(spec)) return;
@@ -57,6 +69,24 @@ export async function checkAddressIsFree(
     if (hosts[0] !== hosts[1] && !hosts.some(isWildcardHost)) continue;
     const text = `"${name}" cannot use port ${expose.port}: it is the stable address of "${other.spec.name}"`;
     throw new ControlError("conflict", text, { hint: "choose another port, or stop that worker" });
+  }
+}
+
+/** A stopped worker keeps its domains, so that another app cannot receive its users' cookies. */
+async function checkDomainsAreFree(
+  store: Pick<Store, "read">,
+  { name, site }: RequestedSpec,
+  before: RequestedSpec | undefined,
+): Promise<void> {
+  const added = new Set(domainsOf(site).map(({ host }) => host));
+  for (const { host } of domainsOf(before?.site)) added.delete(host);
+  if (added.size === 0) return;
+  for (const entry of (await store.read([prefixes.workers])).entries) {
+    const other = recordOf(workerRecordSchema, entry)?.spec;
+    const taken = domainsOf(other?.site).find(({ host }) => added.has(host));
+    if (!other || !taken || other.name === name) continue;
+    const text = `"${name}" cannot use ${taken.host}: it is a domain of "${other.name}"`;
+    throw new ControlError("conflict", text, { hint: "remove the domain from that worker first" });
   }
 }
 

@@ -1,7 +1,8 @@
 // Schemas of the records through which agents route a worker's traffic. Agents write both kinds on
-// their leases, and only for workers with `expose` or `publish`.
+// their leases, and only for workers with `expose`, `site` or `publish`.
 
 import { z } from "zod";
+import { siteSchema } from "./site.ts";
 
 const port = z.number().int().min(1).max(65_535);
 
@@ -16,6 +17,7 @@ export const endpointRecordSchema = z.object({
   host: z.string(),
   /** The stable address of the instance's generation. */
   expose: z.object({ host: z.string(), port }).optional(),
+  site: z.object(siteSchema.shape).optional(),
   /** The port that the stable address forwards to. Absent while the instance has no process. */
   port: port.optional(),
   /** The discovery keys that list the instance. */
@@ -30,6 +32,10 @@ export const listenerRecordSchema = z.object({
     z.object({
       address: z.string(),
       error: z.object({ code: z.string(), message: z.string() }).optional(),
+      /** The URL of a domain, with the port of this agent's front door. */
+      url: z.string().optional(),
+      /** A problem of a domain that does not fail a deployment, such as a missing certificate. */
+      warning: z.string().optional(),
     }),
   ),
   /** Mod revision of the latest `draining` endpoint record that the agent has acted on. */

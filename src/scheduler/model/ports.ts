@@ -3,6 +3,7 @@
 
 import { z } from "zod";
 import { formatAddress } from "../../base/text/address.ts";
+import { domainsOf, type Site } from "./site.ts";
 
 const portName = z
   .string()
@@ -44,6 +45,7 @@ export const publishSchema = z.strictObject({
 export interface PortFields {
   readonly ports?: readonly string[] | undefined;
   readonly expose?: z.output<typeof exposeSchema> | undefined;
+  readonly site?: Site | undefined;
   readonly publish?: z.output<typeof publishSchema> | undefined;
 }
 
@@ -53,19 +55,19 @@ export type Ports = Readonly<Record<string, number>>;
 export const loopback = "127.0.0.1";
 
 /** Returns the names of the ports to assign. A worker that receives traffic has at least one. */
-export function portNames({ ports, expose, publish }: PortFields): readonly string[] {
-  return ports ?? (expose || publish ? ["http"] : []);
+export function portNames({ ports, expose, site, publish }: PortFields): readonly string[] {
+  return ports ?? (expose || site || publish ? ["http"] : []);
 }
 
 /** Returns the name of the port that receives the worker's traffic, if it receives any. */
 export function trafficPort(spec: PortFields): string | undefined {
-  if (spec.expose) return spec.expose.to ?? portNames(spec)[0];
+  if (spec.expose || spec.site) return spec.expose?.to ?? portNames(spec)[0];
   return spec.publish && (spec.publish.port ?? portNames(spec)[0]);
 }
 
-/** Returns the stable address as "host:port", if the worker has one. */
-export function stableAddress({ expose }: PortFields): string | undefined {
-  return expose && formatAddress(expose.host ?? loopback, expose.port);
+/** Returns the stable address as "host:port", or else the URL of the first domain. */
+export function stableAddress({ expose, site }: PortFields): string | undefined {
+  return expose ? formatAddress(expose.host ?? loopback, expose.port) : domainsOf(site)[0]?.address;
 }
 
 /** Returns the variable that holds a port, such as PORT_ADMIN for "admin". */

@@ -35,6 +35,7 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   user: "restart",
   ports: "restart",
   expose: "restart",
+  site: "restart",
   publish: "restart",
   stdin: "restart",
   ipc: "restart",

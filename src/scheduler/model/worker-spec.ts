@@ -8,6 +8,7 @@ import { artifactSchema } from "./artifact.ts";
 import { keepSchema } from "./kept-data.ts";
 import { nameSchema } from "./names.ts";
 import { exposeSchema, isProbeUrl, portsSchema, probeVariables, publishSchema } from "./ports.ts";
+import { siteSchema } from "./site.ts";
 
 /**
  * Returns a string schema that also accepts numbers and booleans, such as `3000` and `true`, and
@@ -240,6 +241,7 @@ export const workerSpecSchema = z.strictObject({
   user: scalar(64).optional(),
   ports: portsSchema.optional(),
   expose: exposeSchema.optional(),
+  site: siteSchema.optional(),
   publish: publishSchema.optional(),
   /** With `open`, reading standard input blocks. By default, it returns end of file. */
   stdin: z.enum(["empty", "open"]).optional(),
@@ -320,6 +322,7 @@ export const agentFeatures = [
   "keep",
   "dataOf",
   "expose",
+  "site",
   "publish",
   "timeLimitMs",
   "ipc",
