@@ -3,6 +3,7 @@
 
 import { CommanderError } from "commander";
 import { OperationError } from "../base/operation-error.ts";
+import { escapeControls } from "../base/text/escape-controls.ts";
 import type { LogOutputs } from "../io/log/log-outputs.ts";
 import { normalizeArguments } from "./arguments.ts";
 import type { CliIo } from "./cli-io.ts";
@@ -98,8 +99,9 @@ const commandSuggestions: ReadonlyMap<string, string> = new Map([
 function report(cli: Cli, error: unknown): number {
   const { red, dim } = cli.colors(cli.io.stderr);
   const printError = (message: string, hint?: string) => {
+    const text = escapeControls(message);
     // An empty message means that the command has already printed the failure.
-    if (message !== "") cli.note(`${red("Error:")} ${spellQuotedCommands(message, cli.name)}`);
+    if (text !== "") cli.note(`${red("Error:")} ${spellQuotedCommands(text, cli.name)}`);
     if (hint) cli.note(`${dim("Hint:")} ${cli.spell(hint)}`);
   };
   if (error instanceof OperationError) {

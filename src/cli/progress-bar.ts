@@ -1,6 +1,7 @@
 // A progress bar on standard error. It appears only on a terminal, after one second, and is erased
 // when the work is done.
 
+import { escapeLine } from "../base/text/escape-controls.ts";
 import { humanBytes } from "../base/text/human-bytes.ts";
 import type { Cli } from "./commands/command-run.ts";
 
@@ -73,7 +74,7 @@ export class ProgressBar implements Disposable {
     const colors = this.#cli.colors(stderr);
     const seconds = Math.floor((performance.now() - this.#startedMs) / 1_000);
     const line = this.#total > 0 ? this.#bar(colors) : this.#spin(colors);
-    stderr.write(`\r\x1b[K${this.#label} ${line} ${colors.dim(`${seconds}s`)}`);
+    stderr.write(`\r\x1b[K${escapeLine(this.#label)} ${line} ${colors.dim(`${seconds}s`)}`);
   }
 
   #bar(colors: ReturnType<Cli["colors"]>): string {

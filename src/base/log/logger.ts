@@ -1,6 +1,7 @@
 // Structured logging in the format of etcd's logger (zap): level, ts, caller, msg, and then the
 // fields. This file only formats lines. The caller supplies the output and the clock.
 
+import { escapeControls } from "../text/escape-controls.ts";
 export const logLevels = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"] as const;
 
 export type LogLevel = (typeof logLevels)[number];
@@ -179,7 +180,7 @@ function toShort(nowMs: number, level: LogLevel, message: string, error: unknown
   const time = new Date(nowMs).toTimeString().slice(0, 8);
   const prefix = level === "info" ? "" : `${level === "warn" ? "warning" : level}: `;
   const why = error === undefined ? "" : `: ${error instanceof Error ? error.message : error}`;
-  return `${time}  ${prefix}${message}${why}\n`;
+  return escapeControls(`${time}  ${prefix}${message}${why}\n`);
 }
 
 function toJson(value: unknown): string {
@@ -188,7 +189,7 @@ function toJson(value: unknown): string {
 
 function toConsole(columns: readonly string[], fields: LogFields): string {
   const rest = Object.keys(fields).length > 0 ? [toJson(fields)] : [];
-  return [...columns, ...rest].join("\t").replaceAll("\n", "\\n");
+  return escapeControls([...columns, ...rest].join("\t")).replaceAll("\n", "\\n");
 }
 
 /** Converts bigints and errors, which JSON cannot represent, to strings. */

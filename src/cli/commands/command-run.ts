@@ -3,6 +3,7 @@
 
 import type { Command } from "commander";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { escapeControls } from "../../base/text/escape-controls.ts";
 import type { Client, ClientDependencies, ClientOptions } from "../../client/client.ts";
 import {
   type CliIo,
@@ -38,18 +39,25 @@ export class Cli {
     return spellCommands(text, this.name);
   }
 
-  /** Writes to standard output. */
+  /** Writes to standard output. Control characters are escaped in a string, but not in bytes. */
   print(output: Output): Promise<void> {
-    return output.length === 0 ? Promise.resolve() : writeOut(this.io.stdout, output);
+    if (output.length === 0) return Promise.resolve();
+    const { stdout } = this.io;
+    return writeOut(stdout, typeof output === "string" ? this.#escape(output, stdout) : output);
   }
 
-  /** Writes a line to standard error. */
+  /** Writes a line to standard error, with its control characters escaped. */
   note(line: string): void {
-    this.io.stderr.write(`${line}\n`);
+    this.io.stderr.write(`${this.#escape(line, this.io.stderr)}\n`);
   }
 
   colors(stream: OutputStream): Colors {
     return colorsFor(stream, this.io.env);
+  }
+
+  #escape(text: string, stream: OutputStream): string {
+    const keepsColors = text.includes("\x1b") && this.colors(stream).isColorSupported;
+    return escapeControls(text, { keepsColors });
   }
 }
 
@@ -127,7 +135,9 @@ export class CommandRun {
 
   /** Prints a result in the selected output format. */
   print(view: View): Promise<void> {
-    return this.cli.print(this.#printer(view));
+    const output = this.#printer(view);
+    // The JSON of a view must match etcdctl's byte for byte.
+    return this.cli.print(this.isJson ? Buffer.from(output) : output);
   }
 
   printJson(value: unknown): Promise<void> {

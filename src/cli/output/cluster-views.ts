@@ -1,6 +1,7 @@
 // Formats the output of `portal cluster`: a table of members that fits in 80 columns, and a list of
 // health checks.
 
+import { escapeLine } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import {
   type ClusterReport,
@@ -59,7 +60,7 @@ function clusterRows(report: ClusterReport): string[][] {
     const { member, role, endpoint, status, roundTripMs } = entry;
     const number = (value: number | undefined) => (value === undefined ? "-" : String(value));
     return [
-      member.name || member.id.toString(16),
+      escapeLine(member.name) || member.id.toString(16),
       role,
       endpoint || "-",
       number(status?.raftIndex),

@@ -1,13 +1,16 @@
 // Formats tables without borders, which suits tools such as grep and cut.
 
+import { escapeLine } from "../../base/text/escape-controls.ts";
 import type { Colors } from "../cli-io.ts";
 
-/** Formats the rows. The last column is truncated to the remainder of `width`. */
+/** Formats each row as one line. The last column is truncated to the remainder of `width`. */
 export function plainTable(
   columns: readonly string[],
-  rows: readonly (readonly string[])[],
+  rawRows: readonly (readonly string[])[],
   options: { readonly colors: Colors; readonly width?: number | undefined },
 ): string {
+  const keepsColors = options.colors.isColorSupported;
+  const rows = rawRows.map((row) => row.map((cell) => escapeLine(cell, { keepsColors })));
   const widths = columns.map((column, index) =>
     Math.max(column.length, ...rows.map((row) => visibleLength(row[index] ?? ""))),
   );

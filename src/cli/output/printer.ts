@@ -1,5 +1,6 @@
 // Renders views in the output format that the user has selected.
 
+import { escapeControls } from "../../base/text/escape-controls.ts";
 import type { OutputFormat } from "../commands/global-options.ts";
 import { goJson } from "./go-json.ts";
 import type { Output, Style, TableStyle, View } from "./view.ts";
@@ -12,13 +13,15 @@ export async function createPrinter(format: OutputFormat, style: Style): Promise
   if (format !== "table") return (view) => (view[format] ?? view.simple)(style);
   const { default: Table } = await import("cli-table3");
   const { colors } = style;
+  const escapeCell = (cell: unknown) =>
+    escapeControls(String(cell), { keepsColors: colors.isColorSupported }).replaceAll("\t", "\\t");
   const draw: TableStyle["draw"] = (columns, rows, firstNumber = columns.length) => {
     const table = new Table({
       head: columns.map((column) => colors.bold(column)),
       colAligns: columns.map((_, index) => (index < firstNumber ? "left" : "right")),
-      style: { head: [], border: colors.isColorSupported ? ["gray"] : [], compact: true },
+      style: { head: [], border: colors.isColorSupported ? ["dim"] : [], compact: true },
     });
-    for (const row of rows) table.push(row.map(String));
+    for (const row of rows) table.push(row.map(escapeCell));
     return `${table.toString()}\n`;
   };
   return (view) => view.table?.({ ...style, draw }) ?? view.simple(style);

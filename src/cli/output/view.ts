@@ -5,6 +5,7 @@ import type { ResponseHeader } from "../../client/kv/results.ts";
 import type { Colors } from "../cli-io.ts";
 import { type GoJson, type GoStruct, omitEmpty } from "./go-json.ts";
 
+/** Control characters in a string are escaped when it is printed. Bytes are printed unchanged. */
 export type Output = string | Uint8Array;
 
 /** `fields` and `table` default to `simple`. */

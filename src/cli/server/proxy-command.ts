@@ -4,6 +4,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { StatusError } from "../../base/status.ts";
 import { parseAddress } from "../../base/text/address.ts";
+import { escapeControls } from "../../base/text/escape-controls.ts";
 import { lookUpSrv, type SrvRecord } from "../../io/dns/srv-lookup.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
@@ -56,7 +57,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
       error instanceof ConfigError || error instanceof StatusError || isSystemError(error);
     if (!isExpected) throw error;
     const hint = error instanceof ConfigError && error.hint !== "" ? `\n${error.hint}` : "";
-    io.stderr.write(`${error.message}${hint}\n`);
+    io.stderr.write(escapeControls(`${error.message}${hint}\n`));
     return { exitCode: 1 };
   }
   notices.ready();

@@ -3,6 +3,7 @@
 // that starts the member, so this module does not import the server.
 
 import type { Logger } from "../../base/log/logger.ts";
+import { escapeControls } from "../../base/text/escape-controls.ts";
 import { serverVersion } from "../../base/versions.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { serveHealthSocket } from "../../io/net/health-socket.ts";
@@ -238,7 +239,7 @@ async function reportConfigError(
     return { exitCode };
   }
   const name = program === "portal" ? "portal server: " : "";
-  io.stderr.write(`${name}${message}${hint === "" ? "" : `\n${hint}`}\n`);
+  io.stderr.write(escapeControls(`${name}${message}${hint === "" ? "" : `\n${hint}`}\n`));
   if (program === "etcd") {
     const { usageText } = await import("./server-help.ts");
     io.stderr.write(usageText(program));
@@ -337,7 +338,7 @@ async function reportFailure(
     log.named("cli/server").fatal(what, { error: message, ...more });
   } else {
     if (stack !== undefined) io.stderr.write(`${stack}\n`);
-    io.stderr.write(`portal server: ${message}\n${hint === "" ? "" : `${hint}\n`}`);
+    io.stderr.write(escapeControls(`portal server: ${message}\n${hint === "" ? "" : `${hint}\n`}`));
   }
   return { exitCode: 1 };
 }

@@ -3,6 +3,7 @@
 // update of a StatefulSet whose cluster has not formed.
 
 import { StatusError } from "../../base/status.ts";
+import { escapeControls } from "../../base/text/escape-controls.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { KubernetesApi } from "../../operations/statefulset/kubernetes-api.ts";
@@ -81,7 +82,7 @@ export async function runStatefulSet(argv: readonly string[], io: ServerIo): Pro
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof StatusError)) throw error;
     const hint = error instanceof ConfigError && error.hint ? `${error.hint}\n` : "";
-    io.stderr.write(`portal statefulset: ${error.message}\n${hint}`);
+    io.stderr.write(escapeControls(`portal statefulset: ${error.message}\n${hint}`));
     return { exitCode: 1 };
   }
   return runServer("portal", argv.slice(end + 1), start, io);

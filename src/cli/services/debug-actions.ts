@@ -4,6 +4,7 @@
 import { OperationError } from "../../base/operation-error.ts";
 import { Status, StatusError, statusName } from "../../base/status.ts";
 import { formatDuration } from "../../base/text/durations.ts";
+import { escapeLine } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import type { ClientMethods } from "../../micro/client/client.ts";
 import { createClient } from "../../micro/client/create-client.ts";
@@ -101,7 +102,7 @@ export async function logs(run: CommandRun, args: string[], flags: LogFlags): Pr
     const printLog = async ({ id, debug, options }: Instance) => {
       const name = instances.length > 1 ? `${id.padEnd(width)} | ` : "";
       for await (const line of debug.log(request, { ...options, signal })) {
-        await run.cli.print(`${name}${line}\n`);
+        await run.cli.print(Buffer.from(`${escapeLine(name)}${line}\n`));
       }
     };
     let before: Promise<unknown> = Promise.resolve();

@@ -1,6 +1,7 @@
 // Formats workers, instances and agents for the terminal.
 
 import { formatAddress } from "../../base/text/address.ts";
+import { escapeLine } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import { releaseId } from "../../scheduler/model/artifact.ts";
 import { stableAddress } from "../../scheduler/model/ports.ts";
@@ -31,7 +32,7 @@ export function workerTable(workers: readonly WorkerView[], screen: Screen): str
     `${worker.ready}/${worker.wanted}`,
     worker.changedAt === 0 ? "" : age(worker.changedAt, screen.now),
     ...(hasAddress ? [stableAddress(worker.spec) ?? ""] : []),
-    commandOf(worker),
+    escapeLine(commandOf(worker)),
   ]);
   const address = hasAddress ? ["ADDRESS"] : [];
   return plainTable(["NAME", "STATUS", "READY", "CHANGED", ...address, "COMMAND"], rows, screen);
@@ -61,7 +62,7 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
   ];
   const lines = facts
     .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `  ${colors.dim(name.padEnd(10))}  ${value}`);
+    .map(([name, value = ""]) => `  ${colors.dim(name.padEnd(10))}  ${escapeLine(value)}`);
   const title = `${colors.bold(worker.name)}: ${colorStatus(status, colors)}, ${ready} of ${wanted} ready`;
   const instances =
     worker.instances.length > 0 ? ["", instanceTable(worker.instances, screen)] : [""];
@@ -211,10 +212,6 @@ function phaseOf({ phase, ready, isDone }: InstanceView, colors: Colors): string
   return phase === "failed" || phase === "lost" ? colors.red(phase) : colors.yellow(phase);
 }
 
-/**
- * Formats an instance's progress. The message comes from the program, so control characters are
- * removed to protect the terminal.
- */
 function progressOf({ progress, message }: InstanceView): string {
   return progress === undefined ? "" : `${percent(progress)} ${message.replace(/\p{Cc}/gu, " ")}`;
 }

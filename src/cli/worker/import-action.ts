@@ -3,6 +3,7 @@
 
 import { stringify } from "yaml";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { escapeControls, escapeLine } from "../../base/text/escape-controls.ts";
 import { type Applied, applyWorkers, readSpecs } from "../../scheduler/control/apply-workers.ts";
 import { type Author, matchesSpec } from "../../scheduler/control/worker-changes.ts";
 import type { Format } from "../../scheduler/import/formats.ts";
@@ -132,16 +133,21 @@ function report(
       : []),
     ...own.map((note) => `  ${note}`),
   ]);
-  return run.cli.print(spellQuotedCommands(`${[...lines, ...notes].join("\n")}\n`, run.cli.name));
+  const text = [...lines, ...notes].map((line) => `${escapeLine(line)}\n`).join("");
+  return run.cli.print(spellQuotedCommands(text, run.cli.name));
 }
 
 function asYaml({ minimalSpec: written, notes, isStopped }: ImportedWorker): string {
   const comments = asComments(
     isStopped ? [...notes, "count is 0 because the program does not start automatically"] : notes,
   );
-  return comments + stringify(isStopped ? { ...written, count: 0 } : written, { lineWidth: 0 });
+  const spec = isStopped ? { ...written, count: 0 } : written;
+  const text = stringify(spec, { lineWidth: 0 });
+  if (escapeControls(text) === text) return comments + text;
+  // Printing escapes the control characters, and YAML reads escapes only in double quotes.
+  return comments + stringify(spec, { lineWidth: 0, defaultStringType: "QUOTE_DOUBLE" });
 }
 
 function asComments(notes: readonly string[]): string {
-  return notes.map((note) => `${note.replace(/^/gm, "# ")}\n`).join("");
+  return notes.map((note) => `# ${escapeLine(note)}\n`).join("");
 }

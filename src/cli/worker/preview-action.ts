@@ -1,6 +1,7 @@
 // Implements `portal worker apply --dry-run`.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { escapeLine } from "../../base/text/escape-controls.ts";
 import type { WorkerToApply } from "../../scheduler/control/apply-workers.ts";
 import { appliedView, previewWorkers } from "../../scheduler/control/preview-workers.ts";
 import type { Author } from "../../scheduler/control/worker-changes.ts";
@@ -21,7 +22,7 @@ export async function preview(
     outcome === "unchanged"
       ? `${name}: unchanged`
       : `${name}: would be ${outcome}${restarts ? ", which replaces its instances" : ""}`,
-    ...changes.map((change) => `  ${change.replace(/\p{Cc}/gu, " ")}`),
+    ...changes.map((change) => `  ${escapeLine(change)}`),
   ]);
   await run.cli.print(`${lines.join("\n")}\n`);
 }
