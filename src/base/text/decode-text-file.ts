@@ -67,7 +67,7 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
  * Returns a function that maps ascending positions to line numbers. Splitting the text would take
  * many times its size in memory if its lines are short.
  */
-function lineCounter(text: string): (position: number) => number {
+export function lineCounter(text: string): (position: number) => number {
   let [at, line] = [0, 1];
   return (position) => {
     for (; at < position; at++) if (text[at] === "\n") line++;

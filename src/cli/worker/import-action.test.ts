@@ -435,3 +435,37 @@ test.each([
   expect(err).toContain(message);
   expect(exitCode).not.toBe(0);
 });
+
+test.each([
+  ["a.json", '{"apps": [\n/* a\nb */ {"script": "a.js" "name": "a"}]}'],
+  ["a.js", "#!/usr/bin/env node\nmodule.exports = { a: 1\nb: 2 };\n"],
+  ["a.js", "module.exports = {\napps: [],\n"],
+  ["a.mjs", 'import { a } from "a";\nexport default { a: import.meta.url, b: 1\nc: 2 };\n'],
+  ["Procfile", "\n\nweb"],
+  ["a.conf", "[program:a]\n\ncommand"],
+  ["a.conf", '[program:a]\n\ncommand=%(here)s/a\n  "b'],
+  ["a.conf", "[program:a]\ncommand=a\nenvironment=A"],
+  ["a.service", '[Service]\n# a\nExecStart=/a \\\n# b\n"c'],
+  ["a.service", '[Service]\nEnvironment=A=1\nEnvironment="B\nExecStart=/a'],
+  ["a.service", "[Service]\nExecStart=/a\nUser nobody"],
+  ["a.yml", "services:\n  a:\n\timage: a"],
+  ["a.yml", "services:\n  a:\n    image: *missing"],
+  ["a.yml", "services:\n  a:\n    image: ${A"],
+  ["a.yml", 'services:\n  a:\n    command: $GIVEN "b'],
+])("names the line of the syntax error in %s containing %j", async (name, text) => {
+  const { err, notes } = await imported({ [name]: text });
+  expect(err + notes).toMatch(/line 3\b/);
+});
+
+test("names the other file that contains a syntax error", async () => {
+  const unit = { "a.service": "[Service]\n", "a.service.d/b.conf": '[Service]\nExecStart=/a "' };
+  expect((await imported(unit)).err).toMatch(/line 2 of .*b\.conf/);
+  const project = { "a.yml": "services:\n  a:\n    image: a", ".env": "A=1\nB=${A" };
+  expect((await imported(project)).err).toMatch(/line 2 of .*\.env/);
+});
+
+test("names the line of an alias without an anchor in a worker file", async () => {
+  const { io, err } = testIo({ stdin: "name: a\nrun: *missing\n" });
+  await runCommandLine(["worker", "apply", "-"], io);
+  expect(err()).toContain("*missing on line 2 has no anchor");
+});

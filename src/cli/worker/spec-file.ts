@@ -2,7 +2,7 @@
 // worker files (JSON, or YAML with one or more documents) and the files of other supervisors.
 
 import { resolve } from "node:path";
-import { type Document, isPair, parseAllDocuments, visit } from "yaml";
+import { type Document, isPair, LineCounter, parseAllDocuments, visit } from "yaml";
 import { UsageError } from "../../base/operation-error.ts";
 import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
 import {
@@ -14,7 +14,7 @@ import {
 import { noteSkippedLines, parseEnvFile, plainDialect } from "../../scheduler/import/env-file.ts";
 import { maxFileBytes, readBytes } from "../../scheduler/import/files.ts";
 import { type Format, formatOf, importers } from "../../scheduler/import/formats.ts";
-import { parseData } from "../../scheduler/import/parse-data.ts";
+import { parseData, syntaxErrorOf } from "../../scheduler/import/parse-data.ts";
 import { templateOf } from "../../scheduler/import/systemd-unit.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -99,9 +99,11 @@ function importText(file: string, text: string, { env }: CliIo, options: ImportO
 }
 
 function parseOwn(file: string, text: string): unknown[] {
-  const workers = parseAllDocuments(text, { uniqueKeys: true, merge: true }).flatMap((document) => {
-    const [error] = document.errors;
-    if (error) throw new UsageError(`${file} is neither JSON nor YAML: ${error.message}`);
+  const lineCounter = new LineCounter();
+  const documents = parseAllDocuments(text, { uniqueKeys: true, merge: true, lineCounter });
+  const workers = documents.flatMap((document) => {
+    const problem = syntaxErrorOf(document, lineCounter);
+    if (problem) throw new UsageError(`${file} is neither JSON nor YAML: ${problem}`);
     preserveScalarText(document);
     return (document.toJS({ maxAliasCount: 100 }) as unknown) ?? [];
   });

@@ -2,6 +2,8 @@
 // separately. `JSON.parse` on the whole document cannot bound its memory, does not report the line
 // of an error, and quotes the surrounding text, which may be a secret.
 
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
+
 /** A problem with the contents of a file. The message is a clause that names the place. */
 export class FormatError extends Error {
   override readonly name = "FormatError";
@@ -29,8 +31,10 @@ const maxItemValues = 64;
  */
 export function splitJsonList(text: string, maxItems: number): JsonList {
   const scanner = new Scanner(text);
-  if (!/[[{]/.test(scanner.peek())) throw new FormatError("it is not a JSON object or list");
-  if (!scanner.enterList()) return { envelope: parseEnvelope(text), items: [] };
+  if (!/[[{]/.test(scanner.peek())) {
+    throw new FormatError(`it is not a JSON object or list (line ${scanner.line})`);
+  }
+  if (!scanner.enterList()) return { envelope: parseEnvelope(text, text), items: [] };
   const head = text.slice(0, scanner.at);
   let count = 0;
   for (const _ of scanner.readItems()) {
@@ -45,23 +49,33 @@ export function splitJsonList(text: string, maxItems: number): JsonList {
       return again.readItems();
     },
   };
-  return { envelope: parseEnvelope(head + text.slice(scanner.at)), items };
+  return { envelope: parseEnvelope(head + text.slice(scanner.at), text), items };
 }
 
-function parseEnvelope(text: string): unknown {
+/** Throws a FormatError that names the line of the first syntax error, if `text` has one. */
+export function checkSyntax(text: string, firstLine = 1): void {
+  const scanner = new Scanner(text);
+  scanner.line = firstLine;
+  scanner.checkValue(0);
+  scanner.expect("", "the end of the file");
+}
+
+function parseEnvelope(text: string, document: string): unknown {
   if (text.length > maxEnvelopeLength) {
+    checkSyntax(document);
     throw new FormatError("most of it is not part of a list of keys");
   }
   try {
     return JSON.parse(text);
-  } catch {
-    throw new FormatError("the text around the list of keys is cut off or is not valid JSON");
+  } catch (error) {
+    checkSyntax(document);
+    throw error;
   }
 }
 
 class Scanner {
   readonly #text: string;
-  #line = 1;
+  line = 1;
   at = 0;
 
   constructor(text: string) {
@@ -72,7 +86,7 @@ class Scanner {
   peek(): string {
     for (; ; this.at++) {
       const character = this.#text.charAt(this.at);
-      if (character === "\n") this.#line++;
+      if (character === "\n") this.line++;
       else if (character !== " " && character !== "\t") return character;
     }
   }
@@ -90,9 +104,32 @@ class Scanner {
   /** Yields the objects of the list, and stops at its closing bracket. */
   *readItems(): Generator<JsonItem, void> {
     for (let isFirst = true; this.peek() !== "]"; isFirst = false) {
-      if (!isFirst) this.#skipComma();
+      if (!isFirst) this.expect(",", "a comma or the end of the list");
       yield this.#readObject();
     }
+  }
+
+  /** Moves past one value and validates it. This is slow, so it only serves to locate an error. */
+  checkValue(depth: number): void {
+    const close = { "{": "}", "[": "]" }[this.peek()];
+    if (close === undefined) return this.#checkScalar();
+    if (depth > maxItemValues) throw this.#unexpected("fewer levels of nesting");
+    this.at++;
+    for (let isFirst = true; this.peek() !== close; isFirst = false) {
+      if (!isFirst) this.expect(",", `a comma or "${close}"`);
+      if (close === "}") {
+        if (this.peek() !== '"') throw this.#unexpected("a name in double quotes");
+        this.#checkScalar();
+        this.expect(":", "a colon");
+      }
+      this.checkValue(depth + 1);
+    }
+    this.at++;
+  }
+
+  expect(character: string, description: string): void {
+    if (this.peek() !== character) throw this.#unexpected(description);
+    this.at++;
   }
 
   /** Skips a whole string, or any other single character. */
@@ -111,14 +148,17 @@ class Scanner {
     this.at = text.length;
   }
 
-  #skipComma(): void {
-    if (this.peek() !== ",") throw this.#unexpected("a comma or the end of the list");
-    this.at++;
+  #checkScalar(): void {
+    const start = this.at;
+    if (this.#text[start] === '"') this.#skipToken();
+    else while (/[\w.+-]/.test(this.#text.charAt(this.at))) this.at++;
+    if (tryParseJson(this.#text.slice(start, this.at)) === undefined)
+      throw this.#unexpected("a JSON value");
   }
 
   #readObject(): JsonItem {
     if (this.peek() !== "{") throw this.#unexpected("an object with a key and a value");
-    const [start, line] = [this.at, this.#line];
+    const [start, line] = [this.at, this.line];
     let [depth, values] = [0, 0];
     do {
       const character = this.peek();
@@ -137,8 +177,8 @@ class Scanner {
   #unexpected(expected: string): FormatError {
     return new FormatError(
       this.at >= this.#text.length
-        ? `it is cut off at line ${this.#line}`
-        : `line ${this.#line} is not valid: expected ${expected}`,
+        ? `it is cut off at line ${this.line}`
+        : `line ${this.line} is not valid: expected ${expected}`,
     );
   }
 }

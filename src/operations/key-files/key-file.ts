@@ -4,7 +4,7 @@
 
 import { decodeTextFile } from "../../base/text/decode-text-file.ts";
 import { type ByteString, displayText, excerpt, utf8ByteString } from "./byte-string.ts";
-import { FormatError, splitJsonList } from "./json-list.ts";
+import { checkSyntax, FormatError, splitJsonList } from "./json-list.ts";
 
 export const formatName = "portal-keys";
 export const formatVersion = 1;
@@ -79,9 +79,9 @@ function parseText(text: string): KeyFile {
           if (key === "") throw new FormatError("has an empty key");
           return { key, value, isLeased, line };
         } catch (error) {
-          if (!(error instanceof FormatError || error instanceof SyntaxError)) throw error;
-          const problem = error instanceof FormatError ? error.message : "is not valid JSON";
-          throw new FormatError(`entry ${index + 1}, on line ${line}, ${problem}`);
+          if (error instanceof SyntaxError) checkSyntax(text, line);
+          if (!(error instanceof FormatError)) throw error;
+          throw new FormatError(`entry ${index + 1}, on line ${line}, ${error.message}`);
         }
       }),
     );

@@ -141,7 +141,7 @@ export function wordsOf(draft: Draft, setting: string): string[] {
     }
     line += token.startsWith("'") ? token : token.replace(/\\(.)/gs, resolveEscape);
   }
-  return splitCommand(line);
+  return draft.located(command, () => splitCommand(line));
 }
 
 /** Returns the escaped character in a form that `splitCommand` takes literally. */

@@ -2,8 +2,8 @@
 // which may be nested, and the `$$` escape.
 
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
-import { ImportError, type Source, type Variables } from "./draft.ts";
-import { parseEnvFile, withoutEscapes } from "./env-file.ts";
+import { atPosition, ImportError, type Positions, type Source, type Variables } from "./draft.ts";
+import { type EnvDialect, parseEnvFile, withoutEscapes } from "./env-file.ts";
 import { maxFileBytes, readDotEnv, readText } from "./files.ts";
 
 const maxDepth = 32;
@@ -11,12 +11,14 @@ const maxDepth = 32;
 export class ComposeVariables {
   /** Names of the variables that were referenced but not set. */
   readonly missing = new Set<string>();
+  /** The positions of the Compose file's values. `interpolate` adds those of its results. */
+  readonly positions: Positions = new Map();
   readonly #values: Map<string, string | undefined>;
 
   /** Variables in `env` take precedence over those in `envFile`. */
   constructor(env: Source["env"], envFile: string) {
     this.#values = new Map(Object.entries(env));
-    for (const [name, value] of Object.entries(this.#parse(readDotEnv(envFile) ?? ""))) {
+    for (const [name, value] of Object.entries(this.#parse(readDotEnv(envFile) ?? "", envFile))) {
       this.#values.set(name, this.get(name) ?? value);
     }
   }
@@ -33,20 +35,26 @@ export class ComposeVariables {
       const lines = text.matchAll(/^[ \t]*([^\s#=]+)=(.*)/gm);
       return Object.fromEntries(Array.from(lines, ([, name, value]) => [name, value]));
     }
-    return this.#parse(text);
+    return this.#parse(text, path);
   }
 
-  #parse(text: string): Variables {
-    return parseEnvFile(text, {
+  #parse(text: string, path: string): Variables {
+    const dialect: EnvDialect = {
       bare: (value, before) => this.#interpolateText(value, before),
       quoted: (value, before) => this.#interpolateText(withoutEscapes(value, "$$"), before),
       inherited: (name) => this.get(name),
-    });
+    };
+    return parseEnvFile(text, dialect, path);
   }
 
   /** Interpolates variables in all nested values. Keys are left unchanged. */
   interpolate(value: unknown): unknown {
-    if (typeof value === "string") return this.#interpolateText(value);
+    if (typeof value === "string") {
+      const position = this.positions.get(value);
+      const result = atPosition(position, () => this.#interpolateText(value));
+      if (position) this.positions.set(result, position);
+      return result;
+    }
     if (Array.isArray(value)) return value.map((item) => this.interpolate(item));
     if (!isRecord(value)) return value;
     return Object.fromEntries(

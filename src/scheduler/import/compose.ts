@@ -42,7 +42,8 @@ const unsupportedSettings: UnsupportedSettings = [
 export function importCompose(source: Source): Imported {
   const folder = dirname(source.path);
   const variables = new ComposeVariables(source.env, join(folder, ".env"));
-  const top = variables.interpolate(parseData(source.text, readInteger));
+  const { positions } = variables;
+  const top = variables.interpolate(parseData(source.text, readInteger, positions));
   if (!isRecord(top) || !isRecord(top.services))
     throw new ImportError("the file defines no services");
   const name = String(variables.get("COMPOSE_PROJECT_NAME") ?? top.name ?? basename(folder));
@@ -66,7 +67,7 @@ export function importCompose(source: Source): Imported {
   const jobs = new Set(Object.values(top.services).flatMap(completedDependencies));
   let hasContainers = false;
   const drafts = Object.entries(top.services).map(([service, settings]) =>
-    new Draft(service, flattened(settings)).fill(unsupportedSettings, (draft) => {
+    new Draft(service, flattened(settings), positions).fill(unsupportedSettings, (draft) => {
       if (draft.take("extends")) throw new ImportError(`"extends" is not supported: ${mergeHint}`);
       const { environment, assignments } = environmentOf(draft, folder, variables);
       draft.take("profiles");

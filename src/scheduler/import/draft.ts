@@ -41,6 +41,19 @@ export class ImportError extends Error {
   }
 }
 
+/** Maps the text of each value to its position, such as "line 3 of FILE". */
+export type Positions = Map<string, string>;
+
+/** Calls `parse`, and adds the position to the message of any ImportError that it throws. */
+export function atPosition<Value>(position: string | undefined, parse: () => Value): Value {
+  try {
+    return parse();
+  } catch (error) {
+    if (position && error instanceof ImportError) error.message += ` (${position})`;
+    throw error;
+  }
+}
+
 /**
  * Explanations for unsupported settings, by name pattern. The first match applies. A null
  * explanation marks a setting as irrelevant, so it is not reported.
@@ -69,8 +82,10 @@ export class Draft {
   ignoresInvalid = false;
   readonly #settings: Map<string, unknown>;
   readonly #used = new Set<string>();
+  readonly #positions: Positions | undefined;
 
-  constructor(name: string, settings: Fields) {
+  constructor(name: string, settings: Fields, positions?: Positions) {
+    this.#positions = positions;
     this.name = workerName(name);
     if (this.name !== name) this.notes.push(`renamed from ${JSON.stringify(name)}`);
     this.#settings = new Map(Object.entries(settings));
@@ -120,6 +135,11 @@ export class Draft {
     if (!this.ignoresInvalid) throw new ImportError(`${name} has ${invalid}`);
     this.noteIgnored(name, `it has ${invalid}, so the default applies`);
     return undefined;
+  }
+
+  /** Parses the text of a setting, so that a syntax error names its line. */
+  located<Value>(text: string, parse: (text: string) => Value): Value {
+    return atPosition(this.#positions?.get(text), () => parse(text));
   }
 
   number(name: string): number | undefined {

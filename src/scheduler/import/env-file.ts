@@ -1,7 +1,8 @@
 // Parses files of NAME=value lines. foreman and Compose use dialects of the dotenv format, and
 // systemd has a format of its own.
 
-import type { Variables } from "./draft.ts";
+import { lineCounter } from "../../base/text/decode-text-file.ts";
+import { atPosition, type Variables } from "./draft.ts";
 
 export interface EnvDialect {
   /** Interprets an unquoted value, from which the comment has been removed. */
@@ -29,13 +30,17 @@ const dotenvPattern = new RegExp(
 
 const maxLinesNamed = 10;
 
-/** A `#` starts a comment if it follows whitespace or a closing quote. */
-export function parseEnvFile(text: string, dialect: EnvDialect): Variables {
+/** A `#` starts a comment if it follows whitespace or a closing quote. Errors name `path`. */
+export function parseEnvFile(text: string, dialect: EnvDialect, path?: string): Variables {
   const variables: Record<string, string> = Object.create(null);
-  for (const [, name = "", single, double, rest] of text.matchAll(dotenvPattern)) {
+  const lineAt = lineCounter(text);
+  for (const match of text.matchAll(dotenvPattern)) {
+    const [, name = "", single, double, rest] = match;
     let value = single;
-    if (double !== undefined) value = dialect.quoted(double, variables);
-    else if (rest !== undefined) value = parseRest(rest, dialect, variables);
+    atPosition(path && `line ${lineAt(match.index)} of ${path}`, () => {
+      if (double !== undefined) value = dialect.quoted(double, variables);
+      else if (rest !== undefined) value = parseRest(rest, dialect, variables);
+    });
     value ??= dialect.inherited?.(name);
     if (value !== undefined) variables[name] = value;
   }

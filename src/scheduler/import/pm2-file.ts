@@ -5,6 +5,7 @@ import { Console } from "node:console";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
+import { syntaxErrorLine } from "../../io/runtime/syntax-error-line.ts";
 import { ImportError, type Source } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
 
@@ -16,7 +17,9 @@ export function readPm2File({ path, text }: Source): unknown {
     const exported = runScript(path, text);
     return isRecord(exported) && "default" in exported ? exported.default : exported;
   } catch (error) {
-    throw new ImportError(`executing the file failed: ${String(error).split("\n")[0]}`);
+    const line = error instanceof SyntaxError && syntaxErrorLine(text, error);
+    const cause = String(error).split("\n")[0];
+    throw new ImportError(`executing the file failed: ${cause}${line ? ` (line ${line})` : ""}`);
   }
 }
 

@@ -4,9 +4,11 @@ import { hostname } from "node:os";
 import { dirname, resolve } from "node:path";
 import {
   agentLogNote,
+  atPosition,
   Draft,
   ImportError,
   type Imported,
+  type Positions,
   parseBoolean,
   parseBytes,
   restartLimits,
@@ -41,17 +43,19 @@ const placeholderMark = "\0";
 export function importSupervisord({ path, text, env }: Source): Imported {
   const notes: string[] = [];
   const sections = new Map<string, Section>();
-  readSections(path, text, sections);
+  const positions: Positions = new Map();
+  readSections(path, text, sections, positions);
   const common = { ...asNames(env), here: dirname(path), host_node_name: hostname() };
   const patterns = expand(sections.get("include")?.settings.files ?? "", common).match(/\S+/g);
   for (const pattern of patterns ?? []) {
     const files = matchFiles(resolve(common.here, pattern));
     const texts = files.map(readText);
     if (!texts.some(Boolean)) notes.push(`[include] matches no files: ${pattern}`);
-    for (const [index, file] of files.entries()) readSections(file, texts[index] ?? "", sections);
+    for (const [index, file] of files.entries())
+      readSections(file, texts[index] ?? "", sections, positions);
   }
   const { environment = "", user, umask, directory } = sections.get("supervisord")?.settings ?? {};
-  const shared = pairsOf(expand(environment, common));
+  const shared = atPosition(positions.get(environment), () => pairsOf(expand(environment, common)));
   const drafts: Draft[] = [];
   const groups = groupsIn(sections);
   for (const [title, { here, settings }] of sections) {
@@ -69,7 +73,7 @@ export function importSupervisord({ path, text, env }: Source): Imported {
         ? value
         : value && expandKnown(value, names),
     ]);
-    const draft = new Draft(name, Object.fromEntries(all));
+    const draft = new Draft(name, Object.fromEntries(all), positions);
     drafts.push(draft.fill(unsupportedSettings, () => specOf(draft, names, shared, common.here)));
   }
   return { drafts, notes };
@@ -79,9 +83,11 @@ function specOf(draft: Draft, baseNames: Names, shared: Variables, folder: strin
   const count = draft.number("numprocs");
   const first = draft.number("numprocs_start") ?? 0;
   const before = { ...baseNames, numprocs: String(count ?? 1), process_num: placeholderMark };
-  const own = pairsOf(expand(draft.text("environment") ?? "", before));
+  const own = draft.located(draft.text("environment") ?? "", (it) => pairsOf(expand(it, before)));
   const names = { ...before, ...asNames(own) };
-  const command = splitCommand(expand(draft.text("command") ?? "", names));
+  const command = draft.located(draft.text("command") ?? "", (it) =>
+    splitCommand(expand(it, names)),
+  );
   if (command.length === 0) throw new ImportError("the program has no command");
   const directory = resolve(folder, expand(draft.text("directory") ?? ".", names));
   // With a single process, its name is known now, so that no shell is needed for it.
@@ -149,9 +155,15 @@ function restartOf(draft: Draft) {
  * Parses an INI file as Python's configparser does. Keys are case-insensitive and end at `=` or
  * `:`. An indented line continues the previous value, and an inline comment must follow whitespace.
  */
-function readSections(path: string, text: string, into: Map<string, Section>): void {
+function readSections(
+  path: string,
+  text: string,
+  into: Map<string, Section>,
+  positions: Positions,
+): void {
   if (text.includes(placeholderMark)) throw new ImportError(`${path} contains a zero byte`, path);
   let settings: Section["settings"] | undefined;
+  const starts: [Section["settings"], key: string, line: number][] = [];
   let last: { readonly key: string; readonly depth: number } | undefined;
   for (const [index, raw] of text.split("\n").entries()) {
     const line = raw.replace(/(^|\s)[;#].*/, "").trim();
@@ -168,6 +180,7 @@ function readSections(path: string, text: string, into: Map<string, Section>): v
     } else if (settings && at > 0) {
       last = { key: line.slice(0, at).trim().toLowerCase(), depth };
       settings[last.key] = line.slice(at + 1).trim();
+      starts.push([settings, last.key, index + 1]);
     } else {
       throw new ImportError(
         `line ${index + 1} of ${path} is neither a [section] header nor a key=value inside a section`,
@@ -175,6 +188,7 @@ function readSections(path: string, text: string, into: Map<string, Section>): v
       );
     }
   }
+  for (const [own, key, line] of starts) positions.set(own[key] ?? "", `line ${line} of ${path}`);
 }
 
 const expressionPattern = /%%|%\(([^()]*)\)(\d{0,2})[sdi]/g;

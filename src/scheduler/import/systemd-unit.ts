@@ -3,9 +3,11 @@
 
 import { homedir, hostname, userInfo } from "node:os";
 import { basename, dirname } from "node:path";
-import { ImportError, type Variables } from "./draft.ts";
+import { ImportError, type Positions, type Variables } from "./draft.ts";
 import { matchFiles, readText } from "./files.ts";
 import { splitCommand } from "./shell-words.ts";
+
+const maxNotes = 20;
 
 /** Matches the settings whose values accumulate. For every other setting, the last value wins. */
 const listSettings = /^(Exec|Environment|OnCalendar$|(After|Requires|Wants|BindsTo)$)/;
@@ -31,35 +33,57 @@ export function templateOf(path: string): string {
 
 /**
  * Returns the settings of a unit and its drop-ins. Sections are merged. systemd ignores a setting
- * in the wrong section, so such a setting gets a name like "User in [Install]".
+ * in the wrong section, so such a setting gets a name like "User in [Install]". systemd also
+ * ignores malformed lines, and `notes` lists the first of them.
  */
-export function readUnit(path: string, text: string): Record<string, string | string[]> {
+export function readUnit(path: string, text: string) {
   // `systemctl edit` keeps the drop-ins for a packaged unit in /etc.
   const edited = path.replace(/(\/usr(\/local)?)?\/lib(?=\/systemd\/\w+\/[^/]+$)/, "/etc");
   const folders = [path, edited]
     .flatMap((unit) => [templateOf(unit), unit])
     .map((unit) => `${unit}.d/*.conf`);
   const dropIns = new Map(folders.flatMap(matchFiles).map((file) => [basename(file), file]));
-  const all = [text, ...[...dropIns].sort().map(([, file]) => readText(file))].join("\n\n");
-  const lines = all.replace(/^[ \t]*[#;].*\n?/gm, "").replace(/(?<!\\)\\[ \t]*\n/g, " ");
+  const lines = [
+    ...logicalLines(path, text),
+    ...[...dropIns].sort().flatMap(([, file]) => [...logicalLines(file, readText(file) ?? "")]),
+  ];
   const settings: Record<string, string | string[]> = {};
+  const positions: Positions = new Map();
+  const notes: string[] = [];
   let section = "Service";
-  for (const [, header, name = "", rawValue = ""] of lines.matchAll(
-    /^[ \t]*(?:\[([\w -]+)\]|([A-Za-z][\w-]*)[ \t]*=(.*))/gm,
-  )) {
+  for (const { line, position } of lines) {
+    const [found, header, name = "", rawValue = ""] =
+      /^[ \t]*(?:\[([\w -]+)\]|([A-Za-z][\w-]*)[ \t]*=(.*))/.exec(line) ?? [];
+    if (!found && notes.length < maxNotes)
+      notes.push(`ignored: ${position} (expected [Section] or Name=value)`);
     section = header ?? section;
-    if (header) continue;
+    if (!name) continue;
     const isMisplaced = unitSettings.test(name)
       ? !/^Unit$/i.test(section)
       : serviceSettings.test(name) && !/^Service$/i.test(section);
     const key = isMisplaced ? `${name} in [${section}]` : name;
     const value = rawValue.trim();
+    positions.set(value, position);
     const before = settings[key];
     if (value === "") delete settings[key];
     else if (Array.isArray(before)) before.push(value);
     else settings[key] = listSettings.test(key) ? [value] : value;
   }
-  return settings;
+  return { settings, positions, notes };
+}
+
+/** Joins continued lines, and skips blank lines and comments. */
+function* logicalLines(path: string, text: string) {
+  let [line, first] = ["", 0];
+  for (const [index, part] of `${text}\n`.split("\n").entries()) {
+    if (/^[ \t]*[#;]/.test(part)) continue;
+    if (line === "") first = index + 1;
+    const joined = part.replace(/(?<!\\)\\[ \t]*$/, " ");
+    line += joined;
+    if (joined !== part) continue;
+    if (line.trim() !== "") yield { line, position: `line ${first} of ${path}` };
+    line = "";
+  }
 }
 
 /**

@@ -59,9 +59,10 @@ export function importSystemd({ path, text }: Source): Imported {
   if (name.endsWith("@")) {
     throw new ImportError(`the unit is a template; name an instance, such as ${name}one.service`);
   }
-  const draft = new Draft(name, readUnit(path, text));
+  const { settings, positions, notes } = readUnit(path, text);
+  const draft = new Draft(name, settings, positions);
   draft.ignoresInvalid = true;
-  return { drafts: [draft.fill(unsupportedSettings, () => specOf(draft, path))], notes: [] };
+  return { drafts: [draft.fill(unsupportedSettings, () => specOf(draft, path))], notes };
 }
 
 function specOf(draft: Draft, path: string) {
@@ -138,7 +139,7 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
   };
   const commands = (setting: string) =>
     linesOf(draft, setting)
-      .flatMap(unitCommands)
+      .flatMap((line) => draft.located(line, unitCommands))
       .map((words) => {
         const [first = "", ...rest] = words.map((word) => withSpecifiers(word, path));
         const prefix = /^[-@:+!]*/.exec(first)?.[0] ?? "";
@@ -201,7 +202,7 @@ function variablesFor(user: string | undefined): Variables {
 
 function environmentOf(draft: Draft, path: string): Variables {
   const variables: Record<string, string> = {};
-  for (const word of linesOf(draft, "Environment").flatMap(unitWords)) {
+  for (const word of wordsOf(draft, "Environment")) {
     const at = word.indexOf("=");
     if (at > 0) variables[word.slice(0, at)] = withSpecifiers(word.slice(at + 1), path);
     else draft.noteIgnored("an entry in Environment", "expected NAME=value");
@@ -233,7 +234,9 @@ function scheduleOf(draft: Draft, service: string) {
   const path = service.replace(/(\.service)?$/i, ".timer");
   const text = readText(path) ?? readText(templateOf(path));
   if (text === undefined) return undefined;
-  const { OnCalendar, ...others } = readUnit(path, text);
+  const { settings, notes } = readUnit(path, text);
+  for (const note of notes) draft.notes.push(note);
+  const { OnCalendar, ...others } = settings;
   const [calendar, ...more] = listOf(OnCalendar).map(String);
   const schedule = calendar && more.length === 0 ? parseCalendar(calendar) : undefined;
   if (!schedule) {
@@ -260,9 +263,7 @@ function userOf(draft: Draft, path: string): string | undefined {
 /** Returns the workers that this one must wait for. Only After= implies an order. */
 function unitsBefore(draft: Draft): string[] {
   const services = (setting: string) =>
-    linesOf(draft, setting)
-      .flatMap(unitWords)
-      .filter((unit) => !unit.endsWith(".target"));
+    wordsOf(draft, setting).filter((unit) => !unit.endsWith(".target"));
   const after = services("After");
   const others = ["Requires", "Wants", "BindsTo"]
     .flatMap(services)
@@ -313,6 +314,10 @@ function signalsAll(draft: Draft): boolean {
 function parseLimitMs(text: string): number | undefined {
   const ms = parseSpanMs(text);
   return ms === 0 ? Number.POSITIVE_INFINITY : ms;
+}
+
+function wordsOf(draft: Draft, setting: string): string[] {
+  return linesOf(draft, setting).flatMap((line) => draft.located(line, unitWords));
 }
 
 function linesOf(draft: Draft, setting: string): string[] {
