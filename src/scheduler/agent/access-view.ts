@@ -1,12 +1,21 @@
 // Tracks which store user each agent connects as. When the store rejects this agent, the view shows
 // whether it rejects the other agents too. The records are watched in advance, because a rejected
-// agent can no longer read them.
+// agent can no longer read them. They also show whether this is the only agent, whose workers may
+// keep running while the only member is down.
 
 import { LiveView } from "../../client/watch/live-view.ts";
+import type { NetworkAddress } from "../../io/net/network.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type AccessRecord, accessRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
-import { type Change, putJson, type Store, type StoreDependencies } from "../store/store.ts";
+import {
+  type Change,
+  putJson,
+  type StoreDependencies,
+  type StoreLease,
+  unchangedEntry,
+} from "../store/store.ts";
+import type { LocalMember, LocalMemberFinder } from "./local-member.ts";
 
 /**
  * Returns the write of an agent's access record. Commit it in the same transaction as the agent's
@@ -26,19 +35,27 @@ export interface AccessOptions {
    * agent that has no user.
    */
   readonly certificate?: string | undefined;
-  readonly leaseTtlMs: number;
+  readonly lease: StoreLease;
+  readonly member?: LocalMember | undefined;
+}
+
+export interface AccessDependencies extends StoreDependencies {
+  readonly localMember?: LocalMemberFinder;
 }
 
 export class AccessView {
   readonly #options: AccessOptions;
-  readonly #store: Store;
+  readonly #dependencies: AccessDependencies;
   readonly #view: LiveView;
   #user: string;
+  #member: LocalMember | undefined;
+  #isMemberDown = false;
 
-  constructor(options: AccessOptions, dependencies: StoreDependencies) {
+  constructor(options: AccessOptions, dependencies: AccessDependencies) {
     this.#options = options;
     this.#user = options.user;
-    this.#store = dependencies.store;
+    this.#member = options.member;
+    this.#dependencies = dependencies;
     this.#view = new LiveView({ prefixes: [prefixes.accesses] }, dependencies);
   }
 
@@ -47,24 +64,27 @@ export class AccessView {
   }
 
   /**
-   * Records the certificate as the agent's user once the store requires authentication. Call it
-   * periodically, because authentication can be enabled at any time. Never rejects.
+   * Updates the access record. Call it periodically, because authentication can be enabled and the
+   * member can restart at any time. Never rejects, because the next call retries.
    */
   async refresh(): Promise<void> {
-    const { agent, createRevision, certificate, leaseTtlMs } = this.#options;
-    if (certificate === undefined || this.#user !== "") return;
-    try {
-      if (await this.#store.allowsAnonymous()) return;
-      const user = `certificate ${certificate}`;
-      const isOurs = { key: keys.agent(agent), createRevision };
-      const { committed } = await this.#store.commit(
-        [isOurs],
-        [accessChange(agent, { user, leaseTtlMs })],
-      );
-      if (committed) this.#user = user;
-    } catch {
-      // The store rejected the request or is unreachable. The next call retries.
-    }
+    await this.#refreshUser().catch(() => undefined);
+    await this.#refreshMember().catch(() => undefined);
+  }
+
+  /** The only member's addresses, unless another agent is known. */
+  get memberAddresses(): readonly NetworkAddress[] | undefined {
+    return this.#view.under(prefixes.accesses).size > 1 ? undefined : this.#member?.addresses;
+  }
+
+  /** Probes `memberAddresses`, and logs the start of an outage. */
+  async isMemberDown(): Promise<boolean> {
+    const { localMember, log } = this.#dependencies;
+    const addresses = this.memberAddresses;
+    const isDown = addresses !== undefined && (await localMember?.isDown(addresses)) === true;
+    if (isDown && !this.#isMemberDown) log.warn("the only member is down: workers keep running");
+    this.#isMemberDown = isDown;
+    return isDown;
   }
 
   /** Whether this agent keeps its claims when the store rejects it. See lease-watchdog.ts. */
@@ -81,5 +101,35 @@ export class AccessView {
 
   close(): Promise<void> {
     return this.#view.close();
+  }
+
+  /** Records the certificate as the agent's user once the store requires authentication. */
+  async #refreshUser(): Promise<void> {
+    const { certificate } = this.#options;
+    if (certificate === undefined || this.#user !== "") return;
+    if (await this.#dependencies.store.allowsAnonymous()) return;
+    const user = `certificate ${certificate}`;
+    if (await this.#write({ user })) this.#user = user;
+  }
+
+  async #refreshMember(): Promise<void> {
+    const member = await this.#dependencies.localMember?.find();
+    if (member?.term === this.#member?.term) return;
+    // The recorded term promises the planner that the lease outlasts all earlier extensions.
+    await this.#options.lease.renew();
+    if (await this.#write({ memberTerm: member?.term })) this.#member = member;
+  }
+
+  async #write(fields: Partial<AccessRecord>): Promise<boolean> {
+    const { agent, createRevision } = this.#options;
+    const { store } = this.#dependencies;
+    const [entry] = (await store.readKeys([keys.access(agent)])).entries;
+    const record = entry && recordOf(accessRecordSchema, entry);
+    if (!record) return false;
+    const { committed } = await store.commit(
+      [{ key: keys.agent(agent), createRevision }, unchangedEntry(entry)],
+      [accessChange(agent, { ...record, ...fields })],
+    );
+    return committed;
   }
 }

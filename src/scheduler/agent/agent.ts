@@ -32,6 +32,7 @@ import { Assignments } from "./assignments.ts";
 import { describeChange } from "./describe-change.ts";
 import { KeyWatches } from "./key-watches.ts";
 import { type Guard, LeaseWatchdog } from "./lease-watchdog.ts";
+import type { LocalMemberFinder } from "./local-member.ts";
 import { LogTails } from "./log-tails.ts";
 import { agentRecord, type MachineOptions, startMachineReport } from "./machine-report.ts";
 import type { OrphanReaper } from "./orphan-reaper.ts";
@@ -64,6 +65,7 @@ export interface AgentDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
   readonly machine: Machine;
   readonly guard: Guard;
+  readonly localMember?: LocalMemberFinder;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
   readonly appUsers?: AssignmentDependencies["appUsers"];
@@ -220,7 +222,7 @@ export class Agent {
         if (error instanceof NameTakenError || (isNew && isAuthError(error))) throw error;
         if (isAuthError(error)) {
           this.#logRejection(error, "retrying");
-          if (this.#keepsClaims) this.#watchdog?.extendAfterRejection(sentAtMs);
+          if (this.#keepsClaims) this.#watchdog?.extend(sentAtMs);
         }
         const reason = errorText(error);
         if (reason !== lastReason && !isAuthError(error))
@@ -241,10 +243,10 @@ export class Agent {
     const { store, clock, log } = this.#dependencies;
     const { lease, isResumed } = registration;
     const prefix = `${prefixes.orders}${name}/`;
-    const { user = "", certificate, leaseTtlMs } = this.#options;
+    const { user = "", certificate } = this.#options;
     const access = new AccessView(
-      { agent: name, createRevision: registration.createRevision, user, certificate, leaseTtlMs },
-      { store, clock, log },
+      { ...registration, agent: name, user, certificate },
+      this.#dependencies,
     );
     // A view that has not loaded yet is empty. Reconciling against it would drop every order.
     const watchdog = this.#watchLease(lease, access, () => {
@@ -317,6 +319,7 @@ export class Agent {
       clock,
       guard,
       probeRejection: () => this.#probeRejection(lease, access),
+      member: { addresses: () => access.memberAddresses, isDown: () => access.isMemberDown() },
       onCutOff: (killAtMs) => {
         const why = this.#isRejected
           ? "the store rejects this agent"

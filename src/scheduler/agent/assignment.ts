@@ -11,6 +11,7 @@ import type {
   InstanceFacts,
   InstanceOutcome,
 } from "../instance/types.ts";
+import { cutOffPolicy } from "../model/cut-off-policy.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../model/records.ts";
@@ -136,7 +137,7 @@ export class Assignment {
 
   /** Whether the instance must be dead before another agent can take over its slot. */
   get stopsWhenCutOff(): boolean {
-    return this.order.spec.whenCutOff === "stop";
+    return cutOffPolicy(this.order.spec) === "stop";
   }
 
   get state(): StateRecord {

@@ -3,6 +3,7 @@
 // processes of the machine share (`uptimeMs`), so they remain valid when the agent restarts.
 
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
+import type { NetworkAddress } from "../../io/net/network.ts";
 import type { ProcessIdentity } from "../../io/process/processes.ts";
 
 export interface Deadline {
@@ -17,6 +18,22 @@ export interface Deadline {
   readonly killAtMs: number;
   /** The agent process that wrote the deadline. */
   readonly agent: { readonly pid: number; readonly startTime: string };
+  readonly member?: MemberWatch | undefined;
+}
+
+/** While these addresses of the only member are closed, the deadline is extended by the TTL. */
+export interface MemberWatch {
+  readonly addresses: readonly NetworkAddress[];
+  readonly ttlMs: number;
+}
+
+/**
+ * Derives the workers' deadline from the lease's expiry. A TTL of 20 s leaves 6 s for a graceful
+ * stop and 1 s for the kill.
+ */
+export function workDeadline(safeUntilMs: number, ttlMs: number) {
+  const killAtMs = safeUntilMs - Math.min(2_000, Math.max(200, ttlMs / 20));
+  return { killAtMs, stopAtMs: killAtMs - Math.min(30_000, ttlMs * 0.3) };
 }
 
 export const deadlineFileName = "deadline.json";
@@ -37,8 +54,10 @@ export function parseDeadline(text: string | undefined): Deadline | undefined {
  * and the guard read it.
  */
 export const guardFileName = "guard.json";
+/** Identifies the most recent agent process, even if it has not reached the store yet. */
+export const agentProcessFileName = "agent-process.json";
 
-export function parseGuard(text: string | undefined): ProcessIdentity | undefined {
+export function parseIdentity(text: string | undefined): ProcessIdentity | undefined {
   const { pid, startTime } = parseJsonObject(text) ?? {};
   const isValid = Number.isInteger(pid) && typeof startTime === "string";
   return isValid ? { pid: Number(pid), startTime } : undefined;

@@ -10,7 +10,14 @@ import { installation } from "../../io/installation.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
-import { type Deadline, deadlineFileName, guardFileName, parseGuard } from "./deadline.ts";
+import {
+  agentProcessFileName,
+  type Deadline,
+  deadlineFileName,
+  guardFileName,
+  parseDeadline,
+  parseIdentity,
+} from "./deadline.ts";
 import type { Guard, WorkDeadline } from "./lease-watchdog.ts";
 
 export interface GuardSupervisorDependencies {
@@ -27,10 +34,25 @@ export class GuardSupervisor implements Guard {
   readonly #dependencies: GuardSupervisorDependencies;
   /** Serializes updates, so that the most recent deadline is written last. */
   readonly #queue = new SerialQueue();
+  #isFirstUpdate = true;
 
   constructor(dataFolder: string, dependencies: GuardSupervisorDependencies) {
     this.#dataFolder = dataFolder;
     this.#dependencies = dependencies;
+  }
+
+  /** Notifies a running guard that an agent has started. Never rejects. */
+  async announce(): Promise<void> {
+    const text = `${JSON.stringify(await this.#identity())}\n`;
+    const path = this.#path(agentProcessFileName);
+    // An agent must be able to start on a full disk.
+    await writeTextFile(this.#dependencies.disk, path, text).catch(() => undefined);
+  }
+
+  async coversOutage(): Promise<boolean> {
+    const text = await readTextFile(this.#dependencies.disk, this.#path(deadlineFileName));
+    const deadline = parseDeadline(text);
+    return deadline?.member !== undefined && uptimeMs() < deadline.stopAtMs;
   }
 
   watch(deadline: WorkDeadline): Promise<void> {
@@ -44,14 +66,20 @@ export class GuardSupervisor implements Guard {
     return this.#queue.run(() => this.#dependencies.disk.remove(this.#path(deadlineFileName)));
   }
 
-  async #write({ stopAtMs, killAtMs }: WorkDeadline): Promise<void> {
+  async #identity(): Promise<ProcessIdentity> {
+    const { pid } = process;
+    return { pid, startTime: (await this.#dependencies.processes.startTimeOf(pid)) ?? "" };
+  }
+
+  async #write({ stopAtMs, killAtMs, member }: WorkDeadline): Promise<void> {
     const { processes, disk, clock } = this.#dependencies;
     const toMachineMs = uptimeMs() - clock.now();
     const deadline: Deadline = {
       bootId: await processes.bootId(),
       stopAtMs: stopAtMs + toMachineMs,
       killAtMs: killAtMs + toMachineMs,
-      agent: { pid: process.pid, startTime: (await processes.startTimeOf(process.pid)) ?? "" },
+      agent: await this.#identity(),
+      member,
     };
     const path = this.#path(deadlineFileName);
     const text = `${JSON.stringify(deadline)}\n`;
@@ -66,7 +94,10 @@ export class GuardSupervisor implements Guard {
 
   async #ensureGuard(): Promise<void> {
     const { processes, disk } = this.#dependencies;
-    const current = parseGuard(await readTextFile(disk, this.#path(guardFileName)));
+    const text = await readTextFile(disk, this.#path(guardFileName));
+    // The guard of an earlier agent may be an older Portal. It exits once it has been replaced.
+    const current = this.#isFirstUpdate ? undefined : parseIdentity(text);
+    this.#isFirstUpdate = false;
     if (current && (await processes.startTimeOf(current.pid)) === current.startTime) return;
     const guard = await processes.spawn({
       command: [...installation.commandOf("agent/guard-process", nodeFlags), this.#dataFolder],

@@ -1,29 +1,36 @@
 // The guard is a small, separate process that stops an agent's workers in time when the agent has
 // been killed, paused or has hung. It relies only on the deadline in the data directory, and reads
 // it again before every action. It exits when the agent is gone and no worker needs guarding, or
-// when another guard has replaced it.
+// when another guard has replaced it. While the only member is down, it extends the deadline on
+// behalf of an agent that is restarting (see lease-watchdog.ts).
 
 import { join } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { readTextFile } from "../../io/disk/text-file.ts";
-import { systemProcesses } from "../../io/process/processes.ts";
+import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import { type ProcessIdentity, systemProcesses } from "../../io/process/processes.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
 import {
+  agentProcessFileName,
   type Deadline,
   deadlineFileName,
   guardFileName,
+  type MemberWatch,
   parseDeadline,
-  parseGuard,
+  parseIdentity,
+  workDeadline,
 } from "./deadline.ts";
+import { isDown } from "./member-probe.ts";
 import { killAll, readRuns, treeOf } from "./orphan-reaper.ts";
 
 /** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */
 const pollMs = 2_000;
 /** Poll interval once the stop deadline has passed, or after an error. */
 const fastPollMs = 250;
+/** How long the deadline is extended without any agent process. Portal was then stopped for good. */
+const maxUnattendedMs = 300_000;
 
 const processes = systemProcesses();
 const machine = { disk: systemDisk, processes };
@@ -31,6 +38,9 @@ const machine = { disk: systemDisk, processes };
 /** Guards the workers of a data directory. Resolves when the guard is no longer needed. */
 export async function guard(dataFolder: string): Promise<void> {
   const trees: Trees = new Map();
+  const done = new AbortController();
+  // The probes run beside the loop below, so that a slow one cannot delay a kill.
+  void extendDuringOutages(dataFolder, done.signal);
   for (;;) {
     let waitMs: number | undefined;
     try {
@@ -40,9 +50,48 @@ export async function guard(dataFolder: string): Promise<void> {
       // Workers may still be alive, so retry.
       waitMs = fastPollMs;
     }
-    if (waitMs === undefined) return;
+    if (waitMs === undefined) return done.abort();
     await delay(systemClock, waitMs);
   }
+}
+
+async function extendDuringOutages(dataFolder: string, signal: AbortSignal): Promise<void> {
+  let attendedAtMs = uptimeMs();
+  while (!signal.aborted) {
+    let waitMs = pollMs;
+    try {
+      const deadline = await readDeadline(dataFolder);
+      if (deadline?.member) {
+        waitMs = Math.min(pollMs, deadline.member.ttlMs / 12);
+        const isAgentAlive = await isAlive(deadline.agent);
+        if (isAgentAlive || (await isAgentStarting(dataFolder))) attendedAtMs = uptimeMs();
+        const isAttended = uptimeMs() < attendedAtMs + maxUnattendedMs;
+        if (!isAgentAlive && isAttended) await extendIfDown(dataFolder, deadline.member);
+      }
+    } catch {
+      // The current deadline stays in force.
+    }
+    await delay(systemClock, waitMs, signal);
+  }
+}
+
+async function extendIfDown(dataFolder: string, { addresses, ttlMs }: MemberWatch): Promise<void> {
+  const extended = workDeadline(uptimeMs() + ttlMs, ttlMs);
+  if (!(await isDown(addresses))) return;
+  const current = await readDeadline(dataFolder);
+  if (!current || uptimeMs() >= current.stopAtMs) return;
+  const text = `${JSON.stringify({ ...current, ...extended })}\n`;
+  await writeTextFile(systemDisk, join(dataFolder, deadlineFileName), text);
+}
+
+async function isAlive(identity: ProcessIdentity | undefined): Promise<boolean> {
+  return !!identity && (await processes.startTimeOf(identity.pid)) === identity.startTime;
+}
+
+/** Whether a successor of the agent that wrote the deadline is running. */
+async function isAgentStarting(dataFolder: string): Promise<boolean> {
+  const text = await readTextFile(systemDisk, join(dataFolder, agentProcessFileName));
+  return isAlive(parseIdentity(text));
 }
 
 /**
@@ -59,7 +108,7 @@ async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number
   const deadline = await readDeadline(dataFolder);
   if (deadline === undefined || (await isReplaced(dataFolder))) return undefined;
   const { agent, stopAtMs, killAtMs } = deadline;
-  const isAgentAlive = (await processes.startTimeOf(agent.pid)) === agent.startTime;
+  const isAgentAlive = await isAlive(agent);
   const now = uptimeMs();
   if (isAgentAlive && now < killAtMs) {
     trees.clear();
@@ -67,11 +116,14 @@ async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number
   }
   const living = await findAlive(dataFolder, trees);
   if (!isAgentAlive && living.length === 0) return undefined;
-  const mustStop = living.filter(({ whenCutOff }) => whenCutOff === "stop").map(({ tree }) => tree);
+  const hasAgent = isAgentAlive || (await isAgentStarting(dataFolder));
+  const mustStop = living
+    .filter(({ whenCutOff }) => whenCutOff === "stop" || (whenCutOff === "pinned" && !hasAgent))
+    .map(({ tree }) => tree);
   if (now >= killAtMs) {
     const isDone = await killAll(mustStop, systemClock);
     // Any remaining workers have `whenCutOff: run-on` and need no guard.
-    if (isDone && !isAgentAlive) return undefined;
+    if (isDone && !hasAgent) return undefined;
   } else if (now >= stopAtMs) {
     await Promise.all(mustStop.map((tree) => tree.end(now, killAtMs)));
   }
@@ -107,7 +159,7 @@ async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
 }
 
 async function isReplaced(dataFolder: string): Promise<boolean> {
-  const current = parseGuard(await readTextFile(systemDisk, join(dataFolder, guardFileName)));
+  const current = parseIdentity(await readTextFile(systemDisk, join(dataFolder, guardFileName)));
   // On Windows, the recorded process is the wrapper that started this one.
   return current?.pid !== process.pid && current?.pid !== process.ppid;
 }

@@ -41,11 +41,26 @@
 //
 // In every other case, a rejected agent stops its workers in time.
 //
+// A cluster on one machine needs a second exception, so that its sites survive maintenance of the
+// member. No slot can be reassigned while the only member is not running. The only agent therefore
+// extends the deadline by one TTL whenever it finds that member's addresses closed
+// (local-member.ts), and the guard does so while the agent restarts. A restarted member does not
+// renew leases, so the lease can expire before that deadline. The planner covers the difference:
+//
+// - The agent's access record holds a Raft term in which the lease was renewed. That renewal
+//   outlasts all earlier extensions. While the term lasts, the member has not been down since.
+// - In any later term, the planner keeps the claims until it has seen that term last for one TTL
+//   (planner/lost-agents.ts). The deadline has then passed, and a past deadline is never extended.
+//
+// Keeping a lost agent's claims indefinitely would also be safe, but would end failover.
+//
 // The invariant does not hold in these cases:
 //
 // - An operator deletes the agent's key or claim, revokes its lease, or drains it while it is
 //   rejected.
 // - An agent with another user joins while all existing agents are rejected.
+// - The only member moves to other addresses, or a firewall rejects both its client and its peer
+//   address on its own machine, and then another agent joins.
 // - The agent and its guard both stall past the deadline, for example on a suspended machine, or a
 //   process survives SIGKILL or escapes tracking.
 // - The store's clock runs so much faster than the agent's that it uses up the margin after
@@ -55,16 +70,20 @@
 //
 // The invariant excludes concurrent runs, not repeated ones: a job whose agent is lost before it
 // stores the result runs again. `whenCutOff: run-on` opts out, and a `start-first` update runs the
-// old and new instance in different slots.
+// old and new instance in different slots. A service with kept data needs no deadline, because the
+// planner never places it on another machine.
 
+import type { NetworkAddress } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { StoreLease } from "../store/store.ts";
+import { type MemberWatch, workDeadline } from "./deadline.ts";
 
 /** When to ask the workers to stop and when to kill them, on the agent's clock. */
 export interface WorkDeadline {
   readonly stopAtMs: number;
   readonly killAtMs: number;
+  readonly member?: MemberWatch | undefined;
 }
 
 /** Stops this agent's workers if the agent itself cannot. See guard-supervisor.ts. */
@@ -73,6 +92,8 @@ export interface Guard {
   watch(deadline: WorkDeadline): Promise<void>;
   /** Clears the deadline, after all workers have stopped. */
   release(): Promise<void>;
+  /** Whether an outage of the member may still allow the workers to outlive their lease. */
+  coversOutage?(): Promise<boolean>;
 }
 
 export interface LeaseWatchdogDependencies {
@@ -86,6 +107,11 @@ export interface LeaseWatchdogDependencies {
    * keeps its claims.
    */
   readonly probeRejection: () => Promise<boolean>;
+  readonly member?: {
+    /** Returns the only member's addresses if the workers may keep running while it is down. */
+    readonly addresses: () => readonly NetworkAddress[] | undefined;
+    readonly isDown: () => Promise<boolean>;
+  };
   /**
    * Called when the deadline has been extended after `onCutOff` or `onKill`, so that workers may
    * run again.
@@ -107,27 +133,16 @@ const overdueFraction = 0.55;
 
 type State = "running" | "stopping" | "killed";
 
-/**
- * Derives the workers' deadline from the lease's expiry. A TTL of 20 s leaves 6 s for a graceful
- * stop and 1 s for the kill.
- */
-function workDeadline({
-  safeUntilMs,
-  ttlMs,
-}: Pick<StoreLease, "safeUntilMs" | "ttlMs">): WorkDeadline {
-  const killAtMs = safeUntilMs - Math.min(2_000, Math.max(200, ttlMs / 20));
-  return { killAtMs, stopAtMs: killAtMs - Math.min(30_000, ttlMs * 0.3) };
-}
-
 export class LeaseWatchdog {
   readonly #lease: StoreLease;
   readonly #dependencies: LeaseWatchdogDependencies;
   #state: State = "running";
-  /** When the lease would expire if the last rejected request had renewed it. */
+  /** When the lease would expire if the last rejected request or refused connection had renewed it. */
   #extendedUntilMs = 0;
   #guardedUntilMs = 0;
   #isGuardFailing = false;
   #isProbing = false;
+  #isProbingMember = false;
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -148,23 +163,25 @@ export class LeaseWatchdog {
   }
 
   get deadline(): WorkDeadline {
-    return workDeadline({ safeUntilMs: this.#safeUntilMs, ttlMs: this.#lease.ttlMs });
+    const { ttlMs } = this.#lease;
+    const addresses = this.#dependencies.member?.addresses();
+    return { ...workDeadline(this.#safeUntilMs, ttlMs), member: addresses && { addresses, ttlMs } };
   }
 
-  /** Whether a rejection currently allows the workers to outlive the lease. */
+  /** Whether a rejection or an outage currently allows the workers to outlive the lease. */
   get isExtended(): boolean {
     const isLonger = this.#extendedUntilMs > this.#lease.safeUntilMs;
     return isLonger && this.#dependencies.clock.now() < this.deadline.stopAtMs;
   }
 
   /**
-   * Extends the deadline after a rejection that leaves the agent its claims. `sentAtMs` is when
-   * the request was sent. Does nothing once the lease, including earlier extensions, may have
+   * Extends the deadline after a rejection or outage that leaves the agent its claims. `sentAtMs` is
+   * when the request was sent. Does nothing once the lease, including earlier extensions, may have
    * expired, because the slots may have been reassigned by then.
    */
-  extendAfterRejection(sentAtMs: number): void {
+  extend(sentAtMs: number): void {
     if (this.#dependencies.clock.now() >= this.#safeUntilMs) return;
-    this.#extendedUntilMs = sentAtMs + this.#lease.ttlMs;
+    this.#extendedUntilMs = Math.max(this.#extendedUntilMs, sentAtMs + this.#lease.ttlMs);
   }
 
   close(): void {
@@ -177,7 +194,10 @@ export class LeaseWatchdog {
     const { clock, onCutOff, onKill, onRecovered } = this.#dependencies;
     const { stopAtMs, killAtMs } = this.deadline;
     const now = clock.now();
-    if (now >= this.#safeUntilMs - this.#lease.ttlMs * overdueFraction) void this.#probe();
+    const overdueMs = this.#lease.ttlMs * overdueFraction;
+    if (now >= this.#safeUntilMs - overdueMs) void this.#probe();
+    // Probe at every tick of an outage, so that the member has as long as possible to start.
+    if (now >= this.#lease.safeUntilMs - overdueMs && now < stopAtMs) void this.#probeMember();
     if (now >= killAtMs) {
       if (this.#state !== "killed") onKill();
       this.#state = "killed";
@@ -199,8 +219,17 @@ export class LeaseWatchdog {
     if (this.#isProbing) return;
     this.#isProbing = true;
     const sentAtMs = this.#dependencies.clock.now();
-    if (await this.#dependencies.probeRejection()) this.extendAfterRejection(sentAtMs);
+    if (await this.#dependencies.probeRejection()) this.extend(sentAtMs);
     this.#isProbing = false;
+  }
+
+  async #probeMember(): Promise<void> {
+    const { member, clock } = this.#dependencies;
+    if (this.#isProbingMember || !member) return;
+    this.#isProbingMember = true;
+    const sentAtMs = clock.now();
+    if (await member.isDown()) this.extend(sentAtMs);
+    this.#isProbingMember = false;
   }
 
   get #safeUntilMs(): number {

@@ -28,6 +28,7 @@ import { advertisedHost, Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
+import { localMemberFinder } from "./local-member.ts";
 import { OrphanReaper } from "./orphan-reaper.ts";
 import { channelsIn, type OpenChannel, socketNameLength } from "./worker-channel.ts";
 
@@ -78,6 +79,8 @@ export async function openAgent(
     const traffic = openTraffic({ ...options, bootId }, { store, clock, log, folder, sockets });
     const orphans = new OrphanReaper(dataFolder, { ...common, log });
     await orphans.killBuilds();
+    const guard = new GuardSupervisor(dataFolder, common);
+    await guard.announce();
     const agent = new Agent(options, {
       store,
       log,
@@ -90,7 +93,8 @@ export async function openAgent(
         : undefined,
       releases: openReleases(options.name, folder, { store, clock, log }),
       machine: systemMachine(dataFolder),
-      guard: new GuardSupervisor(dataFolder, common),
+      guard,
+      localMember: localMemberFinder(options.endpoints, store),
       orphans,
       appUsers: options.isolatesApps ? new AppUsers(dataFolder) : undefined,
       openChannel: openChannels(options, folder, sockets),

@@ -4,11 +4,13 @@
 
 import { delay } from "../../io/time/delay.ts";
 import { keys } from "../model/keys.ts";
-import { type AgentRecord, agentRecordSchema } from "../model/records.ts";
+import { type AccessRecord, type AgentRecord, agentRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { Entry, Store, StoreDependencies, StoreLease } from "../store/store.ts";
 import { accessChange } from "./access-view.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
+import type { Guard } from "./lease-watchdog.ts";
+import type { LocalMember, LocalMemberFinder } from "./local-member.ts";
 
 export interface RegistrationOptions {
   readonly name: string;
@@ -19,6 +21,8 @@ export interface RegistrationOptions {
 
 export interface RegistrationDependencies extends StoreDependencies {
   readonly folder: AgentDirectory;
+  readonly guard: Guard;
+  readonly localMember?: LocalMemberFinder;
   readonly record: () => AgentRecord;
   /** Kills the processes that must not outlive the lease, and resolves when they are dead. */
   readonly killOrphans: () => Promise<void>;
@@ -35,6 +39,8 @@ export interface Registration {
    * True if the previous lease was resumed, which means that the agent owned its slots throughout.
    */
   readonly isResumed: boolean;
+  /** The member whose term is in the access record. */
+  readonly member?: LocalMember | undefined;
 }
 
 /** Another live agent is registered under the same name. */
@@ -57,13 +63,19 @@ export async function register(
   options: RegistrationOptions,
   dependencies: RegistrationDependencies,
 ): Promise<Registration> {
-  return (
-    (await resume(options, dependencies)) ?? (await registerWithNewLease(options, dependencies))
-  );
+  // The term must be read before the lease is renewed. See lease-watchdog.ts.
+  const member = await dependencies.localMember?.find();
+  const { name, leaseTtlMs, user = "" } = options;
+  const access = { user, leaseTtlMs, memberTerm: member?.term };
+  const registration =
+    (await resume(name, access, dependencies)) ??
+    (await registerWithNewLease(name, access, dependencies));
+  return { ...registration, member };
 }
 
 async function resume(
-  { name, leaseTtlMs, user = "" }: RegistrationOptions,
+  name: string,
+  access: AccessRecord,
   { store, folder, record, killOrphans }: RegistrationDependencies,
 ): Promise<Registration | undefined> {
   const saved = await folder.readLease();
@@ -80,7 +92,7 @@ async function resume(
       const change = { put: keys.agent(name), value, lease: lease.id };
       const { committed } = await store.commit(
         [{ key: change.put, createRevision }],
-        [change, accessChange(name, { user, leaseTtlMs, refusedAs: saved.refusedAs })],
+        [change, accessChange(name, { ...access, refusedAs: saved.refusedAs })],
       );
       if (committed) {
         if (saved.refusedAs !== undefined) await folder.writeLease({ agent: name, id: lease.id });
@@ -102,16 +114,20 @@ async function resume(
 }
 
 async function registerWithNewLease(
-  { name, leaseTtlMs, user = "" }: RegistrationOptions,
+  name: string,
+  access: AccessRecord & { readonly leaseTtlMs: number },
   dependencies: RegistrationDependencies,
 ): Promise<Registration> {
-  const { store, folder, record, killOrphans } = dependencies;
-  const refusedAs = await refusedBefore(name, folder);
-  // A rejected agent may have kept its claims. Its orders decide which processes stay, once it has
-  // registered.
-  if (refusedAs === undefined) await killOrphans();
+  const { store, folder, guard, record, killOrphans } = dependencies;
+  const saved = await folder.readLease();
+  const isSameAgent = saved?.agent === name && saved.isOfThisBoot;
+  const refusedAs = isSameAgent ? saved.refusedAs : undefined;
+  // After a rejection or an outage, the agent may have kept its claims. Its orders decide which
+  // processes stay, once it has registered.
+  const mayHaveClaims = refusedAs !== undefined || (isSameAgent && (await guard.coversOutage?.()));
+  if (!mayHaveClaims) await killOrphans();
   await untilNameIsFree(name, dependencies);
-  const lease = await store.grantLease(leaseTtlMs);
+  const lease = await store.grantLease(access.leaseTtlMs);
   try {
     // Save the lease before registering, so that the next agent finds it after a crash.
     await folder.writeLease({ agent: name, id: lease.id, refusedAs });
@@ -119,7 +135,7 @@ async function registerWithNewLease(
     const change = { put: key, value: JSON.stringify(record()), lease: lease.id };
     const { committed, revision } = await store.commit(
       [{ missing: key }],
-      [change, accessChange(name, { user, leaseTtlMs, refusedAs })],
+      [change, accessChange(name, { ...access, refusedAs })],
     );
     if (committed) {
       if (refusedAs !== undefined) await folder.writeLease({ agent: name, id: lease.id });
@@ -132,15 +148,6 @@ async function registerWithNewLease(
   }
   await lease.revoke();
   throw new NameTakenError(nameTakenMessage(name, await readAgent(name, store)));
-}
-
-/**
- * Returns the user as which this directory's previous agent was rejected, if its processes may
- * still be alive.
- */
-async function refusedBefore(name: string, folder: AgentDirectory): Promise<string | undefined> {
-  const saved = await folder.readLease();
-  return saved?.agent === name && saved.isOfThisBoot ? saved.refusedAs : undefined;
 }
 
 /**

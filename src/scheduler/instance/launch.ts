@@ -6,6 +6,7 @@ import { platform } from "../../io/platform/platform.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import { cutOffPolicy } from "../model/cut-off-policy.ts";
 import { expandPorts, type Ports, portVariables } from "../model/ports.ts";
 import { restartPolicy, type WorkerSpec } from "../model/worker-spec.ts";
 import type { ThreadRules } from "../worker/thread-set.ts";
@@ -70,7 +71,7 @@ export async function launch(
       slot,
       generation,
       fencingToken,
-      whenCutOff: spec.whenCutOff,
+      whenCutOff: cutOffPolicy(spec),
       restarts,
       restartsAsked,
       pid: held.pid,

@@ -3,6 +3,7 @@
 
 import { installation } from "../../io/installation.ts";
 import type { CommandOptions } from "../../io/process/processes.ts";
+import { cutOffPolicy } from "../model/cut-off-policy.ts";
 import { portNames } from "../model/ports.ts";
 import { restartPolicy, type WorkerSpec } from "../model/worker-spec.ts";
 import type { ProcessRules } from "./types.ts";
@@ -50,12 +51,12 @@ export function childPolicy(spec: WorkerSpec): ProcessRules["policy"] {
 export function reloadKeyOf(spec: WorkerSpec): string | undefined {
   const policy = restartPolicy(spec);
   if (!clusterOf(spec) || spec.kind !== "service" || policy === "never") return undefined;
-  const { user, stdin, whenCutOff, resources, logs, directory, artifact } = spec;
+  const { user, stdin, resources, logs, directory, artifact } = spec;
   const limits = [resources.cpuMax, resources.memoryBytesMax];
   // A release may be removed once the next one starts, while the old processes would still use it.
   const code = artifact?.sha256 ?? directory === undefined;
   const files = [stdin, logs.stderrApart, code];
-  return JSON.stringify([user, whenCutOff, policy, limits, files, portNames(spec)]);
+  return JSON.stringify([user, cutOffPolicy(spec), policy, limits, files, portNames(spec)]);
 }
 
 /** Whether the run can be reloaded with `spec`. */

@@ -4,6 +4,7 @@
 
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { upgradeStartTime } from "../../io/process/ps-table.ts";
+import type { CutOffPolicy } from "../model/cut-off-policy.ts";
 import type { Ports } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
@@ -12,7 +13,7 @@ export interface RunRecord {
   readonly slot: string;
   readonly generation: number;
   readonly fencingToken: number;
-  readonly whenCutOff: WorkerSpec["whenCutOff"];
+  readonly whenCutOff: CutOffPolicy;
   /** Pid of the session leader. It is also the id of the process group. */
   readonly pid: number;
   /**

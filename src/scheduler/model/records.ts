@@ -219,6 +219,8 @@ export const accessRecordSchema = z.object({
   leaseTtlMs: z.number().default(0),
   /** The user as which the agent was rejected before it registered again. */
   refusedAs: z.string().optional(),
+  /** If the only member is on the agent's machine, a Raft term in which the lease was renewed. */
+  memberTerm: z.number().optional(),
   /** Set by the planner once it has queued an alert about the loss of the agent. */
   isReported: z.boolean().optional(),
 });

@@ -1,24 +1,74 @@
 // Decides whether a missing agent may still be running its workers.
 //
 // Normally an agent whose key is gone is dead or has stopped its workers, so its slots can be
-// reassigned. The exception is an agent that the store rejects, which may keep them running (see
-// agent/lease-watchdog.ts). Reassigning its slots would run instances twice.
+// reassigned. But an agent may keep them running while the store rejects it or the only member is
+// down (see agent/lease-watchdog.ts). Reassigning its slots would then run instances twice.
 
+import { cutOffPolicy } from "../model/cut-off-policy.ts";
+import { describeMissingData } from "../model/kept-data.ts";
 import { keys } from "../model/keys.ts";
-import { putJson } from "../store/store.ts";
-import { jsonOf } from "./cluster-state.ts";
-import type { PlanBuilder } from "./plan-builder.ts";
+import { putJson, type StoreDependencies } from "../store/store.ts";
+import { type ClusterState, jsonOf, type WorkerState } from "./cluster-state.ts";
+import type { Now, PlanBuilder } from "./plan-builder.ts";
 
 /** Added to the agent's TTL to allow for network delay. */
 const marginMs = 1_000;
 /** Poll interval while authentication is on. No watch event announces that it was turned off. */
 const pollMs = 2_000;
 
+/** Returns why a lost agent keeps its claims, or undefined if they can be released. */
+export function reasonToKeepClaims(builder: PlanBuilder, { record }: WorkerState, agent: string) {
+  if (mayBeRejected(builder, agent)) {
+    return `which the store appears to reject, so the instance may still be running: restart that agent with --user, or move its work with \`portal agents drain ${agent}\``;
+  }
+  const { agents, accesses, data } = builder.cluster;
+  const mayRun = mayOutliveOutage(builder, agent);
+  if (accesses.has(agent) && record !== undefined && !record.value.stopped) {
+    const { spec } = record.value;
+    const owner = spec.dataOf ?? spec.name;
+    const pin = data.get(owner);
+    if (cutOffPolicy(spec) === "pinned" && pin?.agent === agent) {
+      return `and stays there, because ${describeMissingData(owner, pin, "is offline")}`;
+    }
+    if (agents.size === 0) {
+      return "which is offline; the instance resumes when that agent returns or another one joins";
+    }
+  }
+  return mayRun ? "which is lost; the instance moves once it has certainly stopped" : undefined;
+}
+
+/** Whether the only member may have been down during the last TTL of a missing agent. */
+function mayOutliveOutage(builder: PlanBuilder, agent: string): boolean {
+  const access = builder.cluster.accesses.get(agent)?.value;
+  if (access?.memberTerm === undefined) return false;
+  builder.needsAuthStatus = true;
+  const { member } = builder.now;
+  if (member === undefined) return true;
+  const upMs = member.untilMs - member.sinceMs;
+  return member.term !== access.memberTerm && upMs < (access.leaseTtlMs ?? 0) + marginMs;
+}
+
+/** Returns the successor of `before` as `Now.member`. Never rejects. */
+export async function observeMember(
+  before: Now["member"],
+  { accesses }: ClusterState,
+  { store, clock }: StoreDependencies,
+): Promise<Now["member"]> {
+  if ([...accesses.values()].every(({ value }) => value.memberTerm === undefined)) return undefined;
+  try {
+    const untilMs = clock.now();
+    const term = (await store.readSoleMember?.())?.term ?? 0;
+    return { term, untilMs, sinceMs: term === before?.term ? before.sinceMs : clock.now() };
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Whether a missing agent may be alive but rejected, so that its claims must be kept. An operator
  * overrides this by draining the agent.
  */
-export function mayBeRejected(builder: PlanBuilder, agent: string): boolean {
+function mayBeRejected(builder: PlanBuilder, agent: string): boolean {
   const { cluster, now } = builder;
   const access = cluster.accesses.get(agent)?.value;
   if (access === undefined || cluster.drains.get(agent)?.isGone) return false;

@@ -29,6 +29,10 @@ export interface Now {
    * its state is unknown.
    */
   readonly anonymousSinceMs?: number | undefined;
+  /** The only member's Raft term, or 0 if there are several, and a period in which it lasted. */
+  readonly member?:
+    | { readonly term: number; readonly sinceMs: number; readonly untilMs: number }
+    | undefined;
   /** The store revision since which a webhook has been set. Undefined if there is none. */
   readonly alertsSince?: number | undefined;
 }
@@ -60,7 +64,7 @@ export class PlanBuilder {
   readonly needs = new Set<string>();
   readonly reasons = new Map<string, string[]>();
   readonly slotReasons = new Map<string, SlotReason[]>();
-  /** Whether a decision depends on `Now.anonymousSinceMs`. */
+  /** Whether a decision depends on `Now.anonymousSinceMs` or `Now.member`. */
   needsAuthStatus = false;
   replanAtMs = Number.POSITIVE_INFINITY;
   readonly #reservations = new Map<Allocation, Reservation>();

@@ -19,7 +19,9 @@ import type { Leadership, Store } from "../store/store.ts";
 import { AnonymousAccessMonitor } from "./anonymous-access-monitor.ts";
 import { ClusterState, clusterStatePrefixes } from "./cluster-state.ts";
 import { commitActions } from "./commit-actions.ts";
+import { observeMember } from "./lost-agents.ts";
 import { type Plan, plan } from "./plan.ts";
+import type { Now } from "./plan-builder.ts";
 
 export interface PlannerLoopOptions {
   /** The candidate's name in its election key, such as "agent one". */
@@ -157,16 +159,20 @@ export class PlannerLoop {
     const events = new EventWriter(eventName(leadership), this.#dependencies);
     let failingSinceMs: number | undefined;
     let needsAuthStatus = false;
+    let member: Now["member"];
     while (!isOver()) {
       // Poll just before planning, because authentication may have been enabled since the last
       // plan.
       if (needsAuthStatus) await this.#anonymousAccess.poll();
+      member = needsAuthStatus
+        ? await observeMember(member, cluster, this.#dependencies)
+        : undefined;
       const startedMs = clock.now();
       this.#needsPlan = false;
       const wallMs = clock.wallNow();
       const anonymousSinceMs = needsAuthStatus ? this.#anonymousAccess.sinceMs : undefined;
       const alertsSince = session.alerts.sinceRevision;
-      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs, alertsSince });
+      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs, member, alertsSince });
       const tookMs = clock.now() - startedMs;
       if (next.needsAuthStatus && !needsAuthStatus) this.#needsPlan = true;
       needsAuthStatus = next.needsAuthStatus;

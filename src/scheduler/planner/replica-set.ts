@@ -7,7 +7,7 @@ import type { WorkerSpec } from "../model/worker-spec.ts";
 import { putJson, unchangedKey } from "../store/store.ts";
 import type { Allocation, Result, WorkerState } from "./cluster-state.ts";
 import { type Exit, exitsOf } from "./exits.ts";
-import { mayBeRejected } from "./lost-agents.ts";
+import { reasonToKeepClaims } from "./lost-agents.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 
 export interface ReplicaSet {
@@ -194,17 +194,6 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
 }
 
 const lostAgentPollMs = 2_000;
-
-/** Returns why a lost agent keeps its claims, or undefined if they can be released. */
-function reasonToKeepClaims(builder: PlanBuilder, { record }: WorkerState, agent: string) {
-  if (mayBeRejected(builder, agent)) {
-    return `which the store appears to reject, so the instance may still be running: restart that agent with --user, or move its work with \`portal agents drain ${agent}\``;
-  }
-  const { agents, accesses } = builder.cluster;
-  const isWanted = record !== undefined && !record.value.stopped;
-  if (agents.size > 0 || !accesses.has(agent) || !isWanted) return undefined;
-  return "which is offline; the instance resumes when that agent returns or another one joins";
-}
 
 /**
  * Handles a claim whose order was deleted or corrupted by hand. It writes a stop order, so that the

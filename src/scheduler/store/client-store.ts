@@ -1,6 +1,7 @@
 // Implements Store with a Portal client, for Portal or etcd. It adds no key prefix beyond the
 // client's own.
 
+import { Status } from "../../base/status.ts";
 import {
   Client,
   type Comparison,
@@ -10,6 +11,7 @@ import {
   type Lease,
   type Operation,
   op,
+  type PortalError,
 } from "../../client/index.ts";
 import { ClientKeySource, toEntry } from "../../client/watch/key-source.ts";
 import { prefixes } from "../model/keys.ts";
@@ -92,6 +94,20 @@ export class ClientStore extends ClientKeySource implements Store {
       return dbQuotaBytes > 0 ? { usedBytes: dbSizeBytes, quotaBytes: dbQuotaBytes } : undefined;
     } catch (error) {
       if (isAuthError(error)) return undefined;
+      throw error;
+    }
+  }
+
+  async readSoleMember(): Promise<{ term: number; peerUrls: readonly string[] } | undefined> {
+    if (!(this.#client instanceof Client)) return undefined;
+    try {
+      const { header, members } = await this.#client.cluster.memberList();
+      const peerUrls = members.length === 1 ? members[0]?.peerUrls : undefined;
+      // A gRPC proxy lists itself, without peer URLs.
+      return peerUrls?.length ? { term: header.raftTerm, peerUrls } : undefined;
+    } catch (error) {
+      const { code } = error as PortalError;
+      if (code === Status.PERMISSION_DENIED || code === Status.UNIMPLEMENTED) return undefined;
       throw error;
     }
   }

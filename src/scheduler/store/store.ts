@@ -103,6 +103,10 @@ export interface Store extends KeySource {
   allowsAnonymous(): Promise<boolean>;
   /** Returns the size and quota of the database, or undefined if this client cannot learn them. */
   readSpace?(): Promise<{ readonly usedBytes: number; readonly quotaBytes: number } | undefined>;
+  /** Describes the only member. Returns undefined if there are several, or the store hides them. */
+  readSoleMember?(): Promise<
+    { readonly term: number; readonly peerUrls: readonly string[] } | undefined
+  >;
   /** Waits until elected. Rejects when `signal` aborts. */
   campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership>;
 }

@@ -18,6 +18,7 @@ import type { Addresses, OnReport, Route } from "./address-table.ts";
 import { EndpointPublisher } from "./endpoint-publisher.ts";
 import { InstanceTraffic } from "./instance-traffic.ts";
 import { ListenerReports } from "./listener-reports.ts";
+import { LocalRoutes } from "./local-routes.ts";
 
 export interface TrafficOptions {
   readonly agent: string;
@@ -36,7 +37,7 @@ export class Traffic {
   readonly #dependencies: TrafficDependencies;
   /** This agent's instances, by the key of their endpoint record. */
   readonly #instances = new Map<string, InstanceTraffic>();
-  readonly #addresses: Addresses;
+  readonly #addresses: LocalRoutes;
   /** The listener records by worker. */
   readonly #listeners = new Map<string, ListenerRecord>();
   #view: LiveView | undefined;
@@ -48,10 +49,16 @@ export class Traffic {
   constructor(options: TrafficOptions, dependencies: TrafficDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#addresses = dependencies.openAddresses((worker, report) => {
+    const addresses = dependencies.openAddresses((worker, report) => {
       if (report) this.#listeners.set(worker, report);
       else this.#listeners.delete(worker);
       this.#reports?.enqueue(worker);
+    });
+    this.#addresses = new LocalRoutes({
+      addresses,
+      clock: dependencies.clock,
+      instances: this.#instances,
+      areOrdersLoaded: () => this.#areOrdersLoaded,
     });
   }
 
@@ -90,6 +97,7 @@ export class Traffic {
   /** Declares that `track` was called for every order, so that other records are leftovers. */
   noteOrdersLoaded(): void {
     this.#areOrdersLoaded = true;
+    this.#addresses.releaseIfComplete();
     this.#publishAll();
   }
 
@@ -101,7 +109,10 @@ export class Traffic {
   ): InstanceTraffic {
     const { agent, machine } = this.#options;
     const key = keys.endpoint(agent, worker, slot);
-    const publish = () => this.#publisher?.enqueue(key);
+    const publish = () => {
+      this.#publisher?.enqueue(key);
+      this.#addresses.refresh({ id: key, agent, worker });
+    };
     const instance = new InstanceTraffic(
       { key, fencingToken, machine },
       {

@@ -14,6 +14,7 @@ import { fakeTraffic } from "../../traffic/testing/fake-traffic.ts";
 import { Agent, type AgentOptions } from "../agent.ts";
 import { AgentDirectory } from "../agent-directory.ts";
 import type { Guard, WorkDeadline } from "../lease-watchdog.ts";
+import type { LocalMemberFinder } from "../local-member.ts";
 import { FakeProcesses } from "./fake-processes.ts";
 
 export interface RunningAgent {
@@ -35,15 +36,21 @@ export class AgentWorld {
   bootId = "boot";
   /** The permissions of each socket that was opened, in order. */
   readonly channels: ("anybody" | "owner")[] = [];
+  localMember: LocalMemberFinder | undefined;
+  #deadline: WorkDeadline | undefined;
   #guardTimer: Timer | undefined;
 
   constructor() {
     this.guard = {
-      watch: async ({ killAtMs }: WorkDeadline) => {
+      watch: async (deadline) => {
+        const { killAtMs } = deadline;
+        this.#deadline = deadline;
         this.#guardTimer?.cancel();
         const kill = () => this.processes.endWhere((run) => run.whenCutOff === "stop");
         this.#guardTimer = this.clock.setTimer(Math.max(0, killAtMs - this.clock.now()), kill);
       },
+      coversOutage: async () =>
+        !!this.#deadline?.member && this.clock.now() < this.#deadline.stopAtMs,
       release: async () => this.#guardTimer?.cancel(),
     };
   }
@@ -83,6 +90,7 @@ export class AgentWorld {
         folder,
         log,
         guard: this.guard,
+        ...(this.localMember && { localMember: this.localMember }),
         traffic: fakeTraffic(options.name ?? "one", { store: client, clock, log }),
         machine: { read: () => idleMachine },
         createInstance: this.processes.createInstance,

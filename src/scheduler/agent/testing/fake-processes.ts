@@ -12,6 +12,7 @@ import type {
   InstanceOutcome,
   WorkerMessage,
 } from "../../instance/types.ts";
+import { cutOffPolicy } from "../../model/cut-off-policy.ts";
 import { portNames } from "../../model/ports.ts";
 
 export interface FakeProcess extends RunRecord {
@@ -114,7 +115,7 @@ export class FakeProcesses {
       fencingToken,
       restartsAsked,
       environment,
-      whenCutOff: options.spec.whenCutOff,
+      whenCutOff: cutOffPolicy(options.spec),
       pid: this.#nextPid++,
       startTime: String(this.#clock.now()),
       bootId: "boot",
