@@ -52,3 +52,4 @@ export const portalScript: string;
 export const mainScript: string;
 export function startPortal(options?: ServerOptions): Promise<Server>;
 export function startEtcd(options: ServerOptions & { readonly binary: string }): Promise<Server>;
+export function spawnServer(options: ServerOptions & { readonly name: string }): Server;
