@@ -1,8 +1,19 @@
-// Installs npm packages for the platform tests, and keeps them between runs.
+// Installs npm packages for the platform tests and for TypeDoc, and keeps them between runs.
+
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
+import { npmCommand } from "../../tools/platform.mjs";
 import { root } from "../../tools/support.mjs";
 
 export const cacheFolder = join(root, "node_modules/.cache/portal/platforms");
@@ -32,6 +43,17 @@ export function installed(words) {
   const folder = cached(words.join(" "), (cwd) => {
     writeFileSync(join(cwd, "package.json"), "{}");
     execFileSync("npm", ["install", "--no-audit", "--no-fund", ...words], { cwd, stdio: "pipe" });
+  });
+  return join(folder, "node_modules");
+}
+
+/** Returns the node_modules directory for the lockfile in `directory`. */
+export function installedFromLock(directory, flags = []) {
+  const folder = cached(readFileSync(join(directory, "package-lock.json"), "utf8"), (cwd) => {
+    for (const file of ["package.json", "package-lock.json"])
+      cpSync(join(directory, file), join(cwd, file));
+    const [npm, ...words] = npmCommand(["ci", "--ignore-scripts", "--no-audit", "--no-fund"]);
+    execFileSync(npm, [...words, ...flags], { cwd, stdio: "pipe" });
   });
   return join(folder, "node_modules");
 }

@@ -4,22 +4,14 @@ import { execFileSync, spawn } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { root } from "../../tools/support.mjs";
-import { cached } from "./downloads.mjs";
+import { installedFromLock } from "./downloads.mjs";
 
 const here = join(root, "test/platforms");
 export const checkTimeoutMs = 300_000;
 
 /** Returns the node_modules directory for the lockfile in project/ or runtimes/. */
 export function lockedPackages(name) {
-  const lock = readFileSync(join(here, name, "package-lock.json"), "utf8");
-  const folder = cached(lock, (cwd) => {
-    for (const file of ["package.json", "package-lock.json"])
-      cpSync(join(here, name, file), join(cwd, file));
-    const force = name === "runtimes" ? ["--force"] : [];
-    const args = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", ...force];
-    execFileSync("npm", args, { cwd, stdio: "pipe" });
-  });
-  return join(folder, "node_modules");
+  return installedFromLock(join(here, name), name === "runtimes" ? ["--force"] : []);
 }
 
 export class Project {
