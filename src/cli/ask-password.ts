@@ -10,7 +10,7 @@ export async function askPassword(io: CliIo): Promise<string> {
   if (!io.stdin.isTTY) {
     throw new UsageError("--user has no password", "use --user=name:password, or pass --password");
   }
-  return ask(io, "Password: ");
+  return askSecret(io, "Password: ");
 }
 
 /** Prompts for a new password and its confirmation. */
@@ -21,14 +21,14 @@ export async function askNewPassword(io: CliIo, user: string): Promise<string> {
       "pass --interactive=false to read the password from standard input",
     );
   }
-  const password = await ask(io, `Password of ${user}: `);
+  const password = await askSecret(io, `Password of ${user}: `);
   if (password === "") throw new UsageError("empty password");
-  const again = await ask(io, `Type password of ${user} again for confirmation: `);
+  const again = await askSecret(io, `Type password of ${user} again for confirmation: `);
   if (again !== password) throw new UsageError("given passwords are different");
   return password;
 }
 
-async function ask(io: CliIo, prompt: string): Promise<string> {
+export async function askSecret(io: CliIo, prompt: string): Promise<string> {
   io.stderr.write(prompt);
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const terminal = createInterface({ input: process.stdin, output: silent, terminal: true });

@@ -18,6 +18,8 @@ export interface GlobalOptions {
    * fails with this error instead of connecting.
    */
   readonly endpointsError?: OperationError | undefined;
+  /** Set if the user has named the cluster. */
+  readonly endpointsSource?: "flag" | "variable" | undefined;
   /** Set if DNS SRV records take the place of `endpoints`. */
   readonly discovery?: SrvDiscovery | undefined;
   /** The name for which the servers' certificates must be valid, instead of their hosts. */
@@ -167,6 +169,8 @@ export function resolveGlobalOptions(
   return {
     ...(discovery && { discovery }),
     endpoints: endpointList(list ?? [defaultEndpoint]),
+    endpointsSource:
+      parsed.endpoints || parsed.discoverySrv ? "flag" : list || domain ? "variable" : undefined,
     endpointsError: list ? undefined : refuseDefault(domain, env),
     writeOut: outputFormat(text("write-out") ?? "simple"),
     hex: flag("hex"),

@@ -14,6 +14,7 @@ import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
 import { PlannerLoop } from "../../scheduler/planner/planner-loop.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
+import type { StoreDependencies } from "../../scheduler/store/store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { aborted, onInterrupt } from "../interrupt.ts";
 import { loadTlsFiles } from "../tls-files.ts";
@@ -23,6 +24,8 @@ import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
 
 export interface TransferFlags {
   readonly listen: string;
+  readonly deployListen?: string;
+  readonly deployAddress?: string;
   readonly hostName?: readonly string[];
   readonly tlsCert?: string;
   readonly tlsKey?: string;
@@ -46,7 +49,7 @@ export async function runTransfer(
   flags: TransferFlags,
 ): Promise<void> {
   if (words.length > 0) throw new UsageError(`transfer takes no arguments: ${words.join(" ")}`);
-  const { host, port } = parseListen(flags.listen);
+  const { host, port } = parseListen("--listen", flags.listen);
   const tls = await loadTls(flags);
   const log = createLogger(
     {
@@ -63,12 +66,19 @@ export async function runTransfer(
   const clock = suspendAwareClock();
   const serve = async (client: Client): Promise<void> => {
     const components: Component[] = [];
+    await using _deployPort = await openDeployPort(flags, {
+      store: new ClientStore(client),
+      clock,
+      log,
+    });
     if (flags.http) {
       const { dashboard: hasDashboard, hostName: hosts = [] } = flags;
       // A local path to the CLI is useless to users on other machines.
       const tool = isLoopback(host) ? run.cli.name : undefined;
       const options = { host, port, tls, hosts, hasDashboard, tool };
-      const server = await openTransferServer(options, { client, log }).catch(explainListen(flags));
+      const server = await openTransferServer(options, { client, log }).catch(
+        explainListen("--listen", flags.listen),
+      );
       announce(server, host, hasDashboard, log);
       components.push({ stop: () => server.close() });
     }
@@ -87,6 +97,23 @@ export async function runTransfer(
     log.info("ended");
   };
   await run.withClient(serve, run.globals.endpoints, { clock });
+}
+
+async function openDeployPort(
+  { deployListen, deployAddress: advertise }: TransferFlags,
+  dependencies: StoreDependencies,
+): Promise<AsyncDisposable | undefined> {
+  if (deployListen === undefined) {
+    if (advertise) throw new UsageError("--deploy-address needs --deploy-listen");
+    return undefined;
+  }
+  const { openDeployServer } = await import("./deploy-server.ts");
+  const options = { ...parseListen("--deploy-listen", deployListen), advertise };
+  const { url, close } = await openDeployServer(options, dependencies).catch(
+    explainListen("--deploy-listen", deployListen),
+  );
+  dependencies.log.info(`accepting deploy tokens at ${url}`);
+  return { [Symbol.asyncDispose]: close };
 }
 
 function announce(
@@ -153,10 +180,10 @@ async function startAgent(
   }
 }
 
-function parseListen(text: string): { readonly host: string; readonly port: number } {
+function parseListen(flag: string, text: string): { readonly host: string; readonly port: number } {
   const address = parseAddress(text);
   if (typeof address !== "string") return { host: address.host || "::", port: address.port };
-  throw new UsageError(`--listen: "${text}" is not host:port`, "e.g. 127.0.0.1:2377");
+  throw new UsageError(`${flag}: "${text}" is not host:port`, "e.g. 127.0.0.1:2377");
 }
 
 async function loadTls({ tlsCert, tlsKey, tlsClientCa }: TransferFlags) {
@@ -167,7 +194,7 @@ async function loadTls({ tlsCert, tlsKey, tlsClientCa }: TransferFlags) {
   return loadTlsFiles(files, ["--tls-client-ca", "--tls-cert", "--tls-key"]);
 }
 
-function explainListen({ listen }: TransferFlags) {
+function explainListen(flag: string, listen: string) {
   return (error: NodeJS.ErrnoException): never => {
     if (error.code !== "EADDRINUSE" && error.code !== "EADDRNOTAVAIL" && error.code !== "EACCES") {
       throw error;
@@ -178,7 +205,7 @@ function explainListen({ listen }: TransferFlags) {
         : "is not available for listening";
     throw new OperationError(
       `${listen} ${reason}`,
-      "choose another address with --listen; port 0 selects a free port",
+      `choose another address with ${flag}; port 0 selects a free port`,
     );
   };
 }

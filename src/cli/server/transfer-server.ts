@@ -4,6 +4,7 @@
 import type { SecureContextOptions, Server as TlsServer } from "node:tls";
 import fastify, { type FastifyInstance } from "fastify";
 import type { Logger } from "../../base/log/logger.ts";
+import type { HostPort } from "../../base/text/address.ts";
 import type { Client } from "../../client/client.ts";
 import { dashboardPlugin } from "../../dashboard/server/plugin.ts";
 import { addressToBind } from "../../io/dns/host-names.ts";
@@ -61,7 +62,36 @@ export async function openTransferServer(
   options: TransferServerOptions,
   { client, log }: { readonly client: Client; readonly log: Logger },
 ): Promise<RunningTransfer> {
-  const { host, port, tls, hosts, hasDashboard, tool } = options;
+  const { tls, hosts, hasDashboard, tool } = options;
+  const server = createServer(tls);
+  limitBodies(server, { bodyLimit: limits.bodyLimit, maxBytes: maxBodiesBytes });
+  server.setNotFoundHandler((request, reply) =>
+    reply.code(404).send({
+      code: "not-found",
+      message: `No route for ${request.method} ${request.url.slice(0, 200)}`,
+      hint: "/openapi.json lists the available routes",
+    }),
+  );
+  // The routes use a client without credentials, so a request has only the permissions of its own
+  // token.
+  const anonymous = client.as("");
+  await server.register(transferRoutes, { store: new ClientStore(anonymous), client, hosts, log });
+  const fetchText = (url: string, timeoutMs: number) =>
+    httpGetText(url, client.tls ?? {}, timeoutMs);
+  if (hasDashboard) await server.register(dashboardPlugin, { client, hosts, fetchText, log, tool });
+  else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
+  const url = await listen(server, options, log);
+  return {
+    url,
+    async close() {
+      await server.close();
+      await anonymous.close();
+    },
+  };
+}
+
+/** Creates a server with Transfer's limits and no routes. */
+export function createServer(tls: TransferServerOptions["tls"]): FastifyInstance {
   const http = { maxHeaderSize: maxHeaderBytes };
   const common = {
     ...limits,
@@ -80,22 +110,11 @@ export async function openTransferServer(
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ code: status === 503 ? "unavailable" : "invalid", message }),
   }));
-  limitBodies(server, { bodyLimit: limits.bodyLimit, maxBytes: maxBodiesBytes });
-  server.setNotFoundHandler((request, reply) =>
-    reply.code(404).send({
-      code: "not-found",
-      message: `No route for ${request.method} ${request.url.slice(0, 200)}`,
-      hint: "/openapi.json lists the available routes",
-    }),
-  );
-  // The routes use a client without credentials, so a request has only the permissions of its own
-  // token.
-  const anonymous = client.as("");
-  await server.register(transferRoutes, { store: new ClientStore(anonymous), client, hosts, log });
-  const fetchText = (url: string, timeoutMs: number) =>
-    httpGetText(url, client.tls ?? {}, timeoutMs);
-  if (hasDashboard) await server.register(dashboardPlugin, { client, hosts, fetchText, log, tool });
-  else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
+  return server;
+}
+
+/** Resolves to the server's URL. */
+export async function listen(server: FastifyInstance, { host, port }: HostPort, log: Logger) {
   const rejections = new RejectionLog(log, "rejected connection", systemClock);
   keepDescriptorReserve(server.server, "clients", (rejected) => rejections.report(rejected));
   // Fastify listens on every address of "localhost", provided that it is given the name.
@@ -103,11 +122,5 @@ export async function openTransferServer(
   const url = await server.listen({ host: address, port, exclusive: port === 0 });
   if (port === 0) followClusterWorker(server.server);
   server.server.on("error", (error) => log.warn("could not accept a connection", { error }));
-  return {
-    url,
-    async close() {
-      await server.close();
-      await anonymous.close();
-    },
-  };
+  return url;
 }

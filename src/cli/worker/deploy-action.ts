@@ -4,6 +4,7 @@
 import { isAbsolute, relative, sep } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
+import { uploadedArtifact } from "../../scheduler/artifacts/stored-artifacts.ts";
 import { check } from "../../scheduler/control/check.ts";
 import {
   type Author,
@@ -70,7 +71,7 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
     const options = { exclude: exclusionsOf(source, flags), remembered };
     const dependencies = { store: user.store, note: (line: string) => run.cli.note(line) };
     const local = remote ? undefined : await readLocalArtifact(source, options, dependencies);
-    const artifact = remote ?? { sha256: local?.sha256 ?? "" };
+    const artifact = remote ?? uploadedArtifact(user.store, local?.sha256 ?? "");
     if (flags.sha256 !== undefined && flags.sha256.toLowerCase() !== artifact.sha256) {
       throw new UsageError(
         `${source} has the checksum ${artifact.sha256}, which differs from --sha256`,

@@ -4,10 +4,10 @@ import { pruneArtifacts } from "../../scheduler/artifacts/artifact-pruner.ts";
 import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { withAuthor } from "./scheduler-run.ts";
+import { withOperator } from "./scheduler-run.ts";
 
 export async function prune(run: CommandRun, names: string[]): Promise<void> {
-  await withAuthor(run, async ({ store }) => {
+  await withOperator(run, async ({ store }) => {
     for (const name of names) if (!(await findWorker(store, name))) throw noSuchWorker(name);
     const deleted = await pruneArtifacts(store, { withoutHistory: names, mayDelete: () => true });
     const { revision } = await store.readKeys([keys.uploadFence]);

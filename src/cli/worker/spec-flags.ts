@@ -270,6 +270,7 @@ export function settingsOfFlags(
     user: flags.runAs,
     keep: flags.keep,
     dataOf: noFlag,
+    isolated: noFlag,
     stdin: noFlag,
     ipc: noFlag,
     environment: flags.env && withInheritedValues(flags.env, env),

@@ -18,6 +18,7 @@ import {
 
 export interface PackOptions extends ArchiveLimits {
   readonly maxPackedBytes: number;
+  readonly omitsFile?: (path: string) => Promise<boolean>;
   /** Receives the relative path of each packed file. */
   readonly onFile?: (path: string) => void;
   /**
@@ -69,11 +70,13 @@ class DirectoryWalk {
   readonly #excluded: readonly RegExp[];
   readonly #rules: ArchiveRules;
   readonly #onFile: PackOptions["onFile"];
+  readonly #omitsFile: PackOptions["omitsFile"];
   #bytes = 0;
 
   constructor(root: string, options: PackOptions) {
     this.#root = root;
     this.#onFile = options.onFile;
+    this.#omitsFile = options.omitsFile;
     this.#maxBytes = options.maxUnpackedBytes;
     this.#excluded = (options.exclude ?? []).map(compilePattern);
     this.#rules = new ArchiveRules(options);
@@ -98,6 +101,7 @@ class DirectoryWalk {
         this.#rules.admit({ type: "symlink", path, target });
         yield* header({ type: "SymbolicLink", path, linkpath: target, mode: 0o777 });
       } else if (stats.isFile()) {
+        if (await this.#omitsFile?.(path)) continue;
         const isExecutable = platform.hasExecutableBit
           ? (stats.mode & 0o111) !== 0
           : await isUnixProgram(join(this.#root, path));

@@ -14,7 +14,7 @@ import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { isImportedSecret } from "../../scheduler/control/import-secrets.ts";
-import { keys, prefixes } from "../../scheduler/model/keys.ts";
+import { keys, prefixes, tokenKeys } from "../../scheduler/model/keys.ts";
 
 /** Limit on the reads that one request of a user has in flight. */
 export const maxConcurrentReads = 32;
@@ -62,7 +62,11 @@ export class SecretKeys {
       return [id, isCurrent ? known : await readWorkerSecrets(client, worker)] as const;
     });
     this.#workers = new Map(workers);
-    const secrets = new Set([keys.webhook, ...workers.flatMap(([, worker]) => worker.keys)]);
+    const secrets = new Set([
+      keys.webhook,
+      tokenKeys.identity,
+      ...workers.flatMap(([, worker]) => worker.keys),
+    ]);
     return {
       revision: listing.revision,
       has: (key) => secrets.has(latin1(key)) || isImportedSecret(latin1(key)),

@@ -197,6 +197,8 @@ export class Assignments {
 /** Applies the agent's choice of user. Workers that share kept data must also share a user. */
 function withUser(order: OrderRecord, options: AssignmentsOptions): OrderRecord {
   const { worker, spec } = order;
-  const user = options.isolatesApps ? appUserName(appOf(spec.dataOf ?? worker)) : options.workersAs;
+  // An order can outlive --isolate-apps, and must then still not run as the agent's user.
+  const isIsolated = options.isolatesApps || spec.isolated;
+  const user = isIsolated ? appUserName(appOf(spec.dataOf ?? worker)) : options.workersAs;
   return user ? { ...order, spec: { ...spec, user } } : order;
 }

@@ -7,7 +7,7 @@
 import { z } from "zod";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { repeat } from "../../io/time/repeat.ts";
-import { artifactLimits, artifactRecordSchema } from "../model/artifact.ts";
+import { artifactLimits, artifactRecordSchema, storedName } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { deploymentRecordSchema } from "../model/records.ts";
 import { parseRecord, textOf } from "../store/record.ts";
@@ -36,7 +36,13 @@ const graceMs = 900_000;
 const referenceSchema = z.object({
   generation: z.number(),
   spec: z.object({
-    artifact: z.object({ sha256: z.string(), url: z.unknown().optional() }).optional(),
+    artifact: z
+      .object({
+        sha256: z.string().toLowerCase(),
+        app: z.string().optional(),
+        url: z.unknown().optional(),
+      })
+      .optional(),
   }),
 });
 const layoutSchema = artifactRecordSchema.pick({ isShared: true });
@@ -95,19 +101,19 @@ export async function pruneArtifacts(store: Store, options: PruneOptions): Promi
   );
   await shortenHistories(store, sizes, options);
   const { byKey, under } = await readRecords(store);
-  const used = new Set([workers, revisions, orders].flatMap(under).map(storedChecksumOf));
+  const used = new Set([workers, revisions, orders].flatMap(under).map(storedNameOf));
   const unlisted = new Set(sizes.keys());
   let deleted = 0;
   for (const record of under(artifacts)) {
-    const sha256 = record.key.slice(artifacts.length);
-    const isDue = !used.has(sha256) && options.mayDelete(record);
+    const artifact = record.key.slice(artifacts.length);
+    const isDue = !used.has(artifact) && options.mayDelete(record);
     if (
       isDue &&
-      (await store.commit([unchangedEntry(record)], artifactDeletion(sha256))).committed
+      (await store.commit([unchangedEntry(record)], artifactDeletion(artifact))).committed
     ) {
       deleted++;
     } else if (parseRecord(layoutSchema, record)?.isShared) {
-      for (const id of await readManifest(store, sha256)) unlisted.delete(id);
+      for (const id of await readManifest(store, artifact)) unlisted.delete(id);
     }
   }
   const fence = unchangedKey(keys.uploadFence, byKey.get(keys.uploadFence));
@@ -138,12 +144,12 @@ async function shortenHistories(
   for (const revision of under(prefixes.revisions).reverse()) {
     const [name = "", generation] = revision.key.slice(prefixes.revisions.length).split("/");
     if (name !== history.name) history = start(name);
-    const sha256 = storedChecksumOf(revision);
-    if (sha256 === undefined || history.kept.has(sha256)) continue;
-    const entry = byKey.get(keys.artifact(sha256));
+    const artifact = storedNameOf(revision);
+    if (artifact === undefined || history.kept.has(artifact)) continue;
+    const entry = byKey.get(keys.artifact(artifact));
     const { bytes = 0, isShared } = (entry && parseRecord(artifactRecordSchema, entry)) ?? {};
     if (!isShared) history.bytes += bytes;
-    for (const id of isShared ? await readManifest(store, sha256) : []) {
+    for (const id of isShared ? await readManifest(store, artifact) : []) {
       if (history.kept.size > 0 && !history.counted.has(id))
         history.bytes += chunkSizes.get(id) ?? 0;
       history.counted.add(id);
@@ -152,7 +158,7 @@ async function shortenHistories(
     const needed = neededGenerations(byKey.get(worker), byKey.get(deployment));
     const fits = history.bytes <= artifactLimits.maxHistoryBytes && !withoutHistory.includes(name);
     if (fits || needed.includes(Number(generation))) {
-      history.kept.add(sha256);
+      history.kept.add(artifact);
       continue;
     }
     const unchanged = [worker, deployment].map((key) => unchangedKey(key, byKey.get(key)));
@@ -168,7 +174,7 @@ function neededGenerations(worker: Entry | undefined, deployment: Entry | undefi
   return [record?.generation, generation, goodGeneration, serving, fallback?.generation];
 }
 
-function storedChecksumOf(entry: Entry): string | undefined {
+function storedNameOf(entry: Entry): string | undefined {
   const artifact = parseRecord(referenceSchema, entry)?.spec.artifact;
-  return artifact?.url === undefined ? artifact?.sha256.toLowerCase() : undefined;
+  return artifact && artifact.url === undefined ? storedName(artifact) : undefined;
 }

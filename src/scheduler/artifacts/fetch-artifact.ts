@@ -8,7 +8,7 @@ import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import type { DiskFile } from "../../io/disk/disk.ts";
 import { DownloadError, download } from "../../io/net/download.ts";
 import { delay } from "../../io/time/delay.ts";
-import { type Artifact, artifactLimits } from "../model/artifact.ts";
+import { type Artifact, artifactLimits, storedName } from "../model/artifact.ts";
 import { isAuthError } from "../store/auth-errors.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { readArtifact } from "./stored-artifacts.ts";
@@ -44,7 +44,7 @@ export async function fetchArtifact(
 }
 
 async function fetchOnce(
-  { sha256, url }: Artifact,
+  { sha256, app, url }: Artifact,
   file: DiskFile,
   signal: AbortSignal,
   { store, clock }: StoreDependencies<"readKeys">,
@@ -56,7 +56,7 @@ async function fetchOnce(
       : (["packed", artifactLimits.maxDownloadBytes] as const);
   const chunks =
     url === undefined
-      ? readArtifact(store, sha256)
+      ? readArtifact(store, storedName({ sha256, app }))
       : download(url, { ...downloadTimeouts, signal }, clock);
   const hash = createHash("sha256");
   let bytes = 0;

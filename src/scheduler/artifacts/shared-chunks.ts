@@ -1,7 +1,10 @@
-// Stores tar streams as content-defined chunks, which all artifacts share. Each chunk is gzipped
+// Stores tar streams as content-defined chunks, which artifacts share. Each chunk is gzipped
 // separately and named after the hash of its plain bytes. An artifact's manifest lists the ids of
 // its chunks. An index holds each chunk's size, so that chunks can be listed without reading them.
 // A chunk and its index entry are written and deleted in one transaction.
+//
+// The artifacts and chunks that one app's deploy token uploads have names that begin with "APP/".
+// They are shared only within that app, so a token can neither detect nor replace another's code.
 //
 // Invariant: a complete artifact has all of its chunks.
 //
@@ -16,7 +19,7 @@ import { promisify } from "node:util";
 import { gunzipSync, gzip, gzipSync } from "node:zlib";
 import { ArchiveError, tooLarge } from "../../io/archive/archive-rules.ts";
 import { maxChunkBytes, splitStream } from "../../io/archive/split-stream.ts";
-import { artifactChunkBytes, artifactLimits } from "../model/artifact.ts";
+import { artifactChunkBytes, artifactLimits, namespaceOf } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type Change, type Condition, maxCommitSteps, type Store } from "../store/store.ts";
 
@@ -70,7 +73,7 @@ export async function findMissingChunks(
   chunks: readonly Chunk[],
   verify: boolean,
 ): Promise<Chunk[]> {
-  const { entries } = await store.read([prefixes.chunkIndex]);
+  const { entries } = await store.read([prefixes.chunkIndex + namespaceOf(store.token?.app)]);
   const revisions = new Map(entries.map(({ key, modRevision }) => [key, modRevision]));
   const missing: Chunk[] = [];
   for (const batch of batchesOf(chunks, maxCommitSteps)) {
@@ -121,27 +124,29 @@ export async function deleteSharedChunks(
 }
 
 /** Yields an artifact's plain tar stream. Throws an ArchiveError if a part is missing or damaged. */
-export async function* readSharedChunks(store: Reader, sha256: string): AsyncGenerator<Buffer> {
+export async function* readSharedChunks(store: Reader, name: string): AsyncGenerator<Buffer> {
   const damaged = (key: string) =>
     new ArchiveError(`it is damaged (at the key ${key}). Deploy the same code again to repair it`);
-  const ids = await readManifest(store, sha256);
-  if (ids.length === 0) throw damaged(keys.manifest(sha256));
+  const ids = await readManifest(store, name);
+  if (ids.length === 0) throw damaged(keys.manifest(name));
   for (const batch of batchesOf(ids, chunksPerRead)) {
     const { entries } = await store.readKeys(batch.map(keys.sharedChunk));
     for (const id of batch) {
       const plain = inflate(entries.find(({ key }) => key === keys.sharedChunk(id))?.value);
-      if (!plain || idOf(plain) !== id) throw damaged(keys.sharedChunk(id));
+      if (!plain || !id.endsWith(idOf(plain))) throw damaged(keys.sharedChunk(id));
       yield plain;
     }
   }
 }
 
 /** Returns the ids of an artifact's chunks, or none if its manifest is missing or damaged. */
-export async function readManifest(store: Reader, sha256: string): Promise<string[]> {
-  const [entry] = (await store.readKeys([keys.manifest(sha256)])).entries;
+export async function readManifest(store: Reader, name: string): Promise<string[]> {
+  const [entry] = (await store.readKeys([keys.manifest(name)])).entries;
   const ids = inflate(entry?.value) ?? Buffer.alloc(0);
-  return Array.from({ length: ids.length / idBytes }, (_, index) =>
-    ids.toString("hex", index * idBytes, (index + 1) * idBytes),
+  const namespace = name.slice(0, name.indexOf("/") + 1);
+  return Array.from(
+    { length: ids.length / idBytes },
+    (_, index) => namespace + ids.toString("hex", index * idBytes, (index + 1) * idBytes),
   );
 }
 

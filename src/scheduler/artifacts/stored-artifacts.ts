@@ -21,7 +21,9 @@ import {
   artifactChunkBytes,
   artifactLimits,
   artifactRecordSchema,
+  namespaceOf,
   releaseId,
+  storedName,
 } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { parseRecord } from "../store/record.ts";
@@ -39,7 +41,7 @@ import {
   writeSharedChunks,
 } from "./shared-chunks.ts";
 
-type Reader = Pick<Store, "readKeys">;
+type Reader = Pick<Store, "readKeys" | "token">;
 
 export interface StoredArtifact {
   readonly sha256: string;
@@ -73,27 +75,30 @@ export async function storeArtifact(store: Store, archive: Uint8Array): Promise<
   const sha256 = createHash("sha256").update(archive).digest("hex");
   const { checkArchive } = await import("../../io/archive/read-archive.ts");
   const bytes = archive.length;
+  const name = storedName(uploadedArtifact(store, sha256));
   // This read comes first, so that a caller without permission causes no unpacking.
-  await findArtifact(store, sha256);
+  await findArtifact(store, name);
   await checkArchive([archive], artifactLimits);
   return upload(store, {
     sha256,
     record: { bytes },
     minBytes: bytes,
     firstChanges: [],
-    write: (exists) => writeChunks(store, sha256, archive, [exists]),
+    write: (exists) => writeChunks(store, name, archive, [exists]),
   });
 }
 
 /** Sends only the chunks that the store lacks. Storing an artifact again repairs its chunks. */
 export function storeSplitArchive(store: Store, archive: SplitArchive): Promise<StoredArtifact> {
-  const { sha256, bytes, manifest, chunks } = archive;
+  const { sha256, bytes, manifest } = archive;
+  const namespace = namespaceOf(store.token?.app);
+  const chunks = archive.chunks.map(([id, packed]) => [namespace + id, packed] as const);
   return upload(store, {
     sha256,
     record: { bytes, isShared: true },
     minBytes: manifest.length,
     firstChanges: [
-      { put: keys.manifest(sha256), value: manifest },
+      { put: keys.manifest(namespace + sha256), value: manifest },
       { put: keys.uploadFence, value: "" },
     ],
     async write(exists, wasComplete) {
@@ -110,13 +115,14 @@ async function upload(
   { sha256, record, minBytes, firstChanges, write }: Upload,
 ): Promise<StoredArtifact> {
   const { bytes } = record;
-  const key = keys.artifact(sha256);
+  const name = storedName(uploadedArtifact(store, sha256));
+  const key = keys.artifact(name);
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
-    const found = await findArtifact(store, sha256);
+    const found = await findArtifact(store, name);
     const wasComplete = found?.record?.isComplete ?? false;
     // A plain tar file can have the checksum of a directory, and the two layouts must not mix.
     if (found?.record && found.record.isShared !== record.isShared) {
-      const changes = wasComplete ? [putJson(key, found.record)] : artifactDeletion(sha256);
+      const changes = wasComplete ? [putJson(key, found.record)] : artifactDeletion(name);
       const { committed } = await store.commit([unchangedEntry(found.entry)], changes);
       if (committed && wasComplete) return { sha256, bytes, isNew: false };
       continue;
@@ -138,12 +144,17 @@ async function upload(
   });
 }
 
-/** Yields the bytes of an artifact, without verifying its checksum. */
-export async function* readArtifact(store: Reader, sha256: string): AsyncGenerator<Uint8Array> {
-  const { record } = (await findArtifact(store, sha256)) ?? {};
+/** Returns a worker's `artifact` for code that is uploaded to this store. */
+export function uploadedArtifact({ token }: Store, sha256: string): Artifact {
+  return { sha256, ...(token?.app && { app: token.app }) };
+}
+
+/** Yields the bytes of the artifact with this `storedName`, without verifying its checksum. */
+export async function* readArtifact(store: Reader, name: string): AsyncGenerator<Uint8Array> {
+  const { record } = (await findArtifact(store, name)) ?? {};
   if (!record) throw new ArchiveError("it is not in the store");
-  if (record.isShared) return yield* readSharedChunks(store, sha256);
-  for (const key of chunkKeys(sha256, record.bytes)) {
+  if (record.isShared) return yield* readSharedChunks(store, name);
+  for (const key of chunkKeys(name, record.bytes)) {
     const [chunk] = (await store.readKeys([key])).entries;
     if (!chunk) throw new ArchiveError(`it is damaged (the key ${key} is missing)`);
     yield chunk.value;
@@ -158,8 +169,10 @@ export async function pinArtifact(
   store: Reader,
   artifact: Artifact | undefined,
 ): Promise<{ readonly conditions: Condition[]; readonly changes: Change[] }> {
-  if (artifact === undefined || artifact.url !== undefined) return { conditions: [], changes: [] };
-  const found = await findArtifact(store, artifact.sha256);
+  // Transfer adds these steps to the transaction of a token.
+  if (artifact === undefined || artifact.url !== undefined || store.token)
+    return { conditions: [], changes: [] };
+  const found = await findArtifact(store, storedName(artifact));
   if (!found?.record?.isComplete) {
     const message = `the store has no artifact ${releaseId(artifact)}`;
     throw new ControlError("invalid", `The worker is invalid: artifact.sha256: ${message}`, {
@@ -172,29 +185,29 @@ export async function pinArtifact(
 }
 
 /** Returns the changes that delete an artifact's record and numbered chunks. */
-export function artifactDeletion(sha256: string): Change[] {
-  const all = [keys.artifact(sha256), ...chunkKeys(sha256, artifactLimits.maxStoredBytes)];
+export function artifactDeletion(name: string): Change[] {
+  const all = [keys.artifact(name), ...chunkKeys(name, artifactLimits.maxStoredBytes)];
   return all.map((key) => ({ delete: key }));
 }
 
-function chunkKeys(sha256: string, bytes: number): string[] {
+function chunkKeys(name: string, bytes: number): string[] {
   const length = Math.ceil(bytes / artifactChunkBytes);
-  return Array.from({ length }, (_, number) => keys.artifactChunk(sha256, number));
+  return Array.from({ length }, (_, number) => keys.artifactChunk(name, number));
 }
 
-async function findArtifact(store: Reader, sha256: string) {
-  const [entry] = (await store.readKeys([keys.artifact(sha256)])).entries;
+async function findArtifact(store: Reader, name: string) {
+  const [entry] = (await store.readKeys([keys.artifact(name)])).entries;
   return entry && { entry, record: parseRecord(artifactRecordSchema, entry) };
 }
 
 /** Writes the chunks that are missing or differ. Returns false if the record was deleted meanwhile. */
 async function writeChunks(
   store: Store,
-  sha256: string,
+  name: string,
   archive: Uint8Array,
   conditions: readonly Condition[],
 ): Promise<boolean> {
-  for (const [number, key] of chunkKeys(sha256, archive.length).entries()) {
+  for (const [number, key] of chunkKeys(name, archive.length).entries()) {
     const value = archive.subarray(number * artifactChunkBytes, (number + 1) * artifactChunkBytes);
     const [stored] = (await store.readKeys([key])).entries;
     if (stored && Buffer.compare(stored.value, value) === 0) continue;
@@ -204,7 +217,7 @@ async function writeChunks(
 }
 
 /** A store that exceeds its quota rejects all writes, which would stop the whole scheduler. */
-async function requireSpace(store: Store, bytes: number): Promise<void> {
+export async function requireSpace(store: Store, bytes: number): Promise<void> {
   const space = await store.readSpace?.();
   if (!space || space.usedBytes + bytes <= space.quotaBytes * (1 - reservedShare)) return;
   const usage = `${describeBytes(space.usedBytes)} of its quota of ${describeBytes(space.quotaBytes)}`;

@@ -40,3 +40,9 @@ export class ControlError extends Error {
     this.fields = options.fields ?? [];
   }
 }
+
+export function needsStoreAccess(): ControlError {
+  return new ControlError("forbidden", "A deploy token may not run this command", {
+    hint: "run it on the server, or pass --endpoints",
+  });
+}

@@ -5,14 +5,14 @@ import { randomUUID } from "node:crypto";
 import { gunzipSync } from "node:zlib";
 import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { gzipSuffix, prefixes } from "../model/keys.ts";
+import { gzipSuffix, keys, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 
 export interface AgentQuery<Request extends AgentRequest> {
   readonly agent: string;
-  readonly keyOf: (agent: string, id: string) => string;
+  readonly kind: "logRequest" | "usageRequest" | "signalRequest";
   readonly request: Omit<Request, keyof AgentRequest>;
   /** Subject of the request for error messages, such as "demo/0". */
   readonly subject: string;
@@ -32,7 +32,8 @@ export async function* queryAgent<Request extends AgentRequest>(
   store: Store,
   query: AgentQuery<Request>,
 ): AsyncGenerator<Uint8Array, void> {
-  const { agent, keyOf, request, subject, timeoutMs } = query;
+  if (store.token) return yield* store.token.queryAgent(query, query.signal);
+  const { agent, kind, request, subject, timeoutMs } = query;
   const stop = new AbortController();
   const signal = AbortSignal.any([stop.signal, query.signal]);
   const lease = await store.grantLease(leaseMs);
@@ -56,7 +57,7 @@ export async function* queryAgent<Request extends AgentRequest>(
     const value = JSON.stringify({ ...request, lease: lease.id.toString(16), gzip: true });
     const { revision } = await store.commit(
       [],
-      [{ put: keyOf(agent, id), value, lease: lease.id }],
+      [{ put: keys[kind](agent, id), value, lease: lease.id }],
     );
     for await (const events of store.watch(`${prefixes.logChunks}${id}/`, revision, signal)) {
       timer?.cancel();

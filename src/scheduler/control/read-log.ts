@@ -1,7 +1,6 @@
 // Reads one log from its agent. If the agent does not respond, falls back to the tail in the store.
 
 import { LineFinder } from "../line-finder.ts";
-import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { LogRequest, TailRecord } from "../model/records.ts";
 import { formatTimedLine, parseTimedLine, type TimedLine } from "../model/timed-lines.ts";
@@ -39,7 +38,7 @@ export async function* readLog(
   if (location.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
   const chunks = queryAgent<LogRequest>(store, {
     agent,
-    keyOf: keys.logRequest,
+    kind: "logRequest",
     subject: instanceId(worker, slot),
     signal,
     request: { worker, slot, lines, follow, all, stderr, search, times, since },

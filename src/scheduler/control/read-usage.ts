@@ -1,7 +1,6 @@
 // Fetches the usage history of a worker or a machine from the agents, and sums it for each time
 // step.
 
-import { keys } from "../model/keys.ts";
 import {
   stepOf,
   type UsagePoints,
@@ -90,7 +89,7 @@ async function queryUsage(
   agent: string,
   request: Pick<UsageRequest, "worker" | "span">,
 ): Promise<UsagePoints | undefined> {
-  const query = { agent, keyOf: keys.usageRequest, request, timeoutMs };
+  const query = { agent, kind: "usageRequest", request, timeoutMs } as const;
   const answer = await queryAgentJson<UsageRequest>(store, query, maxAnswerBytes);
   return usagePointsSchema.safeParse(answer).data;
 }

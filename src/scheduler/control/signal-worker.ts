@@ -1,6 +1,5 @@
 // Sends a signal to the instances of a worker through their agents, and collects the results.
 
-import { keys } from "../model/keys.ts";
 import { instanceId, releaseSlot } from "../model/names.ts";
 import type { SignalRequest } from "../model/records.ts";
 import {
@@ -85,6 +84,6 @@ async function askAgent(
   agent: string,
   request: Pick<SignalRequest, "worker" | "slots" | "signal">,
 ): Promise<Delivery[] | undefined> {
-  const query = { agent, keyOf: keys.signalRequest, request, timeoutMs };
+  const query = { agent, kind: "signalRequest", request, timeoutMs } as const;
   return deliverySchema.array().safeParse(await queryAgentJson<SignalRequest>(store, query)).data;
 }

@@ -91,13 +91,14 @@ export async function createWorker(
   requested: RequestedSpec,
   stopped = false,
 ): Promise<Changed> {
-  const spec = withCount(requested);
+  const spec = confined(author, withCount(requested));
   const { name } = spec;
   const key = keys.worker(name);
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const existing = await findWorker(author.store, name);
     if (existing) {
-      if (matchesSpec(requested, existing.record.spec)) return { ...existing, isNew: false };
+      if (matchesSpec(confined(author, requested), existing.record.spec))
+        return { ...existing, isNew: false };
       throw new ControlError(
         "exists",
         `A worker "${name}" already exists with a different specification`,
@@ -302,7 +303,8 @@ async function change(
     const found = await expectWorker(author.store, name, expectedRevision);
     const { record: before, revision } = found;
     const next = decide(before);
-    const { spec = before.spec, stopped = before.stopped, again = false } = next;
+    const spec = confined(author, next.spec ?? before.spec, before.spec);
+    const { stopped = before.stopped, again = false } = next;
     const { reason = "changed", restored } = next;
     const startsGeneration = again || needsGeneration(spec, before.spec);
     const isSame =
@@ -359,6 +361,12 @@ async function change(
     return { record, previous: before, revision: commit.revision, isNew: true };
   }
   throw tooManyConflicts(name);
+}
+
+/** A specification that a deploy token creates or changes must be isolated. */
+function confined<Spec extends RequestedSpec>({ store }: Author, spec: Spec, before?: Spec): Spec {
+  const isNew = !before || needsGeneration(spec, before);
+  return store.token && isNew ? { ...spec, isolated: true } : spec;
 }
 
 /** Publishes a change event, such as "demo was restarted: generation 2, by anna". */
@@ -432,7 +440,7 @@ async function deleteHistory(store: Store, name: string): Promise<void> {
  * Returns the write of a worker's record. Throws a ControlError if the worker would take too much
  * space in the store.
  */
-function putWorker(record: WorkerRecord): Change {
+export function putWorker(record: WorkerRecord): Change {
   const { name, count } = record.spec;
   const value = JSON.stringify(record);
   const excess = describeExcess(Buffer.byteLength(value), count);

@@ -92,7 +92,7 @@ export async function* readWorkerLogs(
  */
 async function checkAccess(store: Store, logs: readonly Log[]): Promise<void> {
   const log = logs.find(({ isTailOnly }) => !isTailOnly);
-  if (!log) return;
+  if (!log || store.token) return;
   const absent = [keys.logRequest(log.agent, "check"), `${prefixes.logChunks}check`];
   await store.commit(
     [],

@@ -1,6 +1,7 @@
 // Finds the Git commit of a directory that is being deployed, and the files in it that look secret.
 // A deploy also works without Git or outside a repository.
 
+import { posix } from "node:path";
 import { runGit } from "../../io/process/run-git.ts";
 import type { GitCommit } from "../model/artifact.ts";
 
@@ -29,4 +30,16 @@ export async function findSecretFiles(directory: string, paths: string[]): Promi
   const output = await runGit(directory, ["check-ignore", "-z", "--stdin"], possible.join("\0"));
   const ignored = new Set(output?.split("\0") ?? possible);
   return own.filter((path) => likelySecret.test(path) || ignored.has(path));
+}
+
+/** Whether a file is so likely to be secret that it can be left out of the code without asking. */
+export async function isIgnoredSecret(directory: string, path: string): Promise<boolean> {
+  if (harmless.test(path)) return false;
+  const ignores = (entry: string) => runGit(directory, ["check-ignore", "--", `./${entry}`]);
+  // Outside a repository, such a file counts as ignored.
+  if (likelySecret.test(path)) return (await ignores(path)) !== "";
+  if (!possiblySecret.some((pattern) => pattern.test(path)) || !(await ignores(path))) return false;
+  // Build output is ignored as a whole, and may contain code such as dist/secrets/index.js.
+  const parent = posix.dirname(path);
+  return /^(\.|\.?secrets)$/.test(parent) || !(await ignores(parent));
 }

@@ -13,6 +13,7 @@ import {
   type StoredArtifact,
   storeArtifact,
   storeSplitArchive,
+  uploadedArtifact,
 } from "../artifacts/stored-artifacts.ts";
 import { check } from "../control/check.ts";
 import type { CodeSource } from "../control/code-source.ts";
@@ -21,7 +22,7 @@ import { prefixes } from "../model/keys.ts";
 import { agentRecordSchema } from "../model/records.ts";
 import { parseRecord } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import { findSecretFiles, readCommit } from "./checkout.ts";
+import { findSecretFiles, isIgnoredSecret, readCommit } from "./checkout.ts";
 
 export interface LocalArtifact {
   readonly sha256: string;
@@ -114,7 +115,7 @@ export async function resolveArtifactPaths(
       artifacts.get(key) ?? (await readLocalArtifact(absolute, { exclude }, dependencies));
     sources.set(String(worker.name), artifact.source);
     artifacts.set(key, artifact);
-    requests.push({ ...worker, artifact: { sha256: artifact.sha256 } });
+    requests.push({ ...worker, artifact: uploadedArtifact(dependencies.store, artifact.sha256) });
   }
   return { requests, artifacts: [...artifacts.values()], sources };
 }
@@ -131,7 +132,11 @@ async function readDirectory(
   const implied = remembered.filter((pattern) => !options.exclude.includes(pattern));
   if (implied.length > 0) note(`Still excluding ${listOf(implied)} (undo with --drop-exclude).`);
   const files: string[] = [];
+  const omitted: string[] = [];
+  const omitsFile = async (file: string) =>
+    (await isIgnoredSecret(path, file)) && omitted.push(file) > 0;
   const packing = {
+    ...(store.token && { omitsFile }),
     ...artifactLimits,
     maxPackedBytes: artifactLimits.maxStoredBytes,
     exclude: [...alwaysExcluded, ...exclude],
@@ -146,6 +151,11 @@ async function readDirectory(
     local = wholeArchive(await packDirectory(path, packing), store);
   }
   const [commit, secrets] = await Promise.all([readCommit(path), findSecretFiles(path, files)]);
+  if (omitted.length > 0) {
+    note(
+      `Left out files that look secret: ${listOf(omitted)}. Pass variables with --secret-file, or commit a file to Git if it is not secret.`,
+    );
+  }
   if (secrets.length > 0) {
     note(
       `Warning: the upload includes files that look secret: ${listOf(secrets)}. Anyone who can read the stored code can read them. Omit them with --exclude or artifact.exclude, and use the worker's \`secrets\` instead.`,

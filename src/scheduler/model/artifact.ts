@@ -2,6 +2,7 @@
 // downloaded from a URL or kept in the store. This file has its schemas and limits.
 
 import { z } from "zod";
+import { nameSchema } from "./names.ts";
 
 const mebibyte = 1024 * 1024;
 
@@ -38,6 +39,8 @@ export const artifactSchema = z.strictObject({
     .string()
     .regex(/^[0-9a-fA-F]{64}$/, "must be a SHA-256 checksum of 64 hexadecimal digits")
     .toLowerCase(),
+  /** The app whose deploy token uploaded the code. Such code is stored apart from all other code. */
+  app: nameSchema.optional(),
   /** Where agents download the archive. Without it, they read the archive from the store. */
   url: z
     .string()
@@ -70,6 +73,15 @@ export type ArtifactRecord = z.output<typeof artifactRecordSchema>;
 /** Returns the short form of the checksum, by which messages and tables name a release. */
 export function releaseId({ sha256 }: Pick<Artifact, "sha256">): string {
   return sha256.slice(0, 12);
+}
+
+/** Returns the name that an artifact has in the store's keys. */
+export function storedName({ sha256, app }: Pick<Artifact, "sha256" | "app">): string {
+  return namespaceOf(app) + sha256;
+}
+
+export function namespaceOf(app: string | undefined): string {
+  return app === undefined ? "" : `${app}/`;
 }
 
 function isPlainHttpUrl(text: string): boolean {

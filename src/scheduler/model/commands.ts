@@ -17,6 +17,7 @@ export function commandJob(
   return workerSpecSchema.parse({
     ...{ name, environment, secrets, configuration, artifact, directory, user },
     ...{ keep, dataOf, buildCommand, buildTimeoutMs },
+    ...(spec.isolated && { isolated: true }),
     kind: "job",
     resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },
     placement: { labels: spec.placement.labels },

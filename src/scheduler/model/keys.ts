@@ -45,6 +45,13 @@ export const prefixes = {
  */
 export const plannerElection = `${root}planner`;
 
+export const tokenKeys = {
+  records: `${root}tokens/`,
+  addressFence: `${root}address-fence`,
+  /** This holds a private key, so readers of `root` must not see it. No worker has this name. */
+  identity: "secrets/.transfer/identity",
+} as const;
+
 /** Suffix of the key of a compressed chunk. */
 export const gzipSuffix = ".gz";
 

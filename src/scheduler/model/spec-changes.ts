@@ -33,6 +33,7 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   releaseCommand: "restart",
   releaseTimeoutMs: "restart",
   user: "restart",
+  isolated: "restart",
   ports: "restart",
   expose: "restart",
   site: "restart",

@@ -239,6 +239,8 @@ export const workerSpecSchema = z.strictObject({
   releaseTimeoutMs: milliseconds.min(1).optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
+  /** Runs the worker only on agents with --isolate-apps. A deploy token always sets it. */
+  isolated: z.boolean().optional(),
   ports: portsSchema.optional(),
   expose: exposeSchema.optional(),
   site: siteSchema.optional(),
@@ -336,11 +338,12 @@ export function featuresOf(spec: WorkerSpec): string[] {
   // Earlier agents would take a probe's placeholders literally, or fail to read the order.
   const probes = [spec.checks.start, spec.checks.ready, spec.checks.live];
   const hasPlaceholder = probes.some((check) => check && probeVariables(check.probe).length > 0);
-  return agentFeatures.filter((field) => {
+  const fields = agentFeatures.filter((field) => {
     if (field === "stdin") return spec.stdin === "open";
     if (field === httpProbeFeature) {
       return probes.some((check) => check && ("headers" in check.probe || "status" in check.probe));
     }
     return spec[field] !== undefined || (field === "ports" && hasPlaceholder);
   });
+  return spec.isolated ? [...fields, "isolation"] : fields;
 }

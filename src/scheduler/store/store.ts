@@ -70,6 +70,13 @@ export interface StoreLease {
   revoke(): Promise<void>;
 }
 
+export interface TokenAccess {
+  /** Undefined for a token of all apps. */
+  readonly app: string | undefined;
+  /** Makes Transfer run `queryAgent`, because a token cannot hold the request's lease. */
+  queryAgent(query: object, signal: AbortSignal): AsyncGenerator<Uint8Array, void>;
+}
+
 /** The result of winning an election. */
 export interface Leadership {
   /**
@@ -86,6 +93,8 @@ export interface Leadership {
  * have been applied or not.
  */
 export interface Store extends KeySource {
+  /** Present if Transfer serves this store to a deploy token. Calls then reject with a ControlError. */
+  readonly token?: TokenAccess | undefined;
   /**
    * Reads up to 100 exact keys at one revision, and omits missing ones. It needs no permission for
    * other keys.

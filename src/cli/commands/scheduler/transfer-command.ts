@@ -33,6 +33,8 @@ export function transferCommand(cli: Cli, program: Command): Command {
     .option("--tls-cert <file>", "serve HTTPS with this certificate")
     .option("--tls-key <file>", "private key of --tls-cert")
     .option("--tls-client-ca <file>", "require a client certificate signed by this CA")
+    .option("--deploy-listen <host:port>", "also accept deploy tokens on this address, over HTTPS")
+    .option("--deploy-address <host[:port]>", "address of --deploy-listen that new tokens contain")
     .option("--no-dashboard", "serve only the REST API")
     .option("--no-plan", "do not run the planner; leave that to agents and other Transfers")
     .option("--agent-dir <dir>", "also run an agent on this machine, with this data directory")

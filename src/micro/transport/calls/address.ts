@@ -69,7 +69,7 @@ export function advertised(bound: string, advertise: string | undefined): string
 }
 
 /** Returns this machine's first external IPv4 address, or else the loopback address. */
-function externalHost(): string {
+export function externalHost(): string {
   try {
     const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
     const found = all.find(({ internal, family }) => !internal && family === "IPv4");

@@ -1,0 +1,55 @@
+// Defines `portal token`, `portal login` and `portal logout`.
+
+import type { Command } from "commander";
+import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
+
+const actions = () => import("../../worker/token-actions.ts");
+
+export function tokenCommand(cli: Cli, program: Command): Command {
+  const group = commandGroup(cli, program, {
+    name: "token",
+    summary: "Manage the tokens with which laptops and CI deploy",
+    examples: ["portal token create shop", "portal token list"],
+  });
+  clientCommand(cli, group, {
+    usage: "create [app]",
+    summary: "Create a deploy token for one app, and print it",
+    examples: ["portal token create shop --address server.example.com"],
+    load: async () => (await actions()).create,
+  })
+    .option("--all-apps", "let the token deploy every app")
+    .option("--address <host[:port]>", "where the token's user reaches Transfer's deploy port");
+  clientCommand(cli, group, {
+    usage: "list",
+    summary: "List the deploy tokens",
+    examples: ["portal token list"],
+    aliases: ["ls"],
+    load: async () => (await actions()).list,
+  });
+  clientCommand(cli, group, {
+    usage: "revoke <id>",
+    summary: "Revoke a deploy token",
+    examples: ["portal token revoke 3f9c2a7be410"],
+    load: async () => (await actions()).revoke,
+  });
+  return group;
+}
+
+export function loginCommand(cli: Cli, program: Command): Command {
+  return clientCommand(cli, program, {
+    usage: "login [token]",
+    summary: "Save a deploy token for the worker commands",
+    details: "Without an argument, it prompts for the token or reads it from standard input.",
+    examples: ["portal login"],
+    load: async () => (await actions()).login,
+  });
+}
+
+export function logoutCommand(cli: Cli, program: Command): Command {
+  return clientCommand(cli, program, {
+    usage: "logout",
+    summary: "Remove the saved deploy token",
+    examples: ["portal logout"],
+    load: async () => (await actions()).logout,
+  });
+}

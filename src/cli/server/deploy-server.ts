@@ -1,0 +1,55 @@
+// Transfer's deploy port, which serves only the calls of deploy tokens, over HTTPS.
+
+import type { AddressInfo } from "node:net";
+import { UsageError } from "../../base/operation-error.ts";
+import {
+  formatAddress,
+  type HostPort,
+  isWildcardHost,
+  parseRemoteAddress,
+} from "../../base/text/address.ts";
+import { externalHost } from "../../micro/transport/calls/address.ts";
+import type { StoreDependencies } from "../../scheduler/store/store.ts";
+import { updateIdentity } from "../../scheduler/tokens/deploy-tokens.ts";
+import { tokenRoutes } from "../../scheduler/tokens/token-routes.ts";
+import { makeSelfSigned } from "../../store/config/tls/self-signed.ts";
+import { createServer, listen, type RunningTransfer } from "./transfer-server.ts";
+
+export interface DeployServerOptions extends HostPort {
+  /** The "host" or "host:port" that new tokens contain. */
+  readonly advertise?: string | undefined;
+}
+
+/** Tokens pin the certificate, so replacing it would invalidate all of them. */
+const validityYears = 100;
+/** Anyone can connect to this port, so a silent connection is closed after this long. */
+const maxIdleMs = 90_000;
+
+export async function openDeployServer(
+  { host, port, advertise }: DeployServerOptions,
+  dependencies: StoreDependencies,
+): Promise<RunningTransfer> {
+  const { store, log } = dependencies;
+  const identity = await updateIdentity(
+    store,
+    async (current) => current ?? makeSelfSigned(["portal"], validityYears, new Date()),
+  );
+  const server = createServer({ cert: identity.certificate, key: identity.key });
+  server.server.setTimeout(maxIdleMs).keepAliveTimeout = maxIdleMs;
+  await server.register(tokenRoutes, dependencies);
+  await listen(server, { host, port }, log);
+  try {
+    const bound = (server.server.address() as AddressInfo).port;
+    const address = advertise
+      ? parseRemoteAddress(advertise, bound)
+      : { host: isWildcardHost(host) ? externalHost() : host, port: bound };
+    if (typeof address === "string")
+      throw new UsageError(`--deploy-address: "${advertise}" is not host or host:port`);
+    await updateIdentity(store, async () => ({ ...identity, address }));
+    const url = `https://${formatAddress(address.host, address.port)}`;
+    return { url, close: () => server.close() };
+  } catch (error) {
+    await server.close();
+    throw error;
+  }
+}

@@ -1,0 +1,42 @@
+// Finds the deploy token that a command should use, in PORTAL_TOKEN or in the file of `portal login`.
+
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { UsageError } from "../../base/operation-error.ts";
+import type { TokenClient } from "../../scheduler/tokens/token-client.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+
+/** The order of precedence is --endpoints, PORTAL_TOKEN, PORTAL_ENDPOINTS and the saved login. */
+export async function findTokenClient(run: CommandRun): Promise<TokenClient | undefined> {
+  const { endpointsSource, endpointsError } = run.globals;
+  const { PORTAL_TOKEN: variable } = run.cli.io.env;
+  if (endpointsSource === "flag") return undefined;
+  // An application may have its own PORTAL_TOKEN, which is not meant for Portal.
+  if (variable?.includes("portal:")) return tokenClientOf(variable, "PORTAL_TOKEN");
+  if (endpointsSource || endpointsError) return undefined;
+  if (variable !== undefined) {
+    run.cli.note("Warning: PORTAL_TOKEN is ignored, because it does not start with portal://");
+  }
+  const path = loginPath(run);
+  const saved = path && (await readFile(path, "utf8").catch(() => undefined));
+  if (!saved) return undefined;
+  const client = await tokenClientOf(saved, path);
+  run.cli.note(`Using the login for ${client.address}.`);
+  return client;
+}
+
+/** `source` names the text in the error, which must not quote a secret. */
+export async function tokenClientOf(text: string, source: string): Promise<TokenClient> {
+  const { parseToken } = await import("../../scheduler/tokens/deploy-tokens.ts");
+  const { TokenClient } = await import("../../scheduler/tokens/token-client.ts");
+  const token = parseToken(text);
+  if (token) return new TokenClient(token);
+  const hint = "copy the whole line that `portal token create` prints";
+  throw new UsageError(`${source} is not a deploy token`, hint);
+}
+
+export function loginPath({ cli }: CommandRun): string | undefined {
+  const { XDG_CONFIG_HOME, APPDATA, HOME } = cli.io.env;
+  const directory = XDG_CONFIG_HOME || APPDATA || (HOME && join(HOME, ".config"));
+  return directory && join(directory, "portal", "token");
+}

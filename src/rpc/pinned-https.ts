@@ -1,0 +1,29 @@
+// An HTTPS client for one server. It sends nothing on a connection before the pin has matched.
+
+import type { IncomingMessage } from "node:http";
+import { Agent, request } from "node:https";
+import type { TLSSocket } from "node:tls";
+import type { HostPort } from "../base/text/address.ts";
+import { connectPinned } from "../io/net/pinned-tls.ts";
+
+export class PinnedHttps {
+  readonly #agent = new Agent({ keepAlive: true });
+
+  constructor(server: HostPort, pin: string) {
+    const createConnection = (_: unknown, done: (error: unknown, socket?: TLSSocket) => void) =>
+      void connectPinned(server, pin).then((socket) => done(null, socket), done);
+    Object.assign(this.#agent, { createConnection });
+  }
+
+  /** Resolves once the headers have arrived. `signal` also cancels the rest of the response. */
+  post(path: string, headers: Record<string, string>, body: Buffer, signal: AbortSignal) {
+    return new Promise<IncomingMessage>((resolve, reject) => {
+      const options = { agent: this.#agent, method: "POST", path, headers, signal };
+      request(options, resolve).on("error", reject).end(body);
+    });
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}

@@ -1,0 +1,71 @@
+// The protocol between the command line and Transfer's deploy port. A call is a POST of gzipped
+// JSON. Its response has one JSON object per line, and empty lines as heartbeats.
+
+import { z } from "zod";
+import type { ControlErrorCode } from "../control/control-error.ts";
+import { nameSchema, slotSchema } from "../model/names.ts";
+import { maxCommitSteps } from "../store/store.ts";
+
+export const callPath = "/deploy/v1";
+export const callType = "application/gzip";
+export const heartbeatMs = 5_000;
+
+const key = z.string().min(1).max(1024);
+const revision = z.number().int().min(0);
+const condition = z.union([
+  z.object({ missing: key }),
+  z.object({ key, createRevision: revision }),
+  z.object({ key, modRevision: revision }),
+]);
+const bytes = z.object({ base64: z.string() }).transform((it) => Buffer.from(it.base64, "base64"));
+const change = z.union([
+  z.strictObject({ put: key, value: z.string().or(bytes) }),
+  z.strictObject({ delete: key }),
+]);
+
+export const callSchema = z.discriminatedUnion("method", [
+  z.object({ method: z.literal("describe") }),
+  z.object({ method: z.literal("read"), prefixes: z.array(key).max(32) }),
+  z.object({ method: z.literal("readKeys"), keys: z.array(key).max(100) }),
+  z.object({ method: z.literal("watch"), prefix: key, revision }),
+  z.object({
+    method: z.literal("commit"),
+    conditions: z.array(condition).max(maxCommitSteps),
+    changes: z.array(change).max(maxCommitSteps),
+  }),
+  z.object({
+    method: z.literal("event"),
+    worker: nameSchema,
+    slot: slotSchema.optional(),
+    message: z.string().max(1000),
+  }),
+  z.object({
+    method: z.literal("queryAgent"),
+    kind: z.enum(["logRequest", "usageRequest", "signalRequest"]),
+    agent: nameSchema,
+    request: z.looseObject({ worker: nameSchema.optional() }),
+    subject: z.string().max(200),
+    timeoutMs: z.number().min(0).max(600_000).optional(),
+  }),
+]);
+
+export type Call = z.output<typeof callSchema>;
+
+export interface ReplyLine {
+  readonly result?: unknown;
+  readonly error?: { code: ControlErrorCode; message: string; hint?: string };
+}
+
+/** Like JSON.stringify, but writes bytes as `{ base64 }`. */
+export function encodeMessage(message: object): string {
+  return JSON.stringify(message, function (this: Record<string, unknown>, name, value) {
+    const raw = this[name];
+    return raw instanceof Uint8Array ? { base64: Buffer.from(raw).toString("base64") } : value;
+  });
+}
+
+export function decodeReply(line: string): ReplyLine {
+  return JSON.parse(line, (_, value) =>
+    typeof value?.base64 === "string" ? Buffer.from(value.base64, "base64") : value,
+  );
+}

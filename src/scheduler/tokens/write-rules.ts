@@ -1,0 +1,202 @@
+// Checks and commits the transactions of a deploy token. The client is not trusted, so every change
+// needs a rule here. A rule that compares with a stored record makes the commit conditional on it.
+//
+// The planner and agents run the specifications in workers, revisions and orders. A token can bring
+// in a specification only through a worker's record, where spec-rules.ts checks it. A revision
+// must repeat that record, and an order keeps its specification.
+
+import { isDeepStrictEqual } from "node:util";
+import type { z } from "zod";
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
+import { pinArtifact, requireSpace } from "../artifacts/stored-artifacts.ts";
+import { readSpecs } from "../control/apply-workers.ts";
+import { check } from "../control/check.ts";
+import { ControlError } from "../control/control-error.ts";
+import { isImportedSecret } from "../control/import-secrets.ts";
+import { specOfRequest } from "../control/spec-of-request.ts";
+import { putWorker } from "../control/worker-changes.ts";
+import { storedName } from "../model/artifact.ts";
+import { keys, prefixes, tokenKeys } from "../model/keys.ts";
+import { appOf } from "../model/names.ts";
+import {
+  orderRecordSchema,
+  revisionRecordSchema,
+  scheduleRecordSchema,
+  type WorkerRecord,
+  workerRecordSchema,
+} from "../model/records.ts";
+import { domainsOf } from "../model/site.ts";
+import { needsGeneration } from "../model/spec-changes.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+import { maxRuns } from "../planner/schedules.ts";
+import { parseRecord, recordsUnder } from "../store/record.ts";
+import {
+  type Change,
+  type Commit,
+  type Condition,
+  putJson,
+  type Store,
+  unchangedKey,
+} from "../store/store.ts";
+import { findRefusedField } from "./spec-rules.ts";
+import { type TokenScope, workerOfKey } from "./token-scope.ts";
+
+export interface TokenCaller {
+  readonly store: Store;
+  readonly scope: TokenScope;
+  /** The name that the history records, regardless of the name that the client sends. */
+  readonly by: string;
+}
+
+const deletable = [prefixes.workers, prefixes.revisions, prefixes.results, prefixes.setbacks];
+
+/** Throws a ControlError and changes nothing if the token may not make one of the steps. */
+export async function commitAs(
+  caller: TokenCaller,
+  conditions: readonly Condition[],
+  changes: readonly Change[],
+): Promise<Commit> {
+  const { store, scope } = caller;
+  for (const condition of conditions) {
+    const key = "key" in condition ? condition.key : condition.missing;
+    if (!scope.mayRead(key)) throw scope.refusal(`read ${key}`);
+  }
+  const checked = new CheckedTransaction(caller);
+  try {
+    // Workers come first, because other rules depend on them.
+    const rank = (change: Change) => Number(!keyOf(change).startsWith(prefixes.workers));
+    for (const change of changes.toSorted((a, b) => rank(a) - rank(b))) await checked.add(change);
+  } catch (error) {
+    // A change that was based on an outdated read must be retried, not refused.
+    const probe = await store.commit(conditions, []);
+    if (!probe.committed) return probe;
+    throw error;
+  }
+  if (checked.codeBytes > 0) await requireSpace(store, checked.codeBytes);
+  return store.commit([...conditions, ...checked.conditions], checked.changes);
+}
+
+class CheckedTransaction {
+  readonly conditions: Condition[] = [];
+  readonly changes: Change[] = [];
+  codeBytes = 0;
+  readonly #caller: TokenCaller;
+  #worker: WorkerRecord | undefined;
+
+  constructor(caller: TokenCaller) {
+    this.#caller = caller;
+  }
+
+  async add(change: Change): Promise<void> {
+    const { scope } = this.#caller;
+    const key = keyOf(change);
+    let allowed: Change | false = false;
+    if (key === keys.uploadFence) {
+      allowed = { put: key, value: "" };
+    } else if (scope.hasCode(key)) {
+      allowed = change;
+      if ("put" in change) this.codeBytes += change.value.length;
+    } else if (scope.hasWorker(workerOfKey(key))) {
+      allowed = "put" in change ? await this.#put(key, change.value) : this.#delete(key);
+    }
+    if (!allowed) throw scope.refusal(`change ${key}`);
+    this.changes.push(allowed);
+  }
+
+  #delete(key: string): Change | false {
+    const name = workerOfKey(key) ?? "";
+    const isAllowed =
+      key === keys.deployment(name)
+        ? isDeepStrictEqual(this.changes[0], { delete: keys.worker(name) })
+        : deletable.some((prefix) => key.startsWith(prefix));
+    return isAllowed && { delete: key };
+  }
+
+  async #put(key: string, value: string | Uint8Array): Promise<Change | false> {
+    if (isImportedSecret(key)) {
+      this.conditions.push({ missing: key });
+      return { put: key, value };
+    }
+    const parse = <Schema extends z.ZodType>(schema: Schema) =>
+      check(schema, tryParseJson(Buffer.from(value).toString()), `The value of ${key}`);
+    if (key.startsWith(prefixes.workers)) return this.#putWorker(key, parse(workerRecordSchema));
+    if (key.startsWith(prefixes.revisions) && this.#worker) {
+      const { spec, generation, changedBy: by, changedAt: at } = this.#worker;
+      if (key !== keys.revision(spec.name, generation)) return false;
+      const sent = parse(revisionRecordSchema);
+      const stored = await this.#read(key, revisionRecordSchema);
+      const revision = stored ?? { ...sent, spec, generation, by, at };
+      return putJson(key, { ...revision, commit: sent.commit });
+    }
+    if (key.startsWith(prefixes.orders)) {
+      const { stop, restarts } = parse(orderRecordSchema);
+      const stored = await this.#read(key, orderRecordSchema);
+      return stored?.stop === false && putJson(key, { ...stored, stop, restarts });
+    }
+    if (!key.startsWith(prefixes.schedules)) return false;
+    const schedule = parse(scheduleRecordSchema);
+    return schedule.runs.length <= maxRuns && putJson(key, schedule);
+  }
+
+  async #putWorker(key: string, record: WorkerRecord): Promise<Change | false> {
+    const { spec, generation } = record;
+    if (this.#worker || key !== keys.worker(spec.name)) return false;
+    const before = await this.#read(key, workerRecordSchema);
+    const isNewSpec = !before || needsGeneration(spec, before.spec);
+    const steps = isNewSpec ? [1] : [0, 1];
+    if (before && !steps.includes(generation - before.generation)) return false;
+    // The fence keeps two tokens from claiming one address at the same time.
+    const held = before && !before.stopped ? addressesOf(before.spec) : [];
+    const claimed = addressesOf(spec).filter((address) => !held.includes(address));
+    if (claimed.length > 0) {
+      await this.#read(tokenKeys.addressFence);
+      this.changes.push({ put: tokenKeys.addressFence, value: "" });
+    }
+    const specs = [...(await readSpecs(this.#caller.store)).values()];
+    const isOwn = ({ name }: WorkerSpec) => appOf(name) === appOf(spec.name);
+    const taken = specs.filter((other) => !isOwn(other)).flatMap(addressesOf);
+    const conflict = claimed.find((address) => taken.includes(address));
+    if (conflict) {
+      const text = `"${spec.name}" cannot use ${conflict}: it belongs to another app`;
+      throw new ControlError("conflict", text, { hint: "choose another one" });
+    }
+    if (isNewSpec) await this.#checkSpec(spec, specs.filter(isOwn));
+    this.#worker = { ...record, changedBy: this.#caller.by };
+    return putWorker(this.#worker);
+  }
+
+  async #checkSpec(spec: WorkerSpec, granted: readonly WorkerSpec[]): Promise<void> {
+    const { store, scope } = this.#caller;
+    specOfRequest(spec);
+    const mayUseCode = await this.#mayUseCode(spec, granted);
+    const refused = findRefusedField({ spec, granted, mayUseCode });
+    if (refused) throw scope.refusal(`set \`${refused.field}\` like this: it ${refused.message}`);
+    const pin = await pinArtifact(store, spec.artifact);
+    this.conditions.push(...pin.conditions);
+    this.changes.push(...pin.changes);
+  }
+
+  /** Allows the token's uploads, and any code that an operator has deployed to the app. */
+  async #mayUseCode({ name, artifact }: WorkerSpec, granted: readonly WorkerSpec[]) {
+    const { store, scope } = this.#caller;
+    if (!artifact) return true;
+    if (!artifact.url && scope.hasCode(keys.artifact(storedName(artifact)))) return true;
+    const { entries } = await store.read([`${prefixes.revisions}${name}/`]);
+    const earlier = recordsUnder(entries, "", revisionRecordSchema).map(({ spec }) => spec);
+    return [...granted, ...earlier].some((other) => isDeepStrictEqual(other.artifact, artifact));
+  }
+
+  async #read<Schema extends z.ZodType>(key: string, schema?: Schema) {
+    const [entry] = (await this.#caller.store.readKeys([key])).entries;
+    this.conditions.push(unchangedKey(key, entry));
+    return entry && schema && parseRecord(schema, entry);
+  }
+}
+
+function keyOf(change: Change): string {
+  return "put" in change ? change.put : change.delete;
+}
+
+function addressesOf({ expose, site }: WorkerSpec): string[] {
+  return [...domainsOf(site).map(({ host }) => host), ...(expose ? [`port ${expose.port}`] : [])];
+}
