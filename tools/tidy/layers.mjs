@@ -147,6 +147,7 @@ export const nodeModuleOwners = [
       "operations/backup",
       "operations/statefulset",
       "store/server",
+      "scheduler",
     ],
     "HTTP/1.1 is served by src/rpc/http2/listener.ts",
   ],

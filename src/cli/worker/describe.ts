@@ -25,7 +25,7 @@ export interface Screen {
 }
 
 export function workerTable(workers: readonly WorkerView[], screen: Screen): string {
-  const hasAddress = workers.some(({ spec }) => spec.expose);
+  const hasAddress = workers.some(({ spec }) => stableAddress(spec));
   const rows = workers.map((worker) => [
     worker.name,
     colorStatus(worker.status, screen.colors),
@@ -193,7 +193,8 @@ function addressText({ spec, addresses = [] }: WorkerView): string | undefined {
   }
   const texts = [...agentsOf].map(([address, agents]) => {
     if (agents.length === 0) return `${address} (not listening)`;
-    return `${address} on ${agents.length > 3 ? `${agents.length} agents` : agents.join(", ")}`;
+    const url = addresses.find((one) => one.address === address && one.url)?.url;
+    return `${url ?? address} on ${agents.length > 3 ? `${agents.length} agents` : agents.join(", ")}`;
   });
   return texts.join("; ") || undefined;
 }

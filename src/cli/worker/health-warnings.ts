@@ -11,6 +11,8 @@ export function healthWarnings(spec: WorkerSpec): string[] {
 
 function checkWarning(spec: WorkerSpec): string | undefined {
   const { name, checks, update } = spec;
+  // The agent gives a site an HTTP check.
+  if (spec.site && !checks.ready) return undefined;
   const probe = (checks.ready ?? checks.start)?.probe;
   if (probe && ("command" in probe || "message" in probe)) return undefined;
   const needsOwnAddress = update.order === "start-first" || portNames(spec).length > 0;
@@ -20,7 +22,7 @@ function checkWarning(spec: WorkerSpec): string | undefined {
   if ((!probe || "tcp" in probe) && trafficPort(spec) !== undefined) {
     return `${name} counts as healthy once its port is open, even if every request fails. For HTTP, add --check PATH --check-status 200.`;
   }
-  if (probe && "http" in probe && probe.status === undefined) {
+  if (probe && "http" in probe && probe.status === undefined && !spec.site?.domains) {
     return `the check of ${name} also passes on a redirect, such as one to HTTPS. Use --check PATH with --check-status 200.`;
   }
   return undefined;

@@ -6,6 +6,8 @@ import type { Author, Changed } from "../../scheduler/control/worker-changes.ts"
 import { unkeptEventKind } from "../../scheduler/model/kept-data.ts";
 import { prefixes } from "../../scheduler/model/keys.ts";
 import { eventRecordSchema } from "../../scheduler/model/records.ts";
+import { domainsOf } from "../../scheduler/model/site.ts";
+import { addressProblems, addressStates } from "../../scheduler/planner/addresses.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { recordsUnder } from "../../scheduler/store/record.ts";
 import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
@@ -55,7 +57,31 @@ export async function waitIfRequested(
   if (!shouldWait(run, flags)) return;
   const print = (line: string) => void run.printText(spellQuotedCommands(line, run.cli.name));
   await waitForChanges(store, changes, { print, timeoutMs: flags.waitTimeout });
+  await printUrls(run, store, changes);
   await warnOfUnkeptFiles(run, store, changes);
+}
+
+/** Prints the URLs of the changed sites, and warns of problems such as a missing certificate. */
+async function printUrls(
+  run: CommandRun,
+  store: Author["store"],
+  changes: readonly AwaitedChange[],
+): Promise<void> {
+  const specs = changes.flatMap((it) =>
+    "record" in it && it.record.spec.site && !it.record.stopped ? [it.record.spec] : [],
+  );
+  if (specs.length === 0) return;
+  const cluster = await readClusterState(store);
+  for (const { name, site } of specs) {
+    const states = addressStates(cluster, name);
+    for (const { address } of domainsOf(site)) {
+      const url = states.find((one) => one.address === address && one.url)?.url;
+      if (url) await run.printText(`${name}: ${url}`);
+    }
+    const worker = cluster.workers.get(name);
+    for (const problem of worker ? addressProblems(cluster, worker) : [])
+      run.cli.note(`Warning: ${problem}`);
+  }
 }
 
 /** Prints the agents' warnings about data in the releases that the changes have replaced. */

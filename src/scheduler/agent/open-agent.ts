@@ -12,6 +12,7 @@ import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { type SocketFolder, socketFolder } from "../../io/net/socket-folder.ts";
 import { outboundAddress } from "../../io/net/udp.ts";
+import { platform } from "../../io/platform/platform.ts";
 import { AppUsers, giveToUser } from "../../io/process/app-users.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
@@ -19,10 +20,13 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { KeptDirectories } from "../artifacts/kept-directories.ts";
 import { Releases } from "../artifacts/releases.ts";
 import { EventWriter } from "../events/event-writer.ts";
+import { FrontDoor } from "../front-door/front-door.ts";
+import { type FrontDoorFlags, frontDoorOptions } from "../front-door/front-door-options.ts";
 import { createInstances } from "../instance/create-instances.ts";
 import type { PortRange } from "../instance/port-allocator.ts";
 import { PlannerLoop } from "../planner/planner-loop.ts";
 import type { Store, StoreDependencies } from "../store/store.ts";
+import type { OnReport } from "../traffic/address-table.ts";
 import { ForwarderSupervisor } from "../traffic/forwarder-supervisor.ts";
 import { advertisedHost, Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
@@ -41,6 +45,7 @@ export interface OpenAgentOptions extends AgentOptions {
   readonly plans: boolean;
   /** The host at which other machines reach the instances. By default it is detected. */
   readonly advertiseHost?: string | undefined;
+  readonly frontDoor?: FrontDoorFlags;
   readonly portRange?: PortRange | undefined;
 }
 
@@ -164,17 +169,32 @@ function openTraffic(
 ): Traffic {
   // Containers share their host's boot id, and cloned machines share a host name.
   const place = { agent: options.name, machine: `${hostname()}/${options.bootId}` };
-  const name = createHash("sha256").update(`${folder.secret}\nforwarder`).digest("base64url");
-  const socket = join(sockets.path, name.slice(0, socketNameLength));
-  const system = { network: systemNetwork, processes: systemProcesses() };
+  const socketFor = (purpose: string) => {
+    const name = createHash("sha256").update(`${folder.secret}\n${purpose}`).digest("base64url");
+    return join(sockets.path, name.slice(0, socketNameLength));
+  };
+  const system = {
+    ...common,
+    network: systemNetwork,
+    disk: systemDisk,
+    processes: systemProcesses(),
+    ensureFolder: sockets.ensure,
+  };
+  const door = frontDoorOptions(options.frontDoor ?? {}, folder.path, socketFor("sites"));
+  // Caddy cannot connect to a named pipe.
+  const siteSocket = platform.pipePrefix === undefined ? door.siteSocket : undefined;
+  const forwarder = {
+    ...place,
+    socket: socketFor("forwarder"),
+    siteSocket,
+    dataFolder: folder.path,
+  };
+  const openForwarder = (onReport: OnReport) =>
+    new ForwarderSupervisor(forwarder, { ...system, onReport });
   return new Traffic(place, {
     ...common,
     findHost: async () =>
       options.advertiseHost ?? advertisedHost(options.endpoints, outboundAddress),
-    openAddresses: (onReport) =>
-      new ForwarderSupervisor(
-        { ...place, socket, dataFolder: folder.path },
-        { ...common, ...system, onReport, ensureFolder: sockets.ensure },
-      ),
+    openAddresses: (onReport) => new FrontDoor(door, { ...system, onReport, openForwarder }),
   });
 }

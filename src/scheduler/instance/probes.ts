@@ -138,7 +138,12 @@ async function probeHttp(
   if (Number.isNaN(status)) return `${text} did not send an HTTP/1.1 response`;
   if (status === expected) return undefined;
   if (expected !== undefined) return `${text} returned status ${status} instead of ${expected}`;
-  return status >= 200 && status < 400 ? undefined : `${text} returned status ${status}`;
+  if (status >= 200 && status < 400) return undefined;
+  const mayBeIntended = url.pathname === "/" && status >= 400 && status < 500;
+  const remedy = mayBeIntended
+    ? " (if that is intended, check another path with --check PATH)"
+    : "";
+  return `${text} returned status ${status}${remedy}`;
 }
 
 function readStatusLine(connection: Connection, signal: AbortSignal): Promise<string> {

@@ -2,6 +2,7 @@
 // only reports, and never signals a process.
 
 import { expandPorts, loopback, portVariables, trafficPort } from "../model/ports.ts";
+import { domainsOf } from "../model/site.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { describeBytes, describeProcessEnd } from "./describe.ts";
 import { type HealthListener, HealthMonitor } from "./health-monitor.ts";
@@ -153,13 +154,32 @@ function checksOf(spec: WorkerSpec, { ports }: RunRecord): WorkerSpec["checks"] 
   if (ports === undefined) return spec.checks;
   const checks = { ...spec.checks };
   const variables = portVariables(ports);
+  const port = ports[trafficPort(spec) ?? ""];
+  if (spec.site) {
+    const probe = { http: `http://${loopback}:${port}/` };
+    checks.ready ??= { probe, intervalMs: 5_000, timeoutMs: 10_000, failures: 3 };
+  }
+  const [domain] = domainsOf(spec.site);
   for (const name of ["start", "ready", "live"] as const) {
     const check = checks[name];
+    if (
+      domain &&
+      check &&
+      "http" in check.probe &&
+      /^(?:\/|http:\/\/127\.0\.0\.1:)/.test(check.probe.http)
+    ) {
+      // Without these headers, many frameworks reject or redirect a request before the app sees it.
+      const headers = {
+        Host: domain.host,
+        "X-Forwarded-Proto": domain.scheme,
+        ...check.probe.headers,
+      };
+      checks[name] = { ...check, probe: { ...check.probe, headers } };
+    }
     if (!check || !("command" in check.probe)) continue;
     const command = check.probe.command.map((word) => expandPorts(word, variables));
     checks[name] = { ...check, probe: { command } };
   }
-  const port = ports[trafficPort(spec) ?? ""];
   if (port === undefined) return checks;
   const probe = { tcp: `${loopback}:${port}` };
   checks.ready ??= { probe, intervalMs: 2_000, timeoutMs: 2_000, failures: 3 };

@@ -2,6 +2,7 @@
 
 import { loopback, stableAddress } from "../model/ports.ts";
 import { isCurrent } from "../model/records.ts";
+import { domainsOf } from "../model/site.ts";
 import type { ClusterState, WorkerState } from "./cluster-state.ts";
 
 export interface AddressState {
@@ -9,6 +10,7 @@ export interface AddressState {
   readonly agent: string;
   readonly state: "listening" | "standby" | "failed";
   readonly message: string;
+  readonly url?: string;
 }
 
 /** Lists the state of each of the worker's addresses on each agent, sorted by agent. */
@@ -22,11 +24,12 @@ export function addressStates(cluster: ClusterState, worker: string): AddressSta
   const open = reports.filter(({ error }) => !error);
   const anywhere = new Set(open.map(({ address }) => address));
   const byMachine = new Set(open.map(({ address, machine }) => `${address} ${machine}`));
-  return reports.map(({ address, agent, machine, error }) => {
-    if (!error) return { address, agent, state: "listening", message: "" };
-    // An IP address of one machine is expected to be missing on the others.
+  return reports.map(({ address, agent, machine, error, url, warning = "" }) => {
+    if (!error)
+      return { address, agent, state: "listening", message: warning, ...(url && { url }) };
+    // An IP address of one machine is expected to be missing on the others, and so is Caddy.
     const isServed =
-      error.code === "EADDRNOTAVAIL"
+      error.code === "EADDRNOTAVAIL" || error.code === "NO_CADDY"
         ? anywhere.has(address)
         : byMachine.has(`${address} ${machine}`);
     if (isServed) return { address, agent, state: "standby", message: "" };
@@ -39,6 +42,7 @@ export function addressStates(cluster: ClusterState, worker: string): AddressSta
 function isObsolete(worker: WorkerState | undefined, address: string): boolean {
   const record = worker?.written?.value;
   if (!worker || !record || address === stableAddress(record.spec)) return false;
+  if (domainsOf(record.spec.site).some((domain) => domain.address === address)) return false;
   return [...worker.slots.values()].every(
     ({ order }) => !order || isCurrent(record, order.value.generation),
   );
@@ -46,8 +50,16 @@ function isObsolete(worker: WorkerState | undefined, address: string): boolean {
 
 /** Lists sentences about agents that cannot serve the worker's stable address in full. */
 export function addressProblems(cluster: ClusterState, worker: WorkerState): string[] {
-  const closed = addressStates(cluster, worker.name).find(({ state }) => state === "failed");
+  const states = addressStates(cluster, worker.name);
+  const closed = states.find(({ state }) => state === "failed");
   const problems = closed ? [`The stable address is closed: ${closed.message}`] : [];
+  const open = states.filter(({ state }) => state === "listening");
+  // Only the machines to which a domain resolves can get its certificate.
+  const settled = new Set(open.filter(({ message }) => !message).map(({ address }) => address));
+  for (const { address, agent, message } of open) {
+    if (!settled.has(address)) problems.push(`${address} on agent ${agent}: ${message}`);
+    settled.add(address);
+  }
   const reports = [...(cluster.listeners.get(worker.name)?.values() ?? [])];
   if (new Set(reports.map(({ value }) => value.machine)).size < 2) return problems;
   const hidden = [...worker.slots.values()].find(({ state }) => state?.host === loopback)?.state;

@@ -1,7 +1,9 @@
 // The stable addresses of all workers on one machine, derived from the endpoint records.
 
 import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
-import { StableAddress, type StableAddressDependencies } from "./stable-address.ts";
+import { DomainListener } from "./domain-listener.ts";
+import { DomainOwners } from "./domain-owners.ts";
+import { closeTimeoutMs, StableAddress, type StableAddressDependencies } from "./stable-address.ts";
 
 /** The new endpoint record of an instance, or its deletion. */
 export interface Route {
@@ -25,12 +27,16 @@ export type OnReport = (worker: string, report: ListenerRecord | undefined) => v
 
 export interface AddressTableDependencies extends Omit<StableAddressDependencies, "onChange"> {
   readonly onReport: OnReport;
+  /** The path for the `DomainListener`. Without one, domains are not served. */
+  readonly siteSocket?: string | undefined;
 }
 
 export class AddressTable implements Addresses {
   readonly #machine: string;
   readonly #dependencies: AddressTableDependencies;
   readonly #addresses = new Map<string, StableAddress>();
+  readonly #domains = new DomainOwners();
+  #domainListener: DomainListener | undefined;
 
   constructor(machine: string, dependencies: AddressTableDependencies) {
     this.#machine = machine;
@@ -43,13 +49,20 @@ export class AddressTable implements Addresses {
 
   update(routes: readonly Route[]): void {
     for (const { id, agent, worker, record, modRevision } of routes) {
-      if (record?.expose && !this.#addresses.has(worker)) this.#add(worker);
+      if ((record?.expose || record?.site) && !this.#addresses.has(worker)) this.#add(worker);
       this.#addresses.get(worker)?.update({ id, agent }, record, modRevision);
     }
+    this.#domains.update(routes);
+    const { siteSocket } = this.#dependencies;
+    if (siteSocket === undefined || this.#domains.byHost.size === 0) return;
+    const ownerOf = (host: string) =>
+      this.#addresses.get(this.#domains.byHost.get(host)?.worker ?? "");
+    this.#domainListener ??= new DomainListener(siteSocket, { ...this.#dependencies, ownerOf });
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#addresses.values()].map((address) => address.close()));
+    const closing = [...this.#addresses.values()].map((address) => address.close());
+    await Promise.all([...closing, this.#domainListener?.close(closeTimeoutMs)]);
   }
 
   #add(worker: string): void {

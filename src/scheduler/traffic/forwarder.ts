@@ -24,6 +24,8 @@ export interface ForwarderOptions {
   readonly dataFolder: string;
   /** The path of the socket on which the agent connects. */
   readonly socket: string;
+  /** The path of the socket on which Caddy connects. */
+  readonly siteSocket?: string | undefined;
 }
 
 const pollMs = 500;
@@ -38,7 +40,13 @@ export async function forward(options: ForwarderOptions): Promise<void> {
   const write = (line: string) => link?.send({ line: JSON.parse(line) });
   const log = createLogger({ level: "info", format: "json", write, now: () => clock.wallNow() });
   const onReport: OnReport = (worker, report) => link?.send({ listener: { worker, report } });
-  const table = new AddressTable(options.machine, { network, clock, log, onReport });
+  const table = new AddressTable(options.machine, {
+    network,
+    clock,
+    log,
+    onReport,
+    siteSocket: options.siteSocket,
+  });
   const accept = (connection: Connection) => {
     const accepted = forwarderLink(connection, (message) => {
       const { agent = options.agent, machine = options.machine } = message;

@@ -9,7 +9,7 @@
 /** Longest start line, header line or chunk header. */
 const maxLineBytes = 65_536;
 const maxPipelined = 1_000;
-const safeMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
+export const safeMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 
 interface Head {
   /** The method of a request, or the status of a response. */

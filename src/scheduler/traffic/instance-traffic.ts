@@ -16,7 +16,7 @@ import type { InstanceFacts } from "../instance/types.ts";
 import { endpointRecordSchema, listenerRecordSchema } from "../model/endpoint-records.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import { loopback, portNames } from "../model/ports.ts";
+import { loopback, portNames, trafficPort } from "../model/ports.ts";
 import type { OrderRecord } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { Entry, StoreDependencies } from "../store/store.ts";
@@ -68,17 +68,18 @@ export class InstanceTraffic {
   get publication(): Publication | "unknown" | undefined {
     const order = this.#order;
     if (order === undefined) return "unknown";
-    const { expose, publish } = order.spec;
-    if (!expose && !publish) return undefined;
+    const { expose, site, publish } = order.spec;
+    if (!expose && !site && !publish) return undefined;
     const { fencingToken, machine } = this.#options;
     const host = this.#dependencies.host();
     const portOf = (name = portNames(order.spec)[0] ?? "") => this.#facts?.ports?.[name];
     const state = this.#drains.size > 0 ? "draining" : this.#facts?.ready ? "ready" : "unready";
     const published = state === "ready" ? portOf(publish?.port) : undefined;
     const address = published && formatAddress(host, published);
-    const exposed = expose && {
-      expose: { host: expose.host ?? loopback, port: expose.port },
-      port: portOf(expose.to),
+    const exposed = (expose || site) && {
+      expose: expose && { host: expose.host ?? loopback, port: expose.port },
+      site,
+      port: portOf(expose?.to),
     };
     return {
       record: { generation: order.generation, fencingToken, state, machine, host, ...exposed },
@@ -114,7 +115,7 @@ export class InstanceTraffic {
    */
   async drainThen(stop: () => Promise<void> | void): Promise<void> {
     const order = this.#order;
-    const hasTraffic = order && (order.spec.expose ?? order.spec.publish);
+    const hasTraffic = order && trafficPort(order.spec);
     if (!hasTraffic || this.#facts?.pid === undefined) return stop();
     const drain = new AbortController();
     this.#drains.add(drain);
@@ -157,7 +158,7 @@ export class InstanceTraffic {
       const revision = this.#withdrawnAt() ?? 0;
       const noticedAtMs = clock.now() + (wasListed ? discoveryDelayMs : 0);
       backoff.reset();
-      while (spec.expose && !signal.aborted) {
+      while ((spec.expose || spec.site) && !signal.aborted) {
         await pause();
         const agents = await this.#busyAgents(worker, revision).catch(() => undefined);
         if (agents?.length === 0) break;

@@ -9,13 +9,16 @@
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import { formatAddress, type HostPort } from "../../base/text/address.ts";
+import { formatAddress, type HostPort, hostOf } from "../../base/text/address.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
 import { loopback } from "../model/ports.ts";
+import type { Site } from "../model/site.ts";
 import { BackendPool, type InstanceRef } from "./backend-pool.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
+import { type Exchange, SiteProxy } from "./site-proxy.ts";
+import { type ClientConnection, type RequestHandler, SiteServer } from "./site-server.ts";
 
 export interface StableAddressOptions {
   readonly worker: string;
@@ -42,7 +45,7 @@ const rebindMs = 200;
 /** An address stays open this long without instances, in case the last one is only moving. */
 const lingerMs = 1_000;
 /** How long the requests in flight may take when the agent exits. */
-const closeTimeoutMs = 2_000;
+export const closeTimeoutMs = 2_000;
 
 export class StableAddress {
   readonly #options: StableAddressOptions;
@@ -50,9 +53,13 @@ export class StableAddress {
   readonly #pool: BackendPool;
   readonly #endpoints = new Map<string, EndpointRecord>();
   readonly #bindings = new Map<string, Binding>();
-  readonly #connections = new Set<ForwardedConnection>();
+  readonly #connections = new Set<ClientConnection>();
   readonly #wakeup: AutoResetEvent;
   #binding: Promise<void> | undefined;
+  /** The setting of the newest generation. */
+  #site: Site | undefined;
+  #proxy: SiteProxy | undefined;
+  #server: SiteServer | undefined;
   #revision = 0;
   #isClosed = false;
 
@@ -79,14 +86,26 @@ export class StableAddress {
 
   /** Applies the new record of an instance, or its deletion. */
   update(instance: InstanceRef, record: EndpointRecord | undefined, modRevision: number): void {
-    if (record?.expose) this.#endpoints.set(instance.id, record);
+    if (record?.expose || record?.site) this.#endpoints.set(instance.id, record);
     else this.#endpoints.delete(instance.id);
     if (record?.state === "draining") this.#revision = Math.max(this.#revision, modRevision);
-    if (record) this.#pool.set(instance, this.#targetOf(record));
-    else this.#pool.delete(instance);
+    const newest = this.#byGeneration().at(-1);
+    if (newest) this.#site = newest.site;
+    if (record) {
+      const { generation, state } = record;
+      const lingers = this.#site && state === "draining";
+      this.#pool.set({ ...instance, generation }, this.#targetOf(record), lingers);
+    } else this.#pool.delete(instance);
     this.#wakeup.set();
     if (!this.#isClosed) this.#binding ??= this.#keepBound();
     this.#dependencies.onChange();
+  }
+
+  /** Forwards one request of a site. */
+  forward(exchange: Exchange): void {
+    const { clock } = this.#dependencies;
+    this.#proxy ??= new SiteProxy(this.#options.worker, { pool: this.#pool, clock });
+    this.#proxy.forward(exchange, this.#site?.sticky ?? true);
   }
 
   /** Frees the address at once, for another agent, and lets the requests in flight finish. */
@@ -101,6 +120,10 @@ export class StableAddress {
       await this.#wakeup.wait(endMs - clock.now());
     }
     for (const connection of this.#connections) connection.destroy();
+  }
+
+  #byGeneration(): EndpointRecord[] {
+    return [...this.#endpoints.values()].sort((a, b) => a.generation - b.generation);
   }
 
   #targetOf({ state, port, host, machine }: EndpointRecord): HostPort | undefined {
@@ -138,8 +161,7 @@ export class StableAddress {
    */
   #wantedAddresses(): Map<string, HostPort> {
     const byPort = new Map<number, HostPort>();
-    const records = [...this.#endpoints.values()].sort((a, b) => a.generation - b.generation);
-    for (const { expose } of records) if (expose) byPort.set(expose.port, expose);
+    for (const { expose } of this.#byGeneration()) if (expose) byPort.set(expose.port, expose);
     return new Map([...byPort.values()].map((one) => [formatAddress(one.host, one.port), one]));
   }
 
@@ -174,11 +196,19 @@ export class StableAddress {
   #accept(client: Connection): void {
     if (this.#connections.size >= maxConnections) return client.destroy();
     const { clock, onChange } = this.#dependencies;
-    const onClose = (connection: ForwardedConnection) => {
+    const onClose = (connection: ClientConnection) => {
       this.#connections.delete(connection);
       if (this.#isClosed) this.#wakeup.set();
       if (this.isUnused) onChange();
     };
-    this.#connections.add(new ForwardedConnection(client, { pool: this.#pool, clock, onClose }));
+    if (!this.#site) {
+      this.#connections.add(new ForwardedConnection(client, { pool: this.#pool, clock, onClose }));
+      return;
+    }
+    const clientAddress = hostOf(client.remoteAddress).replace(/^::ffff:/, "");
+    const handler: RequestHandler = (request, response) =>
+      this.forward({ request, response, clientAddress, scheme: "http" });
+    this.#server ??= new SiteServer();
+    this.#connections.add(this.#server.serve(client, handler, onClose));
   }
 }

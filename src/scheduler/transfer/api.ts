@@ -198,12 +198,14 @@ export const workerStatusSchema = z.enum([
 /** The stable address of a worker on one agent. */
 export const addressViewSchema = z
   .object({
-    /** The address as "host:port". */
+    /** The address as "host:port", or a domain as "https://name". */
     address: z.string(),
+    /** The URL of a domain, with the port on which this agent listens. */
+    url: z.string().optional(),
     agent: nameSchema,
     /** With `standby`, another agent on the same machine listens, and this one takes over from it. */
     state: z.enum(["listening", "standby", "failed"]),
-    /** Why the agent cannot listen. It is empty unless the state is `failed`. */
+    /** Why the agent cannot listen, or a problem with the domain's certificate. Otherwise empty. */
     message: z.string(),
   })
   .meta({ id: "Address" });
@@ -234,7 +236,7 @@ export const workerViewSchema = z
     instances: z.array(instanceViewSchema),
     /** Where the kept directories are. Present once the worker is pinned to a machine. */
     data: dataRecordSchema.optional(),
-    /** The stable address on each agent. Present if the worker has `expose`. */
+    /** The stable address on each agent. Present if the worker has `expose` or `site`. */
     addresses: z.array(addressViewSchema).optional(),
     /**
      * Sentences that describe the worker's problems, most important first. The reason for a

@@ -11,13 +11,15 @@ import { SystemdNotifier } from "../../../io/runtime/systemd-notifier.ts";
 import { preciseWallClock } from "../../../io/time/clock.ts";
 import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../../scheduler/agent/agent.ts";
+import type { FrontDoorFlags } from "../../../scheduler/front-door/front-door-options.ts";
 import type { PortRange } from "../../../scheduler/instance/port-allocator.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { parseDurationMs, sizeOption } from "../../text/parse-number.ts";
 import { portalVersion } from "../../versions.ts";
+import { frontDoorFlags } from "../../worker/front-door-flags.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
-interface AgentFlags {
+interface AgentFlags extends FrontDoorFlags {
   readonly name?: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly dataDir: string;
@@ -93,6 +95,7 @@ function options(): Option[] {
       "--port-range <first-last>",
       "ports to assign to instances (default: 14000-19999)",
     ).argParser(parsePortRange),
+    ...frontDoorFlags(),
     new Option("--no-plan", "do not run the planner; leave that to other agents and Transfers"),
     new Option("--log-format <format>", "format of the agent's log")
       .choices(["short", "json"])
@@ -145,6 +148,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
         workersAs: flags.workersAs,
         isolatesApps: flags.isolateApps,
         advertiseHost: flags.advertiseHost,
+        frontDoor: flags,
         portRange: flags.portRange,
         ...(await accessOf(run.globals)),
         reserveCpu: flags.reserveCpu,

@@ -1,0 +1,133 @@
+// Builds Caddy's configuration, for Caddy 2.6 and later.
+//
+// A reload closes every WebSocket: at once in 2.6, and after `stream_close_delay` in later versions.
+// The configuration therefore names no workers or instances. It lists the names that need a
+// certificate, and sends all requests to the forwarder.
+
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
+
+export interface CaddySettings {
+  readonly adminSocket: string;
+  /** The socket of the forwarder's `DomainListener`. */
+  readonly siteSocket: string;
+  /** The file in which Caddy logs why it cannot get a certificate. */
+  readonly certificateLog: string;
+  /** An empty host stands for all interfaces. */
+  readonly http: HostPort;
+  readonly https: HostPort;
+  readonly acmeDirectory?: string | undefined;
+  readonly acmeCaFile?: string | undefined;
+  readonly acmeEmail?: string | undefined;
+}
+
+interface Server {
+  readonly listen?: readonly string[];
+  readonly routes?: readonly { readonly match?: readonly { readonly host?: string[] }[] }[];
+}
+
+/** The parts of a configuration that Portal reads back. */
+export interface CaddyConfig {
+  readonly apps?: { readonly http?: { readonly servers?: Readonly<Record<string, Server>> } };
+}
+
+export function caddyConfig(
+  settings: CaddySettings,
+  tlsHosts: readonly string[],
+  canDelayClose: boolean,
+): CaddyConfig {
+  const { http, https } = settings;
+  const proxy = {
+    handler: "reverse_proxy",
+    upstreams: [{ dial: `unix/${literal(settings.siteSocket)}` }],
+    // Requests wait while the forwarder restarts.
+    load_balancing: { try_duration: "10s", try_interval: "100ms" },
+    // Caddy closes idle connections before an exiting forwarder does, so no request races with that.
+    transport: {
+      protocol: "http",
+      compression: false,
+      keep_alive: { idle_timeout: "1s", max_idle_conns_per_host: 256 },
+    },
+    stream_close_delay: canDelayClose ? "24h" : undefined,
+  };
+  const Location = [
+    `https://{http.request.host}${portSuffix(settings, "https")}{http.request.uri}`,
+  ];
+  const redirect = { handler: "static_response", status_code: 308, headers: { Location } };
+  const server = ({ host, port }: HostPort, forTlsHosts: object) => ({
+    listen: [formatAddress(host, port)],
+    protocols: ["h1", "h2"],
+    read_header_timeout: "60s",
+    automatic_https: { disable_redirects: true },
+    routes: [
+      ...(tlsHosts.length > 0 ? [{ match: [{ host: tlsHosts }], handle: [forTlsHosts] }] : []),
+      { handle: [proxy] },
+    ],
+  });
+  const servers = {
+    http: server(http, redirect),
+    https: tlsHosts.length > 0 ? server(https, proxy) : undefined,
+  };
+  const writer = {
+    output: "file",
+    filename: literal(settings.certificateLog),
+    roll_size_mb: 1,
+    roll_keep: 1,
+  };
+  const config = {
+    ...bootstrapConfig(settings.adminSocket),
+    logging: {
+      logs: { certificates: { writer, level: "ERROR", include: ["tls.obtain", "tls.renew"] } },
+    },
+    apps: {
+      http: { http_port: http.port, https_port: https.port, servers },
+      tls: { automation: { policies: policies(settings, tlsHosts) } },
+      pki: { certificate_authorities: { local: { install_trust: false } } },
+    },
+  };
+  // Without its undefined fields, the result equals what Caddy returns.
+  return JSON.parse(JSON.stringify(config));
+}
+
+/** Returns a configuration that opens only the admin API. */
+export function bootstrapConfig(adminSocket: string): object {
+  return { admin: { listen: `unix/${literal(adminSocket)}`, origins: ["localhost"] } };
+}
+
+export function tlsHostsOf(config: CaddyConfig): readonly string[] {
+  return config.apps?.http?.servers?.https?.routes?.[0]?.match?.[0]?.host ?? [];
+}
+
+/** Returns the port as it appears in a URL. */
+export function portSuffix(settings: CaddySettings, scheme: "http" | "https"): string {
+  const { port } = settings[scheme];
+  return port === (scheme === "http" ? 80 : 443) ? "" : `:${port}`;
+}
+
+function policies(settings: CaddySettings, hosts: readonly string[]): object[] {
+  const { acmeDirectory, acmeCaFile, acmeEmail, http, https } = settings;
+  const acme = {
+    module: "acme",
+    ca: acmeDirectory,
+    // Caddy retries at this directory, which must not be a public one if `ca` is private.
+    test_ca: acmeDirectory,
+    email: acmeEmail,
+    trusted_roots_pem_files: acmeCaFile && [acmeCaFile],
+    challenges: {
+      http: { alternate_port: http.port },
+      "tls-alpn": { alternate_port: https.port },
+      bind_host: http.host,
+    },
+  };
+  // No public authority issues certificates for these names.
+  const isLocal = (host: string) =>
+    !acmeDirectory && /^[^.]+$|\.(?:localhost|local|internal|test|home\.arpa)$/.test(host);
+  return [
+    { subjects: hosts.filter(isLocal), issuers: [{ module: "internal" }] },
+    { subjects: hosts.filter((host) => !isLocal(host)), issuers: [acme] },
+  ].filter(({ subjects }) => subjects.length > 0);
+}
+
+/** Keeps Caddy from reading braces as a placeholder. */
+function literal(text: string): string {
+  return text.replace(/[{}]/g, "\\$&");
+}

@@ -1,0 +1,254 @@
+// Keeps Caddy running and configured for the domains of all sites, and adds their state to the
+// agent's listener records. Caddy outlives the agent, and needs neither the agent nor the store.
+//
+// Reloads close WebSockets (see caddy-config.ts), so the running configuration is replaced only if
+// it lacks something. A name that is no longer used stays until the next reload. That also covers
+// the moments in which a site has no endpoint record, such as after a reboot or an expired lease.
+
+import { dirname, join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { AutoResetEvent } from "../../base/async/wakeup.ts";
+import { errorText } from "../../base/error-text.ts";
+import { allowTraversal } from "../../io/disk/directory-access.ts";
+import type { Disk } from "../../io/disk/disk.ts";
+import { writeTextFile } from "../../io/disk/text-file.ts";
+import { platform } from "../../io/platform/platform.ts";
+import type { Processes } from "../../io/process/processes.ts";
+import { delay } from "../../io/time/delay.ts";
+import type { ListenerRecord } from "../model/endpoint-records.ts";
+import type {
+  Addresses,
+  AddressTableDependencies,
+  OnReport,
+  Route,
+} from "../traffic/address-table.ts";
+import { DomainOwners, type OwnedDomain } from "../traffic/domain-owners.ts";
+import { CaddyAdmin } from "./caddy-admin.ts";
+import {
+  bootstrapConfig,
+  type CaddyConfig,
+  caddyConfig,
+  portSuffix,
+  tlsHostsOf,
+} from "./caddy-config.ts";
+import { certificateWarnings } from "./certificate-warnings.ts";
+import type { FrontDoorOptions } from "./front-door-options.ts";
+
+export interface FrontDoorDependencies extends AddressTableDependencies {
+  readonly disk: Disk;
+  readonly processes: Processes;
+  /** Creates the directory of the agent's sockets if it is missing. */
+  readonly ensureFolder: () => Promise<void>;
+  readonly openForwarder: (onReport: OnReport) => Addresses;
+}
+
+type AddressReport = ListenerRecord["addresses"][number];
+
+const pollMs = 1_000;
+const certificatePollMs = 600_000;
+const startTimeoutMs = 30_000;
+/** The agent stops its own Caddy after this long without a domain. */
+const maxUnusedMs = 60_000;
+
+export class FrontDoor implements Addresses {
+  readonly #options: FrontDoorOptions;
+  readonly #dependencies: FrontDoorDependencies;
+  readonly #forwarder: Addresses;
+  readonly #admin: CaddyAdmin;
+  readonly #domains = new DomainOwners();
+  /** The forwarder's reports by worker. */
+  readonly #reports = new Map<string, ListenerRecord>();
+  /** The results of the last check, by the domain's address. */
+  #states = new Map<string, Pick<AddressReport, "error" | "warning">>();
+  #recheckAtMs = 0;
+  readonly #closed = new AbortController();
+  readonly #wakeup: AutoResetEvent;
+  #running: Promise<void> | undefined;
+
+  constructor(options: FrontDoorOptions, dependencies: FrontDoorDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+    this.#admin = new CaddyAdmin(options.adminSocket);
+    this.#wakeup = new AutoResetEvent(dependencies.clock, this.#closed.signal);
+    this.#forwarder = dependencies.openForwarder((worker, report) => {
+      if (report) this.#reports.set(worker, report);
+      else this.#reports.delete(worker);
+      this.#report(worker);
+    });
+  }
+
+  update(routes: readonly Route[]): void {
+    this.#domains.update(routes);
+    this.#forwarder.update(routes);
+    this.#running ??= this.#run();
+    if (this.#domains.claims.some(({ address }) => !this.#states.has(address))) this.#wakeup.set();
+  }
+
+  async close(keepsServing: boolean): Promise<void> {
+    this.#closed.abort();
+    await Promise.all([this.#running, this.#forwarder.close(keepsServing)]);
+    if (!keepsServing || (this.#running && this.#domains.byHost.size === 0)) await this.#stop();
+  }
+
+  async #stop(): Promise<void> {
+    if (this.#options.program) await this.#admin.stop();
+  }
+
+  async #run(): Promise<void> {
+    const { clock, log } = this.#dependencies;
+    let lastMessage = "";
+    while (!this.#closed.signal.aborted) {
+      const domains = [...this.#domains.byHost.values()];
+      if (domains.length === 0) {
+        this.#states.clear();
+        const timer = clock.setTimer(maxUnusedMs, () => void this.#stop());
+        await this.#wakeup.wait();
+        timer.cancel();
+        continue;
+      }
+      try {
+        await this.#configure(domains);
+        await this.#checkCertificates(domains);
+        lastMessage = "";
+      } catch (cause) {
+        const error = {
+          code: cause instanceof NoCaddyError ? "NO_CADDY" : "",
+          message: errorText(cause),
+        };
+        if (error.message !== lastMessage) log.warn(`cannot open the front door: ${error.message}`);
+        lastMessage = error.message;
+        this.#states = new Map(domains.map(({ address }) => [address, { error }]));
+      }
+      for (const worker of new Set(this.#domains.claims.map((one) => one.worker)))
+        this.#report(worker);
+      await this.#wakeup.wait(pollMs);
+    }
+  }
+
+  async #configure(domains: readonly OwnedDomain[]): Promise<void> {
+    const options = this.#options;
+    const running = (await this.#admin.config()) ?? (await this.#start());
+    // Under a service manager, Caddy runs as another user.
+    if (!options.program)
+      await Promise.all([options.dataFolder, dirname(options.siteSocket)].map(allowTraversal));
+    const loaded = new Set(tlsHostsOf(running));
+    const hasNames = domains.every(({ host, scheme }) => loaded.has(host) === (scheme === "https"));
+    const isLoaded = (canDelay: boolean) =>
+      isDeepStrictEqual(running, caddyConfig(options, [...loaded], canDelay));
+    if (hasNames && (isLoaded(true) || isLoaded(false))) return;
+    const hosts = domains.filter(({ scheme }) => scheme === "https").map(({ host }) => host);
+    await this.#requireFreePort("http", running);
+    if (hosts.length > 0) await this.#requireFreePort("https", running);
+    await this.#admin.load(caddyConfig(options, hosts, await this.#admin.canDelayClose()));
+    this.#recheckAtMs = 0;
+    this.#dependencies.log.info("configured the front door");
+  }
+
+  /** Caddy binds with SO_REUSEPORT, so it would silently share a port with another Caddy. */
+  async #requireFreePort(scheme: "http" | "https", running: CaddyConfig): Promise<void> {
+    const { host, port } = this.#options[scheme];
+    const own = Object.values(running.apps?.http?.servers ?? {}).flatMap(
+      ({ listen = [] }) => listen,
+    );
+    if (own.some((address) => address.endsWith(`:${port}`))) return;
+    try {
+      const address = { host: host || "0.0.0.0", port, exclusive: true };
+      await (
+        await this.#dependencies.network.listen(address, (client) => client.destroy())
+      ).close();
+    } catch (error) {
+      // Caddy may have the right to bind a port that the agent cannot.
+      if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") return;
+      const remedy = `stop the program that has it, such as caddy.service or nginx, or set the agent's --${scheme}-port`;
+      throw new Error(`port ${port} is in use; ${remedy}`);
+    }
+  }
+
+  async #start(): Promise<CaddyConfig> {
+    const { program, adminSocket, folder } = this.#options;
+    const { disk, processes, clock, log, ensureFolder } = this.#dependencies;
+    if (platform.pipePrefix !== undefined)
+      throw new NoCaddyError("domains need an agent on Linux or macOS");
+    if (!program)
+      throw new Error(
+        `Caddy is not running on ${adminSocket}; install it (apt install caddy) and run \`portal setup\`, or start its service`,
+      );
+    await ensureFolder();
+    // Caddy recreates its socket at each reload, so a private directory protects it.
+    await Promise.all([folder, dirname(adminSocket)].map((path) => disk.makeFolder(path)));
+    await disk.remove(adminSocket);
+    const configPath = join(folder, "bootstrap.json");
+    const outputPath = join(folder, "caddy.log");
+    await writeTextFile(disk, configPath, JSON.stringify(bootstrapConfig(adminSocket)));
+    const environment = {
+      PATH: process.env.PATH ?? "",
+      HOME: folder,
+      XDG_DATA_HOME: folder,
+      XDG_CONFIG_HOME: folder,
+    };
+    const command = [program, "run", "--config", configPath];
+    const child = await processes.spawn({ command, environment, outputPath }).catch((error) => {
+      throw new NoCaddyError(
+        `${errorText(error)}; install Caddy 2.6 or later (apt install caddy, brew install caddy), or set the agent's --caddy`,
+      );
+    });
+    child.release();
+    log.info(`starting Caddy (pid ${child.pid})`);
+    const deadlineMs = clock.now() + startTimeoutMs;
+    while (
+      clock.now() < deadlineMs &&
+      (await processes.startTimeOf(child.pid)) === child.startTime
+    ) {
+      await delay(clock, 20);
+      const config = await this.#admin.config();
+      if (config) return config;
+    }
+    processes.signal(child, "SIGKILL");
+    throw new Error(`Caddy did not start; see ${outputPath}`);
+  }
+
+  async #checkCertificates(domains: readonly OwnedDomain[]): Promise<void> {
+    const nowMs = this.#dependencies.clock.now();
+    const isDue = nowMs >= this.#recheckAtMs;
+    if (isDue) this.#recheckAtMs = nowMs + certificatePollMs;
+    const unverified = domains.filter(({ scheme, address }) => {
+      const state = this.#states.get(address);
+      return scheme === "https" && (isDue || !state || state.error || state.warning);
+    });
+    const warnings = await certificateWarnings(
+      unverified.map(({ host }) => host),
+      this.#options,
+      this.#dependencies,
+    );
+    this.#states = new Map(
+      domains.map(({ host, address }) => [address, { warning: warnings.get(host) }]),
+    );
+  }
+
+  #report(worker: string): void {
+    const report = this.#reports.get(worker);
+    const domains = new Map<string, AddressReport>();
+    for (const { host, scheme, address } of this.#domains.claims.filter(
+      (one) => one.worker === worker,
+    )) {
+      const owner = this.#domains.byHost.get(host)?.worker;
+      const conflict = {
+        code: "",
+        message: `the worker ${owner} serves this domain; remove it from one of them`,
+      };
+      const state = owner === worker ? this.#states.get(address) : { error: conflict };
+      if (state)
+        domains.set(address, {
+          address,
+          url: address + portSuffix(this.#options, scheme),
+          ...state,
+        });
+    }
+    this.#dependencies.onReport(
+      worker,
+      report && { ...report, addresses: [...report.addresses, ...domains.values()] },
+    );
+  }
+}
+
+class NoCaddyError extends Error {}

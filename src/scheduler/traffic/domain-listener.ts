@@ -1,0 +1,86 @@
+// The Unix socket on which the forwarder receives the requests for all domains from Caddy. Caddy
+// has replaced the client's forwarding headers, so they are trusted here. Unlike a port, the socket
+// cannot be taken by another user while the forwarder is down.
+//
+// Caddy may run as another user, so the socket is protected by a secret name in a directory that
+// others cannot list. The kernel shows everyone the path at which a socket was bound. The socket is
+// therefore bound in a private directory and then renamed.
+
+import { dirname, join } from "node:path";
+import { errorText } from "../../base/error-text.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import type { Connection, NetworkListener } from "../../io/net/network.ts";
+import { delay } from "../../io/time/delay.ts";
+import { type ClientConnection, type RequestHandler, refuse, SiteServer } from "./site-server.ts";
+import type { StableAddress, StableAddressDependencies } from "./stable-address.ts";
+
+export interface DomainListenerDependencies extends Omit<StableAddressDependencies, "onChange"> {
+  readonly ownerOf: (host: string) => StableAddress | undefined;
+}
+
+/** Further connections are closed immediately. */
+const maxConnections = 50_000;
+const retryMs = 5_000;
+
+export class DomainListener {
+  readonly connections = new Set<ClientConnection>();
+  readonly #dependencies: DomainListenerDependencies;
+  readonly #server = new SiteServer();
+  readonly #closed = new AbortController();
+  readonly #listener: Promise<NetworkListener | undefined>;
+
+  constructor(path: string, dependencies: DomainListenerDependencies) {
+    this.#dependencies = dependencies;
+    this.#listener = this.#listen(path);
+  }
+
+  /** Stops listening, and gives the requests in flight `timeoutMs` to finish. */
+  async close(timeoutMs: number): Promise<void> {
+    const { clock } = this.#dependencies;
+    this.#closed.abort();
+    await (await this.#listener)?.close();
+    for (const connection of this.connections) connection.endWhenIdle();
+    const endMs = clock.now() + timeoutMs;
+    while (this.connections.size > 0 && clock.now() < endMs) await delay(clock, 50);
+    for (const connection of this.connections) connection.destroy();
+  }
+
+  /** The rename takes the path from an earlier forwarder atomically, whose exit then leaves it. */
+  async #listen(path: string): Promise<NetworkListener | undefined> {
+    const { network, clock, log } = this.#dependencies;
+    const temporary = join(dirname(path), "private", String(process.pid));
+    while (!this.#closed.signal.aborted) {
+      let listener: NetworkListener | undefined;
+      try {
+        await systemDisk.makeFolder(dirname(temporary));
+        await systemDisk.remove(temporary);
+        const options = { path: temporary, exclusive: true, isOpenToAll: true };
+        listener = await network.listen(options, (client) => this.#accept(client));
+        await systemDisk.rename(temporary, path);
+        return listener;
+      } catch (error) {
+        await listener?.close();
+        log.warn(`cannot listen for the front door, retrying: ${errorText(error)}`);
+        await delay(clock, retryMs, this.#closed.signal);
+      }
+    }
+    return undefined;
+  }
+
+  #accept(client: Connection): void {
+    if (this.connections.size >= maxConnections) return client.destroy();
+    const onClose = (connection: ClientConnection) => this.connections.delete(connection);
+    this.connections.add(this.#server.serve(client, this.#route, onClose));
+  }
+
+  readonly #route: RequestHandler = (request, response) => {
+    const {
+      host = "",
+      "x-forwarded-for": client = "",
+      "x-forwarded-proto": scheme = "http",
+    } = request.headers;
+    const owner = this.#dependencies.ownerOf(host.toLowerCase().replace(/:\d+$/, ""));
+    if (!owner) return refuse(response, 503, "No site is running under this name.");
+    owner.forward({ request, response, clientAddress: String(client), scheme: String(scheme) });
+  };
+}
