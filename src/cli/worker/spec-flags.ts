@@ -24,6 +24,7 @@ export interface SpecFlags {
   readonly timeLimit?: number;
   readonly cwd?: string;
   readonly keep?: readonly string[];
+  readonly assets?: readonly string[];
   readonly runAs?: string;
   readonly build?: string;
   readonly release?: string;
@@ -136,6 +137,7 @@ export function addSpecFlags(command: Command): Command {
     "never",
   ]);
   add("--keep <directories>", "keep these directories of the code across deploys", list);
+  add("--assets <directories>", "serve the previous version's files in these for a day", list);
   addCommandFlags(add);
   addPortFlags(add);
   addHealthFlags(add);
@@ -269,6 +271,7 @@ export function settingsOfFlags(
     releaseTimeoutMs: noFlag,
     user: flags.runAs,
     keep: flags.keep,
+    assets: flags.assets,
     dataOf: noFlag,
     isolated: noFlag,
     stdin: noFlag,

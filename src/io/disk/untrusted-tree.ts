@@ -3,7 +3,19 @@
 // a link has no effect. Other systems have no such paths, and only check before they enter.
 
 import { constants, existsSync, renameSync, type Stats, symlinkSync } from "node:fs";
-import { chmod, lchown, lstat, mkdir, open, readdir, readlink } from "node:fs/promises";
+import {
+  chmod,
+  lchown,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  readlink,
+  rm,
+  rmdir,
+  unlink,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
 
 export interface Owner {
@@ -69,13 +81,43 @@ export async function transferTree(root: string, { uid, gid }: Owner): Promise<v
   await lchown(root, uid, gid);
 }
 
+/** Removes an entry and everything below it. Unlike `rm`, it cannot be diverted by a new link. */
+export async function removeTree(path: string | Buffer): Promise<void> {
+  if (!hasDescriptorPaths) return rm(path, { recursive: true, force: true });
+  if (!(await statEntry(path))?.isDirectory()) return unlink(path).catch(ignoreMissing);
+  await enter(path, async (directory) => {
+    // A name need not be valid UTF-8.
+    for (const name of await readdir(directory, "buffer"))
+      await removeTree(Buffer.concat([Buffer.from(`${directory}/`), name]));
+  });
+  await rmdir(path);
+}
+
+/** Copies a file to the trusted path `to`. Rejects unless it is still the file of `stats`. */
+export async function copyEntry(
+  from: string,
+  stats: Stats,
+  to: string,
+  owner: Owner,
+): Promise<void> {
+  const file = await open(from, constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  try {
+    const { ino, ctimeMs } = await file.stat();
+    if (ino !== stats.ino || ctimeMs !== stats.ctimeMs) throw new Error("a file has been replaced");
+    await writeFile(to, file.createReadStream({ end: stats.size }), { mode: 0o644 });
+  } finally {
+    await file.close();
+  }
+  if (process.getuid?.() === 0) await lchown(to, owner.uid, owner.gid);
+}
+
 /** Lets only its owner enter the directory. Rejects if it is a link. */
 export function makePrivate(path: string): Promise<void> {
   return enter(path, (directory) => chmod(directory, 0o700));
 }
 
 /** Describes the entry itself if it is a link. Returns undefined if it is missing. */
-export function statEntry(path: string): Promise<Stats | undefined> {
+export function statEntry(path: string | Buffer): Promise<Stats | undefined> {
   return lstat(path).catch(ignoreMissing);
 }
 
@@ -94,12 +136,12 @@ export function replaceWithLink(path: string, target: string, moveTo?: string): 
 }
 
 async function enter<Result>(
-  path: string,
+  path: string | Buffer,
   use: (directory: string, owner: Owner) => Promise<Result>,
 ): Promise<Result> {
   const stats = await lstat(path);
   if (!stats.isDirectory()) throw new Error("the path leads through a link or a file");
-  if (!hasDescriptorPaths) return use(path, stats);
+  if (!hasDescriptorPaths) return use(String(path), stats);
   const handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW);
   return use(`${descriptors}/${handle.fd}`, stats).finally(() => handle.close());
 }

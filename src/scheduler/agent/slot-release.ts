@@ -4,6 +4,7 @@
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
+import { assetsOf } from "../artifacts/carried-assets.ts";
 import type { BuildStep, ReleaseHandle, Releases } from "../artifacts/releases.ts";
 import type { Instance } from "../instance/types.ts";
 import { type Artifact, releaseId } from "../model/artifact.ts";
@@ -125,6 +126,9 @@ export class SlotRelease {
     const build = buildCommand && JSON.stringify([directory, buildCommand]);
     // `worker exec` uses its worker's release, so that it does not have to build another one.
     const worker = build && dataOf && isOneOffName(name) ? dataOf : name;
-    return artifact && this.#releases?.open({ worker, artifact, user, keep, dataOf, build });
+    const assets = assetsOf(spec);
+    return (
+      artifact && this.#releases?.open({ worker, artifact, user, keep, assets, dataOf, build })
+    );
   }
 }

@@ -7,6 +7,7 @@ import { setTimeout } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { Status } from "../../base/status.ts";
+import { patience } from "../../base/testing/patience.ts";
 import { PortalError } from "../../client/index.ts";
 import { tarOf, writeTree } from "../../io/archive/testing/archives.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -38,6 +39,7 @@ beforeEach(() => {
   releases = new Releases(root, { ...common, kept });
 });
 afterEach(async () => {
+  vi.restoreAllMocks();
   releases.close();
   await releases.prune();
   fs.rmSync(root, { recursive: true, force: true });
@@ -75,7 +77,11 @@ test("adopts a running release's files, and shares them with all later releases"
   await releases.prune();
   expect(fs.readdirSync(join(root, "releases"))).toEqual([]);
   expect(read(await install("v6"), "public/uploads/b")).toBe("late");
-  expect(warnings).toEqual([]);
+  expect([...new Set(warnings)]).toEqual([
+    expect.stringMatching(
+      /ignores the deployed files there, such as data\/seed.*--exclude \/data$/,
+    ),
+  ]);
 });
 
 test("warns about data and rescues it, but ignores caches and build output", async () => {
@@ -161,7 +167,7 @@ test("merges the files of several releases, unless their names collide", async (
   await install("v2", { keep: ["uploads", "data"] });
   expect([read(second, "uploads/2025/a"), read(second, "uploads/b")]).toEqual(["old", "new"]);
   expect(fs.readdirSync(join(second.path, "data"))).toEqual(["app.db", "seed"]);
-  expect(warnings.at(-1)).toContain(join(first.path, "data"));
+  expect(warnings.join()).toContain(join(first.path, "data"));
 });
 
 test("warns again when a failed deploy is repeated", async () => {
@@ -197,4 +203,88 @@ test("rescues logs without a warning, and apart from data that they could displa
   const [time = ""] = fs.readdirSync(join(root, "rescued/web@logs"));
   expect(fs.readdirSync(join(root, "rescued/web@logs", time))).toEqual(["audit.log"]);
   expect(warnings).toEqual([]);
+});
+
+test("an upload counts as data even if it is named like a disposable file", async () => {
+  writeTree((await install("v1")).path, { "dist/uploads/cache/report.html": "" });
+  await install("v2");
+  expect(warnings).toEqual([expect.stringContaining("dist/uploads/")]);
+});
+
+test.runIf(process.getuid?.() === 0)("a job that shares data leaves it to its owner", async () => {
+  const web = await install("v1", { keep: ["data"], user: "nobody" });
+  await install("v1", { worker: "backup", dataOf: "web" });
+  const { uid } = fs.statSync(web.path);
+  for (const path of [web.path, join(web.path, "data")]) {
+    expect(fs.statSync(path)).toMatchObject({ uid, mode: 0o40700 });
+  }
+});
+
+test("a requested deletion follows when the last release is closed", async () => {
+  const first = await install("v1", { keep: ["data"] });
+  await releases.prune();
+  await pin({ isDeleting: true });
+  const record = async () => (await store.readKeys([keys.data("web")])).entries[0]?.value;
+  await vi.waitFor(
+    async () => expect(Buffer.from((await record()) ?? []).toString()).toContain("paths"),
+    patience,
+  );
+  first.close();
+  await vi.waitFor(async () => expect(await record()).toBeUndefined(), patience);
+});
+
+test("keeps all of a worker's releases until the one that it changes to is installed", async () => {
+  const running = await install("v1");
+  running.close();
+  releases.open({ worker: "web", artifact: { sha256: "0".repeat(64) }, user: undefined });
+  await releases.prune();
+  expect(fs.existsSync(running.path)).toBe(true);
+});
+
+const withAssets = (version: string) =>
+  install(version, { assets: [{ path: "public" }] }, async (path) => {
+    writeTree(path, { [`public/${version}.js`]: version, "public/index": version });
+  });
+const assetsIn = ({ path }: ReleaseHandle) => fs.readdirSync(join(path, "public")).sort().join();
+
+test("releases exchange their assets in deploys and rollbacks, without a warning", async () => {
+  const first = await withAssets("a");
+  const second = await withAssets("b");
+  expect([first, second].map(assetsIn)).toEqual(["a.js,b.js,index", "a.js,b.js,index"]);
+  expect([read(second, "public/a.js"), read(second, "public/index")]).toEqual(["a", "b"]);
+  first.close();
+  expect(assetsIn(await withAssets("c"))).toBe("a.js,b.js,c.js,index");
+  second.close();
+  expect(assetsIn(await withAssets("a"))).toBe("a.js,b.js,c.js,index");
+  await releases.prune();
+  expect(warnings).toEqual([]);
+});
+
+test("carried assets expire a day after their release, unless the worker has changed them", async () => {
+  const start = systemClock.wallNow();
+  const at = (hours: number) =>
+    vi.spyOn(systemClock, "wallNow").mockReturnValue(start + hours * 3.6e6);
+  const [first, second] = [await withAssets("a"), await withAssets("b")];
+  first.close();
+  at(20);
+  const third = await withAssets("c");
+  writeTree(second.path, { "public/a.js": "changed" });
+  at(25);
+  await releases.prune();
+  expect([second, third].map(assetsIn)).toEqual(["a.js,b.js,c.js,index", "b.js,c.js,index"]);
+});
+
+test("assets exclude written files and links, and are not copied through a link", async () => {
+  const first = await withAssets("a");
+  writeTree(root, { "outside/secret": "" });
+  writeTree(first.path, { "public/photo": "" });
+  fs.symlinkSync(join(root, "outside"), join(first.path, "public/link"), "junction");
+  const second = await withAssets("b");
+  expect(assetsIn(second)).toBe("a.js,b.js,index");
+  fs.rmSync(join(second.path, "public"), { recursive: true });
+  fs.symlinkSync(join(root, "outside"), join(second.path, "public"), "junction");
+  await withAssets("c");
+  second.close();
+  await releases.prune();
+  expect(fs.readdirSync(join(root, "outside"))).toEqual(["secret"]);
 });

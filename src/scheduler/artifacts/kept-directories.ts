@@ -10,6 +10,8 @@
 import { dirname, join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { errorText } from "../../base/error-text.ts";
+import { silentLogger } from "../../base/log/logger.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
@@ -17,9 +19,11 @@ import { withCaseTag } from "../../io/disk/letter-case.ts";
 import {
   isLinkTo,
   makePrivate,
+  removeTree,
   replaceWithLink,
   statEntry,
   transferTree,
+  walkTree,
   withEntry,
 } from "../../io/disk/untrusted-tree.ts";
 import type { EventWriter } from "../events/event-writer.ts";
@@ -48,8 +52,7 @@ export interface KeptDirectoriesOptions {
   readonly identity: string;
 }
 
-export interface KeptDirectoriesDependencies
-  extends StoreDependencies<"read" | "readKeys" | "commit"> {
+export interface KeptDirectoriesDependencies extends StoreDependencies {
   readonly events: Pick<EventWriter, "write">;
 }
 
@@ -114,6 +117,7 @@ export class KeptDirectories {
             const hasData = outer !== undefined || (await findWritten(release, path)).length > 0;
             const aside = hasData ? await this.#startRescue(worker, [`${path}/`]) : trash;
             replaceWithLink(entry, target, join(aside, flatten(path)));
+            if (!hasData) await this.#warnOfIgnored(worker, path, aside);
           },
         );
       } catch (error) {
@@ -162,9 +166,16 @@ export class KeptDirectories {
       const times = (await disk.list(join(root, worker))).reverse();
       if (times.length === 0) await disk.remove(join(root, worker));
       for (const [at, time] of times.entries()) {
-        if (at >= maxRescued || Number(time) < oldest) await disk.remove(join(root, worker, time));
+        if (at >= maxRescued || Number(time) < oldest) await removeTree(join(root, worker, time));
       }
     }
+  }
+
+  /** Calls `onChange` whenever `sync` may have work to do. */
+  watch(onChange: () => void): LiveView {
+    // The agent's other views already report an outage.
+    const dependencies = { ...this.#dependencies, log: silentLogger };
+    return new LiveView({ prefixes: [prefixes.data], onChange }, dependencies);
   }
 
   /**
@@ -180,7 +191,7 @@ export class KeptDirectories {
       if (record?.identity !== identity || record.agent !== agent || !isName(worker)) continue;
       const directory = this.#folder("kept", worker);
       if (record.isDeleting && (await removeReleases(worker))) {
-        await disk.remove(directory);
+        await removeTree(directory);
         await store.commit([unchangedEntry(entry)], [{ delete: entry.key }]);
         continue;
       }
@@ -213,6 +224,21 @@ export class KeptDirectories {
         `has older files in ${join(other.path, path)} that --keep cannot merge with the newer ones. They will be deleted: stop the worker and copy those that you need to ${target}`,
       );
     }
+  }
+
+  /** A kept directory such as db/ would otherwise hide new migrations without a trace. */
+  async #warnOfIgnored(worker: string, path: string, trash: string): Promise<void> {
+    let example: string | undefined;
+    await walkTree(trash, (name, stats) => {
+      if (example || !isWithin(name, flatten(path)) || name.includes("/.")) return false;
+      if (stats.isFile()) example = path + name.slice(path.length);
+      return true;
+    });
+    if (example === undefined) return;
+    this.#warn(
+      worker,
+      `keeps ${path}/, so it ignores the deployed files there, such as ${example}. Move code out of that directory, and omit the rest with --exclude /${path}`,
+    );
   }
 
   /** Creates and announces a directory for rescued files. Without `names`, it is for logs only. */

@@ -1,37 +1,24 @@
 // The releases on one agent. A release is an artifact that is unpacked for one worker and user.
-//
-//     releases/WORKER/ID/   a release, shared by the worker's instances on this agent
-//     installed/WORKER@ID   the mark of a release, last written when it became complete
-//     staging/              downloads, and directories that are being unpacked or removed
-//
-// Invariant: a directory under releases/ is complete unless its mark says otherwise. It is moved
-// there only when it is durable, and it is moved away before it is removed. A build runs after the
-// move, because its output may contain absolute paths. Whatever a crash leaves in staging/ is
-// removed later.
+// This file decides when releases are installed, given their data and assets, and removed.
 
-import { createHash, randomUUID } from "node:crypto";
+import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
 import { PortalError } from "../../client/index.ts";
-import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
-import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
-import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
+import { allowTraversal } from "../../io/disk/directory-access.ts";
+import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
-import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { withFile } from "../../io/disk/with-file.ts";
-import { findUser } from "../../io/process/run-as.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { repeat } from "../../io/time/repeat.ts";
-import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
+import { type Artifact, releaseId } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { isOneOffName } from "../model/names.ts";
 import { isAuthError } from "../store/auth-errors.ts";
 import type { StoreDependencies } from "../store/store.ts";
-import { estimateInstallation } from "./compat/estimate-installation.ts";
-import { fetchArtifact } from "./fetch-artifact.ts";
+import { type AssetDirectory, carryAssets, expireAssets } from "./carried-assets.ts";
 import type { KeptDirectories } from "./kept-directories.ts";
+import { ReleaseFiles } from "./release-files.ts";
 import type { InstalledRelease } from "./written-files.ts";
 
 export interface ReleaseRequest {
@@ -41,6 +28,7 @@ export interface ReleaseRequest {
   readonly user: string | undefined;
   /** Identifies the build. Releases that are built differently have separate directories. */
   readonly build?: string | undefined;
+  readonly assets?: readonly AssetDirectory[];
   readonly keep?: readonly string[] | undefined;
   /** The worker whose kept directories the release links to. Default: `worker`. */
   readonly dataOf?: string | undefined;
@@ -73,13 +61,11 @@ interface Use {
 /** Number of unused releases to keep of each worker, so that a rollback needs no download. */
 const maxUnused = 2;
 const pruneIntervalMs = 600_000;
-const dataSyncIntervalMs = 5_000;
 const storeRetryMs = 1_000;
-const incomplete = "incomplete\n";
 
 export class Releases {
   readonly #root: string;
-  readonly #staging: string;
+  readonly #files: ReleaseFiles;
   readonly #dependencies: ReleasesDependencies;
   /** The releases that have open handles, by path. */
   readonly #uses = new Map<string, Use>();
@@ -87,24 +73,19 @@ export class Releases {
   readonly #recent = new Set<string>();
   /** The release that each worker runs or is changing to. */
   readonly #latest = new Map<string, string>();
-  /** The paths in staging/ that this process is working on. */
-  readonly #staged = new Set<string>();
   /** The latest installation of each path, including a cancelled one that has not ended yet. */
   readonly #installing = new Map<string, Promise<void>>();
-  /** Orders the moves into and out of releases/, and the checks that they depend on. */
-  readonly #moves = new SerialQueue();
   readonly #passes = new SerialQueue();
-  /** Orders the changes to kept directories, and the removals of the releases that they adopt from. */
+  /** Orders the changes to kept directories and assets, and the removals of their sources. */
   readonly #dataChanges = new SerialQueue();
-  readonly #dataSyncs = new SerialQueue();
-  #dataTimer: Timer | undefined;
+  #dataWatch: { close(): unknown } | undefined;
   #isPassQueued = false;
   #timer: Timer | undefined;
   #isClosed = false;
 
   constructor(dataFolder: string, dependencies: ReleasesDependencies) {
     this.#root = join(dataFolder, "releases");
-    this.#staging = join(dataFolder, "staging");
+    this.#files = new ReleaseFiles(this.#root, dependencies);
     this.#dependencies = dependencies;
   }
 
@@ -128,6 +109,7 @@ export class Releases {
         await use.installation.done;
         // Generations that share a release can differ in `keep`.
         await this.#linkData(request, path);
+        await this.#shareAssets(request, path);
         await this.#warnOfWritten(request.worker, path);
       },
       close: () => {
@@ -149,15 +131,16 @@ export class Releases {
    */
   prune(): Promise<void> {
     if (this.#isClosed || this.#isPassQueued) return this.#passes.whenIdle();
-    const { clock, log } = this.#dependencies;
+    const { clock, log, kept } = this.#dependencies;
     this.#timer?.cancel();
     this.#timer = clock.setTimer(pruneIntervalMs, () => void this.prune(), { unref: true });
-    this.#dataTimer ??= repeat(clock, dataSyncIntervalMs, () => this.#syncData());
+    this.#dataWatch ??= kept.watch(() => void this.prune());
     this.#isPassQueued = true;
     return this.#passes
-      .run(() => {
+      .run(async () => {
         this.#isPassQueued = false;
-        return this.#removeUnused();
+        await this.#syncData();
+        await this.#removeUnused();
       })
       .catch((error) => log.warn("cannot remove unused releases, retrying later", { error }));
   }
@@ -165,7 +148,7 @@ export class Releases {
   /** Stops pruning, and cancels the installations that are in progress. */
   close(): void {
     this.#isClosed = true;
-    this.#dataTimer?.cancel();
+    this.#dataWatch?.close();
     for (const { installation } of this.#uses.values()) installation?.abort.abort();
     this.#timer?.cancel();
   }
@@ -178,9 +161,9 @@ export class Releases {
   ): Promise<void> {
     await this.#installing.get(path)?.catch(() => undefined);
     try {
-      const isComplete = await this.#moves.run(() => this.#isComplete(path));
+      const isComplete = await this.#files.isComplete(path);
       if (!isComplete)
-        await this.#inStaging((staged) => this.#unpack(request, staged, path, signal));
+        await this.#files.inStaging((staged) => this.#files.unpack(request, staged, path, signal));
       for (const parent of [dirname(this.#root), this.#root, dirname(path)]) {
         if (request.user !== undefined) await allowTraversal(parent);
       }
@@ -190,7 +173,7 @@ export class Releases {
         await this.#requireData(request.dataOf ?? request.worker, path);
         await build?.(path, signal);
         signal.throwIfAborted();
-        await this.#mark(path, "complete\n");
+        await this.#files.markComplete(path);
       }
       this.#recent.add(path);
     } catch (error) {
@@ -228,13 +211,34 @@ export class Releases {
       const sources = hasNew ? await this.#releasesOf(dataOf) : [];
       // The release that is being replaced needs the links too, because it still receives data.
       for (const release of [own, ...sources.filter(({ isInUse }) => isInUse)]) {
-        await this.#inStaging((trash) =>
+        await this.#files.inStaging((trash) =>
           kept.link(dataOf, [...known, ...keep], release, sources, trash),
         );
       }
-      await kept.giveTo(dataOf, path);
+      // A worker that only shares the data, such as root's backup job, must not lock out its owner.
+      const isShared = dataOf !== worker && this.#usesOf(dataOf).length > 0;
+      if (!isShared) await kept.giveTo(dataOf, path);
     });
-    if (hasNew) void this.#syncData();
+    if (hasNew && this.#timer) void this.prune();
+  }
+
+  /** Exchanges assets with the worker's other releases that are in use. Never rejects. */
+  async #shareAssets({ worker, assets = [] }: ReleaseRequest, path: string): Promise<void> {
+    if (assets.length === 0 || this.#usesOf(worker).length < 2) return;
+    const { clock, log } = this.#dependencies;
+    const share = async (staged: string) => {
+      const options = { assets, staged, now: clock.wallNow() };
+      const carry = (from: InstalledRelease, to: InstalledRelease) =>
+        this.#files.changeCarried(to, () => carryAssets(from, to, options));
+      const inUse = (await this.#releasesOf(worker)).filter(({ isInUse }) => isInUse);
+      const own = inUse.find((release) => release.path === path);
+      for (const other of inUse) {
+        if (own && other !== own) await carry(other, own).then(() => carry(own, other));
+      }
+    };
+    await this.#dataChanges
+      .run(() => this.#files.inStaging(share))
+      .catch((error) => log.warn(`cannot carry over the assets of ${worker}`, { error }));
   }
 
   /** Checks the release that `path` replaces, once. Never rejects. */
@@ -255,8 +259,8 @@ export class Releases {
       for (const { path } of await this.#releasesOf(worker)) await this.#remove(path);
       return !this.#isClosed && (await this.#releasesOf(worker)).length === 0;
     };
-    return this.#dataSyncs
-      .run(() => kept.sync(removeReleases))
+    return kept
+      .sync(removeReleases)
       .catch((error) =>
         log[error?.syscall ? "warn" : "debug"]("cannot update kept data", { error }),
       );
@@ -264,11 +268,13 @@ export class Releases {
 
   /** Returns the data to the remaining instances, after an update to another user has failed. */
   async #restoreOwner(worker: string): Promise<void> {
-    const uses = [...this.#uses].filter(
-      ([, { request }]) => (request.dataOf ?? request.worker) === worker,
-    );
+    const uses = this.#usesOf(worker);
     const users = new Set(uses.map(([, { request }]) => request.user));
     if (uses[0] && users.size === 1) await this.#dependencies.kept.giveTo(worker, uses[0][0]);
+  }
+
+  #usesOf(worker: string): [path: string, use: Use][] {
+    return [...this.#uses].filter(([, { request }]) => request.worker === worker);
   }
 
   /** Lists the complete releases: those in use first, and then the most recently used. */
@@ -285,90 +291,46 @@ export class Releases {
       .sort((a, b) => rank(b) - rank(a) || b.installedAt - a.installedAt);
   }
 
-  /** Returns undefined unless the release is complete. */
-  async #describe(path: string): Promise<InstalledRelease | undefined> {
-    if (!(await this.#isComplete(path))) return undefined;
-    const installedAt =
-      (await disk.modifiedAt?.(this.#markOf(path))) ?? (await estimateInstallation(path));
-    return { path, installedAt, isInUse: this.#uses.has(path) };
-  }
-
-  #markOf(path: string): string {
-    return join(dirname(this.#root), "installed", `${basename(dirname(path))}@${basename(path)}`);
-  }
-
-  async #mark(path: string, text: string): Promise<void> {
-    await makeDurableFolder(disk, dirname(this.#markOf(path)), dirname(this.#root));
-    await writeTextFile(disk, this.#markOf(path), text, { durable: true });
-  }
-
-  /** A release that an earlier version installed has no mark. */
-  async #isComplete(path: string): Promise<boolean> {
-    return (
-      (await disk.exists(path)) && (await readTextFile(disk, this.#markOf(path))) !== incomplete
-    );
-  }
-
-  async #unpack(
-    { worker, artifact, user }: ReleaseRequest,
-    staged: string,
-    path: string,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { uid, gid } = user === undefined ? {} : await findUser(user);
-    const owner = uid === undefined || gid === undefined ? undefined : { uid, gid };
-    const { unpackArchive } = await import("../../io/archive/unpack-archive.ts");
-    const unpacked = join(staged, "release");
-    await withFile(disk, join(staged, "archive"), "create-exclusive", async (file) => {
-      await fetchArtifact(artifact, file, signal, this.#dependencies);
-      await unpackArchive(chunksOf(file), unpacked, { ...artifactLimits, owner, signal });
-    });
-    await this.#moves.run(async () => {
-      signal.throwIfAborted();
-      // Node searches upwards for a package.json. Without this one, a project that contains the data
-      // directory would decide whether a release's .js files are ES modules.
-      const boundary = join(dirname(this.#root), "package.json");
-      if (!(await disk.exists(boundary))) await writeBoundary(boundary);
-      await makeDurableFolder(disk, dirname(path), dirname(this.#root));
-      await this.#mark(path, incomplete);
-      if (await disk.exists(path)) await disk.rename(path, join(staged, "incomplete"));
-      await disk.rename(unpacked, path);
-      await syncFolderIfPossible(disk, dirname(path));
-    });
-    this.#dependencies.log.info(`installed release ${releaseId(artifact)} of ${worker}`);
+  #describe(path: string): Promise<InstalledRelease | undefined> {
+    return this.#files.describe(path, this.#uses.has(path));
   }
 
   async #removeUnused(): Promise<void> {
-    for (const name of await disk.list(this.#staging)) {
-      const path = join(this.#staging, name);
-      // A tree that cannot be removed must not keep the others on the disk.
-      if (!this.#staged.has(path)) await disk.remove(path).catch(() => undefined);
-    }
-    for (const worker of await disk.list(this.#root)) {
-      const folder = join(this.#root, worker);
+    const { kept, log } = this.#dependencies;
+    await this.#files.clearStaging();
+    for (const name of await disk.list(this.#root)) {
+      const [worker, folder] = [withoutCaseTag(name), join(this.#root, name)];
       await this.#dataChanges
-        .run(() => this.#restoreOwner(withoutCaseTag(worker)))
-        .catch((error) => {
-          this.#dependencies.log.warn(`cannot change the owner of the data of ${worker}`, {
-            error,
-          });
-        });
+        .run(() => this.#restoreOwner(worker).then(() => this.#expireAssets(worker)))
+        .catch((error) => log.warn(`cannot update the files of ${worker}`, { error }));
+      const all = (await disk.list(folder)).map((release) => join(folder, release));
+      const unused = all.filter((path) => !this.#uses.has(path));
+      if (unused.length === 0) continue;
+      const complete: string[] = [];
+      for (const path of all) if (await this.#files.isComplete(path)) complete.push(path);
+      // After a restart during an update, a process that is not adopted yet may run in any of them.
+      if (this.#usesOf(worker).some(([path]) => !complete.includes(path))) continue;
       const recent = [...this.#recent];
-      const unused = (await disk.list(folder))
-        .map((name) => join(folder, name))
-        .filter((path) => !this.#uses.has(path))
-        .sort((a, b) => recent.indexOf(b) - recent.indexOf(a));
-      const kept =
-        unused.length > 0 && (await this.#hasWorker(withoutCaseTag(worker))) ? maxUnused : 0;
-      for (const [at, path] of unused.entries()) {
-        if (at < kept && (await this.#isComplete(path))) continue;
+      const spare = unused
+        .filter((path) => complete.includes(path))
+        .sort((a, b) => recent.indexOf(b) - recent.indexOf(a))
+        .slice(0, (await this.#hasWorker(worker)) ? maxUnused : 0);
+      for (const path of unused.filter((path) => !spare.includes(path))) {
         // Windows cannot move a release while any program, such as a shell, is in its directory.
         await this.#remove(path).catch((error) => {
-          this.#dependencies.log.warn(`cannot remove ${path}, retrying later`, { error });
+          log.warn(`cannot remove ${path}, retrying later`, { error });
         });
       }
     }
-    await this.#dependencies.kept.pruneRescued();
+    await kept.pruneRescued();
+  }
+
+  async #expireAssets(worker: string): Promise<void> {
+    const now = this.#dependencies.clock.wallNow();
+    for (const [path] of this.#usesOf(worker)) {
+      const release = (await this.#files.hasCarried(path)) && (await this.#describe(path));
+      if (release) await this.#files.changeCarried(release, () => expireAssets(release, now));
+    }
   }
 
   async #hasWorker(name: string): Promise<boolean> {
@@ -378,40 +340,16 @@ export class Releases {
   #remove(path: string): Promise<void> {
     const worker = withoutCaseTag(basename(dirname(path)));
     const moveTo = (staged: string) =>
-      this.#moves.run(async () => {
-        if (this.#uses.has(path) || this.#installing.has(path) || this.#isClosed) return;
+      this.#files.moveAway(path, staged, async () => {
+        if (this.#uses.has(path) || this.#installing.has(path) || this.#isClosed) return false;
         const release = isOneOffName(worker) ? undefined : await this.#describe(path);
         if (release) await this.#dependencies.kept.rescue(worker, release);
-        await disk.rename(path, join(staged, "release"));
-        // Otherwise a power failure could bring the release back with some of its files removed.
-        await syncFolderIfPossible(disk, dirname(path));
         this.#recent.delete(path);
         if (this.#latest.get(worker) === path) this.#latest.delete(worker);
-        await disk.remove(this.#markOf(path));
-        if ((await disk.list(dirname(path))).length === 0) await disk.remove(dirname(path));
+        return true;
       });
-    return this.#inStaging((staged) => this.#dataChanges.run(() => moveTo(staged)));
+    return this.#files.inStaging((staged) => this.#dataChanges.run(() => moveTo(staged)));
   }
-
-  /** Runs `work` with a new directory that only the agent may enter, and removes it afterwards. */
-  async #inStaging(work: (staged: string) => Promise<void>): Promise<void> {
-    const staged = join(this.#staging, randomUUID());
-    this.#staged.add(staged);
-    try {
-      await disk.makeFolder(staged);
-      await work(staged);
-    } finally {
-      await disk.remove(staged).catch((error) => {
-        this.#dependencies.log.warn(`cannot remove ${staged}, retrying later`, { error });
-      });
-      this.#staged.delete(staged);
-    }
-  }
-}
-
-async function writeBoundary(path: string): Promise<void> {
-  await writeTextFile(disk, path, "{}\n", { durable: true });
-  await allowReading(path);
 }
 
 function directoryName({ artifact, user = "", build }: ReleaseRequest): string {
@@ -424,14 +362,4 @@ function directoryName({ artifact, user = "", build }: ReleaseRequest): string {
 function describeArtifact(artifact: Artifact): string {
   const url = artifact.url === undefined ? undefined : new URL(artifact.url);
   return `the artifact ${releaseId(artifact)}${url ? ` from ${url.origin}${url.pathname}` : ""}`;
-}
-
-async function* chunksOf(file: DiskFile): AsyncGenerator<Uint8Array> {
-  for (let position = 0; ; ) {
-    const buffer = Buffer.allocUnsafe(64 * 1024);
-    const length = await file.read(buffer, position);
-    if (length === 0) return;
-    position += length;
-    yield buffer.subarray(0, length);
-  }
 }

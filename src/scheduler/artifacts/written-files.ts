@@ -1,6 +1,7 @@
 // Finds the files that a worker has written into a release. A file counts if its inode has changed
 // since the installation, which also covers a file that was moved in with an old modification time.
 
+import type { Stats } from "node:fs";
 import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { statEntry, walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
 
@@ -9,6 +10,15 @@ export interface InstalledRelease {
   /** When the release became complete, on the file system's clock. */
   readonly installedAt: number;
   readonly isInUse: boolean;
+  /** The files that the agent has copied in from other releases, by relative path. */
+  readonly carried: Map<string, CarriedAsset>;
+}
+
+export interface CarriedAsset {
+  /** The change time of the copy's inode. */
+  readonly copiedAt: number;
+  readonly bytes: number;
+  expiresAt: number;
 }
 
 /** Dependencies, caches and build output, which a worker can do without. */
@@ -19,6 +29,8 @@ const disposable = [
   // Compiled programs often put their uploads beside themselves, so only code is disposable here.
   /(^|\/)(dist|build|out|\.output)\/.*\.([cm]?js|ts|css|map|html|node|o)$/,
 ];
+/** Visitors choose the names in such a directory, so a name says nothing about a file there. */
+const uploaded = /(^|\/)(uploads?|attachments)\//i;
 /** Logs are saved without a warning. A name such as 000003.log is a database's WAL instead. */
 const logFile = /(?<!(^|\/)\d+)\.log(\.[\d-]+)?(\.gz)?$/;
 const maxNames = 5;
@@ -27,12 +39,9 @@ const maxNames = 5;
  * Returns up to five directories, or files at the top, in which the worker has written data. With
  * `below`, it looks only at that path, where disposable files count too.
  */
-export async function findWritten(
-  { path, installedAt }: InstalledRelease,
-  below?: string,
-): Promise<string[]> {
+export async function findWritten(release: InstalledRelease, below?: string): Promise<string[]> {
   const found: string[] = [];
-  await walkTree(path, (name, stats) => {
+  await walkTree(release.path, (name, stats) => {
     if (found.length === maxNames || found.some((one) => one.endsWith("/") && name.startsWith(one)))
       return false;
     if (
@@ -42,7 +51,7 @@ export async function findWritten(
     ) {
       return below !== undefined && isWithin(below, name);
     }
-    if (stats.isFile() && stats.ctimeMs > installedAt) found.push(name.replace(/\/[^/]+$/, "/"));
+    if (isWritten(release, name, stats)) found.push(name.replace(/\/[^/]+$/, "/"));
     return true;
   });
   return found;
@@ -50,13 +59,13 @@ export async function findWritten(
 
 /** Saves the data and logs that the worker has written. `makeTarget` is called if there are any. */
 export function saveWritten(
-  { path, installedAt }: InstalledRelease,
+  release: InstalledRelease,
   makeTarget: () => Promise<string>,
 ): Promise<void> {
   let target: string | undefined;
-  return walkTree(path, async (name, stats, entry) => {
+  return walkTree(release.path, async (name, stats, entry) => {
     if (isDisposable(name)) return false;
-    if (!stats.isFile() || stats.ctimeMs <= installedAt) return true;
+    if (!isWritten(release, name, stats)) return true;
     target ??= await makeTarget();
     // A hard link leaves the release intact, in case its removal is interrupted.
     await withEntry(target, name, (saved) =>
@@ -72,14 +81,14 @@ export function saveWritten(
  * databases would corrupt them.
  */
 export async function mergeWritten(
-  { path, installedAt }: InstalledRelease,
+  release: InstalledRelease,
   below: string,
   target: string,
 ): Promise<boolean> {
   const forEachFile = (act: (from: string, to: string) => Promise<void>) =>
-    walkTree(path, async (name, stats, entry) => {
+    walkTree(release.path, async (name, stats, entry) => {
       if (!name.startsWith(`${below}/`)) return isWithin(below, name);
-      if (!stats.isFile() || stats.ctimeMs <= installedAt) return true;
+      if (!isWritten(release, name, stats)) return true;
       await withEntry(target, name.slice(below.length + 1), (to) => act(entry, to));
       return false;
     });
@@ -91,10 +100,15 @@ export async function mergeWritten(
   return !hasCollision;
 }
 
+export function isWritten(release: InstalledRelease, name: string, stats: Stats): boolean {
+  const since = release.carried.get(name)?.copiedAt ?? release.installedAt;
+  return stats.isFile() && stats.ctimeMs > since;
+}
+
 export function isWithin(path: string, directory: string): boolean {
   return `${path}/`.startsWith(`${directory}/`);
 }
 
 function isDisposable(name: string): boolean {
-  return disposable.some((pattern) => pattern.test(name));
+  return !uploaded.test(name) && disposable.some((pattern) => pattern.test(name));
 }

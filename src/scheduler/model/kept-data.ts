@@ -14,13 +14,14 @@ const pathSchema = z
   .refine(
     (path) => path.split("/").every((name) => /^(?!\.+$)[^\p{Cc}+:*?"<>|,]+$/u.test(name)),
     'must be a directory inside the code, such as public/uploads, without any of +:*?"<>|,',
-  )
-  .refine(
-    (path) => !/\.(db3?|sqlite3?|json|csv|txt|log|env)$/i.test(path),
-    `names a file, but ${keepFileRemedy}`,
   );
+const keptPathSchema = pathSchema.refine(
+  (path) => !/\.(db3?|sqlite3?|json|csv|txt|log|env)$/i.test(path),
+  `names a file, but ${keepFileRemedy}`,
+);
 
-export const keepSchema = z.array(pathSchema).max(32);
+export const keepSchema = z.array(keptPathSchema).max(32);
+export const assetsSchema = z.array(pathSchema).max(32);
 
 /**
  * Pins a worker to the machine that has its data. The planner creates the record before it places

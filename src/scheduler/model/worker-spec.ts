@@ -5,7 +5,7 @@
 
 import { z } from "zod";
 import { artifactSchema } from "./artifact.ts";
-import { keepSchema } from "./kept-data.ts";
+import { assetsSchema, keepSchema } from "./kept-data.ts";
 import { nameSchema } from "./names.ts";
 import { exposeSchema, isProbeUrl, portsSchema, probeVariables, publishSchema } from "./ports.ts";
 import { siteSchema } from "./site.ts";
@@ -229,6 +229,8 @@ export const workerSpecSchema = z.strictObject({
   directory: z.string().max(4096).optional(),
   /** Directories in the code whose contents outlive releases. They pin the worker to one machine. */
   keep: keepSchema.optional(),
+  /** Directories of static files that stay available for a day after their release is replaced. */
+  assets: assetsSchema.optional(),
   /** Shares the kept directories and the machine of this other worker. */
   dataOf: nameSchema.optional(),
   /** A shell line that each agent runs once in a new release, before anything else uses it. */
@@ -322,6 +324,7 @@ export const agentFeatures = [
   "artifact",
   "ports",
   "keep",
+  "assets",
   "dataOf",
   "expose",
   "site",

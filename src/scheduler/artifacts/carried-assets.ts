@@ -1,0 +1,88 @@
+// Copies static files between releases that serve at the same time, so that a page from one still
+// finds its scripts in the other. A copy never replaces a file. It expires a day after the last
+// update in which its original served, however many releases pass it on.
+//
+// The files are copied, because a hard link would change the original's inode, which then looks
+// like data that the worker has written.
+
+import type { Stats } from "node:fs";
+import { join, posix } from "node:path";
+import { systemDisk as disk } from "../../io/disk/disk.ts";
+import {
+  copyEntry,
+  removeTree,
+  statEntry,
+  walkTree,
+  withEntry,
+} from "../../io/disk/untrusted-tree.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+import { type InstalledRelease, isWithin, isWritten } from "./written-files.ts";
+
+export interface AssetDirectory {
+  readonly path: string;
+  /** Restricts the files by name. */
+  readonly only?: RegExp;
+}
+
+const lifetimeMs = 86_400_000;
+/** Limits of the copies in one release. Those that would expire first are left out. */
+const maxFiles = 10_000;
+const maxBytes = 256 * 1024 * 1024;
+
+const siteDirectories: readonly AssetDirectory[] = [
+  ...[".next/static", ".next/standalone/.next/static", "build/static", "build/client/assets"],
+  ...["build/client/_app/immutable", "dist/assets", "dist/client/assets", "dist/client/_astro"],
+]
+  .map((path) => ({ path }))
+  // These also hold documents, which must disappear with the deploy that removes them.
+  .concat(["public", "static", "staticfiles"].map((path) => ({ path, only: /\.(m?js|css)$/ })));
+
+export function assetsOf({ assets, site, directory = "" }: WorkerSpec): AssetDirectory[] {
+  if (assets || !site) return (assets ?? []).map((path) => ({ path }));
+  return siteDirectories.map((it) => ({ ...it, path: posix.join(directory, it.path) }));
+}
+
+/** Copies the assets that `to` lacks by way of the directory `staged`, and adds them to `to.carried`. */
+export async function carryAssets(
+  from: InstalledRelease,
+  to: InstalledRelease,
+  { assets, staged, now }: { assets: readonly AssetDirectory[]; staged: string; now: number },
+): Promise<void> {
+  const found: { name: string; stats: Stats; expiresAt: number }[] = [];
+  await walkTree(from.path, (name, stats) => {
+    const directory = assets.find(({ path }) => name.startsWith(`${path}/`));
+    if (!directory) return assets.some(({ path }) => isWithin(path, name));
+    // Servers look for manifests among the hidden files.
+    if (posix.basename(name).startsWith(".")) return false;
+    if (stats.isFile() && !isWritten(from, name, stats) && (directory.only?.test(name) ?? true))
+      found.push({ name, stats, expiresAt: from.carried.get(name)?.expiresAt ?? now + lifetimeMs });
+    return true;
+  });
+  const owner = await statEntry(to.path);
+  let bytes = [...to.carried.values()].reduce((sum, file) => sum + file.bytes, 0);
+  for (const { name, stats, expiresAt } of found.sort((a, b) => b.expiresAt - a.expiresAt)) {
+    const known = to.carried.get(name);
+    if (known) known.expiresAt = Math.max(known.expiresAt, expiresAt);
+    if (known || !owner || to.carried.size >= maxFiles || bytes + stats.size > maxBytes) continue;
+    await withEntry(to.path, name, async (target) => {
+      if (await statEntry(target)) return;
+      const copy = join(staged, "asset");
+      await withEntry(from.path, name, (source) => copyEntry(source, stats, copy, owner));
+      await disk.rename(copy, target);
+      const copiedAt = (await statEntry(target))?.ctimeMs ?? 0;
+      to.carried.set(name, { expiresAt, copiedAt, bytes: stats.size });
+      bytes += stats.size;
+    });
+  }
+}
+
+/** Removes the expired copies, except those that the worker has changed since. */
+export async function expireAssets(release: InstalledRelease, now: number): Promise<void> {
+  for (const [name, { expiresAt, copiedAt }] of release.carried) {
+    if (expiresAt > now) continue;
+    release.carried.delete(name);
+    await withEntry(release.path, name, async (entry) => {
+      if ((await statEntry(entry))?.ctimeMs === copiedAt) await removeTree(entry);
+    });
+  }
+}
