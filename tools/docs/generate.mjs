@@ -11,7 +11,7 @@ import { ensureBuilt } from "../build.mjs";
 import { root } from "../support.mjs";
 
 /** Each page has a module NAME-page.mjs, whose `blocks` function returns its Markdown blocks. */
-const pages = ["flags", "commands", "metrics", "errors", "api"];
+const pages = ["flags", "commands", "metrics", "errors"];
 const notice = "<!-- Generated from the code by `npm run docs`. Do not edit. -->";
 
 const { check } = parseArgs({ options: { check: { type: "boolean" } } }).values;
@@ -19,7 +19,7 @@ ensureBuilt();
 for (const name of pages) {
   // The modules import from dist/, so they can only be loaded after the build.
   const { blocks } = await import(`./${name}-page.mjs`);
-  const text = `${[notice, ...(await blocks(reportProblem))].join("\n\n")}\n`;
+  const text = `${[notice, ...(await blocks())].join("\n\n")}\n`;
   const page = `docs/reference/${name}.md`;
   const file = join(root, page);
   if (existsSync(file) && readFileSync(file, "utf8") === text) continue;
@@ -30,6 +30,9 @@ for (const name of pages) {
     console.log(`wrote ${page}`);
   }
 }
+const { undocumentedExports } = await import("./undocumented-exports.mjs");
+for (const name of await undocumentedExports())
+  reportProblem(`${name} has no doc comment. Add one.`);
 
 function reportProblem(message) {
   console.error(message);
