@@ -84,6 +84,20 @@ test("an agent restart repeats a build from fresh code, but not a release comman
   expect(read("runs")).toBe("b\nb\nr\n");
 });
 
+test("an agent that restarts during a build adopts the old process, which outlives a failure", async () => {
+  const { out } = await deploy("old");
+  const build = "echo run >>$ROOT/builds; until [ -e $ROOT/fail ]; do sleep 0.05; done; false";
+  const deployed = deploy("old", "--build", build);
+  await vi.waitFor(() => expect(read("builds")).toBe("run\n"), patience);
+  await agent.end("leave-workers");
+  await startAgent();
+  await vi.waitFor(() => expect(read("builds")).toBe("run\nrun\n"), patience);
+  writeTree(root, { fail: "" });
+  expect(await deployed).toMatchObject({ exitCode: 1 });
+  const { instances } = JSON.parse((await worker("show", "old", "-w", "json")).out);
+  expect(out).toContain(`pid ${instances[0].pid}`);
+});
+
 test("a deploy warns when a dependency is left with the old code", async () => {
   await deploy("migrate", "--job", "-n", "0", "--no-wait");
   const flags = ["--depends-on", "migrate", "-n", "0", "--no-wait"];

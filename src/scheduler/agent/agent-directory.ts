@@ -7,7 +7,7 @@
 //     instances/WORKER/SLOT/   run.json and the log of an instance; 100 finished ones are kept for their logs
 //     tails-lease              the lease of the log tails in the store (see log-tails.ts)
 //     usage/                   CPU and memory usage of the last day (see usage-history.ts)
-//     releases/, staging/      the unpacked code of workers (see artifacts/releases.ts)
+//     releases/, staging/      the unpacked code of workers (see artifacts/release-files.ts)
 //     channels/                the Unix sockets on which workers talk to the agent
 
 import { basename, dirname, join } from "node:path";
@@ -24,7 +24,7 @@ import {
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { scrubRunRecord } from "../instance/compat/scrub-run-record.ts";
 import { RunFiles } from "../instance/run-files.ts";
-import { runFileName } from "../instance/run-record.ts";
+import { type RunRecord, runFileName } from "../instance/run-record.ts";
 import type { OrderRecord } from "../model/records.ts";
 import { instanceFolders, instancesFolderName } from "./orphan-reaper.ts";
 
@@ -172,12 +172,22 @@ export class AgentDirectory {
     return join(this.path, instancesFolderName, this.#nameOf(worker), slot);
   }
 
+  /** Returns the record of the process that an earlier agent has started for the order. */
+  async findRun(
+    { worker, slot }: OrderRecord,
+    fencingToken: number,
+  ): Promise<RunRecord | undefined> {
+    const files = new RunFiles(this.instanceFolder(worker, slot), this.#disk);
+    const run = await files.readRun().catch(() => undefined);
+    return run?.fencingToken === fencingToken ? run : undefined;
+  }
+
   /** Returns the start time of the order's process, if an earlier agent has started one. */
   async findStart(order: OrderRecord, fencingToken: number): Promise<number | undefined> {
     const { worker, slot, generation, restarts: restartsAsked } = order;
     const files = new RunFiles(this.instanceFolder(worker, slot), this.#disk);
-    const run = await files.readRun().catch(() => undefined);
-    if (run?.fencingToken === fencingToken) return run.startedAt;
+    const run = await this.findRun(order, fencingToken);
+    if (run) return run.startedAt;
     return (await files.readOutcome({ generation, fencingToken, restartsAsked }))?.startedAt;
   }
 

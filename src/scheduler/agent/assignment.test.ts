@@ -81,7 +81,14 @@ async function assign(hangsAt?: Wait, spec: Partial<WorkerSpecInput> = {}) {
   gate.guard(tails, "flush", () => "flush");
   const canReload = vi.fn(() => false);
   const assignment = new Assignment(
-    { agent: "one", endpoints: "", order, createRevision, after: gate.pass("predecessor") },
+    {
+      agent: "one",
+      endpoints: "",
+      order,
+      createRevision,
+      after: gate.pass("predecessor"),
+      withUser: (it) => it,
+    },
     {
       ...common,
       tails,

@@ -12,12 +12,9 @@ import type {
   InstanceOutcome,
 } from "../instance/types.ts";
 import { cutOffPolicy } from "../model/cut-off-policy.ts";
-import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
-import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../model/records.ts";
-import { restartPolicy } from "../model/worker-spec.ts";
-import { recordOf } from "../store/record.ts";
-import type { Store, StoreDependencies } from "../store/store.ts";
+import type { OrderRecord, StateRecord } from "../model/records.ts";
+import type { StoreDependencies } from "../store/store.ts";
 import type { InstanceTraffic } from "../traffic/instance-traffic.ts";
 import type { Traffic } from "../traffic/traffic.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
@@ -32,6 +29,7 @@ import {
   transition,
 } from "./assignment-state.ts";
 import { buildRelease } from "./build-release.ts";
+import { findPreviousOrder, hasExitedBefore } from "./earlier-runs.ts";
 import { EnvironmentError, EnvironmentWait, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
 import type { KeyWatches } from "./key-watches.ts";
@@ -45,6 +43,8 @@ export interface AssignmentOptions {
   /** Store endpoints for the worker's own client. */
   readonly endpoints: string;
   readonly order: OrderRecord;
+  /** Applies the agent's choice of user to an earlier version of the order. */
+  readonly withUser: (order: OrderRecord) => OrderRecord;
   /** Create revision of the order and its claim. It serves as the fencing token. */
   readonly createRevision: number;
   /** Resolves when the previous assignment of this slot on this agent has finished. */
@@ -266,14 +266,28 @@ export class Assignment {
   }
 
   /** A service keeps its earlier generation running until the new release is installed. */
-  #stepWithoutRelease({ state, message, lastLines }: ReleaseStatus): Promise<void> {
+  async #stepWithoutRelease({ state, message, lastLines }: ReleaseStatus): Promise<void> {
     const { order, slot } = this.#state;
     if (slot.kind === "ended") return this.#stop();
     if (order.spec.kind === "job" && state === "failed") {
       return slot.kind === "empty" ? this.#failUnstarted(message, lastLines) : this.#stop();
     }
     this.#changed();
+    if (slot.kind === "unknown") await this.#adoptPrevious();
     return this.#wakeup.wait();
+  }
+
+  /** Adopts the previous generation's process, if the agent was restarted during an installation. */
+  async #adoptPrevious(): Promise<void> {
+    const previous = await findPreviousOrder(this.order, this.createRevision, this.#dependencies);
+    if (!previous) return;
+    const order = this.#options.withUser(previous);
+    const environment = await this.#environment(order);
+    if (this.#isDetached) return;
+    const instance = await this.#create(order, environment);
+    if (!(await instance.adopt()) || this.#isDetached) return;
+    this.#channel.followConfiguration(instance, order, environment);
+    this.#occupy({ instance, order }, true);
   }
 
   /**
@@ -464,20 +478,4 @@ export class Assignment {
     this.#dependencies.log.warn(`${this.id}: ${message}`);
     this.#changed();
   }
-}
-
-/**
- * Whether the planner has recorded a final exit of this order. An agent that returns with an empty
- * data directory inherits its orders, but has no record of its own that a program has already run.
- */
-async function hasExitedBefore(
-  { worker, slot, generation, spec }: OrderRecord,
-  createRevision: number,
-  store: Pick<Store, "readKeys">,
-): Promise<boolean> {
-  if (spec.kind === "job" || restartPolicy(spec) === "always") return false;
-  const [entry] = (await store.readKeys([keys.setback(worker, slot)])).entries;
-  if (!entry || entry.modRevision < createRevision) return false;
-  const setback = recordOf(setbackRecordSchema, entry);
-  return setback?.final !== undefined && setback.generation === generation;
 }

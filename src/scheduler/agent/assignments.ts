@@ -174,7 +174,14 @@ export class Assignments {
     before?.drop();
     const { createRevision } = entry;
     const assignment = new Assignment(
-      { agent, endpoints, order, createRevision, after: before?.finished },
+      {
+        agent,
+        endpoints,
+        order,
+        createRevision,
+        after: before?.finished,
+        withUser: (it) => withUser(it, this.#options),
+      },
       this.#dependencies,
     );
     this.#byKey.set(entry.key, assignment);
