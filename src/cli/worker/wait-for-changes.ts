@@ -156,7 +156,7 @@ class ChangeWait {
       : this.#failure(outcome, worker, tookMs);
   }
 
-  /** Installing code shows no progress, so the planner's deadline decides for such a worker. */
+  /** A download shows no progress, so the planner's deadline decides for such a worker. */
   #maxStallMs(): number {
     const { artifact, update } = this.#record.spec;
     return stalledMs + (artifact ? update.deadlineMs : 0);
@@ -192,6 +192,7 @@ class ChangeWait {
       if (!worker || !record || record.stopped || record.spec.schedule) continue;
       for (const { slot, state } of worker.slots.values()) {
         if (state?.isBuilding || (slot === releaseSlot && state?.pid)) isProgressing = true;
+        if (state?.isInstalling) isProgressing = true;
         if (!state || !isCurrent(record, state.generation)) continue;
         if (record.spec.kind === "job") {
           isProgressing ||= state.pid !== undefined;

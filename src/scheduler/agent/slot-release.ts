@@ -100,7 +100,10 @@ export class SlotRelease {
     const status = this.#wanted?.generation === generation ? this.#wanted.status : undefined;
     if (status === undefined || status.state === "ready") return {};
     const { state, message, lastLines } = status;
-    if (state === "installing") return { message, ...(spec.buildCommand && { isBuilding: true }) };
+    if (state === "installing") {
+      if (spec.buildCommand) return { message, isBuilding: true };
+      return { message, ...(!spec.artifact?.url && { isInstalling: true }) };
+    }
     // The instance's last lines come from the old release, and do not explain this failure.
     if (instance) return { message, refusal: { generation, message }, lastLines };
     return spec.kind === "job" ? { message } : { message, lastLines, phase: "failed" };

@@ -168,7 +168,11 @@ export async function* readArtifact(store: Reader, name: string): AsyncGenerator
 export async function pinArtifact(
   store: Reader,
   artifact: Artifact | undefined,
-): Promise<{ readonly conditions: Condition[]; readonly changes: Change[] }> {
+): Promise<{
+  readonly conditions: Condition[];
+  readonly changes: Change[];
+  readonly isShared?: boolean | undefined;
+}> {
   // Transfer adds these steps to the transaction of a token.
   if (artifact === undefined || artifact.url !== undefined || store.token)
     return { conditions: [], changes: [] };
@@ -181,7 +185,11 @@ export async function pinArtifact(
     });
   }
   const { key, createRevision, value } = found.entry;
-  return { conditions: [{ key, createRevision }], changes: [{ put: key, value }] };
+  return {
+    conditions: [{ key, createRevision }],
+    changes: [{ put: key, value }],
+    isShared: found.record.isShared,
+  };
 }
 
 /** Returns the changes that delete an artifact's record and numbered chunks. */

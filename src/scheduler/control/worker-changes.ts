@@ -110,15 +110,16 @@ export async function createWorker(
     const generation = await firstGeneration(author.store, name);
     const at = author.now();
     const source = author.sources?.get(name);
+    const pin = await pinArtifact(author.store, spec.artifact);
     const record: WorkerRecord = {
       spec,
+      hasSharedCode: pin.isShared,
       generation,
       stopped,
       ...(source && { exclude: source.exclude }),
       changedAt: at,
       changedBy: author.by,
     };
-    const pin = await pinArtifact(author.store, spec.artifact);
     await checkAddressIsFree(author.store, record);
     const commit = await author.store.commit(
       [{ missing: key }, ...pin.conditions],
@@ -324,6 +325,7 @@ async function change(
       continue;
     }
     const generation = before.generation + (startsGeneration ? 1 : 0);
+    const pin = await pinArtifact(author.store, startsGeneration ? spec.artifact : undefined);
     const record: WorkerRecord = {
       ...before,
       ...exclude,
@@ -333,6 +335,7 @@ async function change(
       changedAt: author.now(),
       changedBy: author.by,
       ...(startsGeneration && {
+        hasSharedCode: pin.isShared,
         sameAs: restored?.generation,
         restores: restored && restoredBy(restored),
       }),
@@ -347,7 +350,6 @@ async function change(
     if (startsGeneration && generation > generationsKept) {
       changes.push({ delete: keys.revision(name, generation - generationsKept) });
     }
-    const pin = await pinArtifact(author.store, startsGeneration ? spec.artifact : undefined);
     const commit = await author.store.commit(
       [{ key, modRevision: revision }, ...pin.conditions],
       [...changes, ...pin.changes],
@@ -458,6 +460,7 @@ function putRevision(record: WorkerRecord, reason: string, commit: GitCommit | u
     reason,
     commit,
     restores,
+    hasSharedCode: record.hasSharedCode,
   });
 }
 

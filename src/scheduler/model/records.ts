@@ -33,6 +33,8 @@ export const workerRecordSchema = z.object({
   sameAs: generation.optional(),
   /** Set by a rollback: `sameAs`, and the generations that it restored if it was a rollback too. */
   restores: z.array(generation).optional(),
+  /** Whether the artifact is stored as shared chunks, which earlier agents cannot read. */
+  hasSharedCode: z.boolean().optional(),
   /** The patterns that the next deploy of a directory omits. */
   exclude: z.array(z.string()).optional(),
   changedAt: time,
@@ -72,6 +74,7 @@ export const revisionRecordSchema = z.object({
    */
   reason: z.string(),
   commit: gitCommitSchema.optional(),
+  hasSharedCode: z.boolean().optional(),
   /** The `restores` field of the worker's record in this generation. */
   restores: z.array(generation).optional(),
 });
@@ -317,6 +320,8 @@ export const stateRecordSchema = z.object({
   isBlocked: z.boolean().optional(),
   /** True while the agent installs a release that has a build command. */
   isBuilding: z.boolean().optional(),
+  /** True while the agent installs any other release from the store. */
+  isInstalling: z.boolean().optional(),
   /** The first digits of the checksum of the artifact that the instance runs. */
   release: z.string().optional(),
   /** Set if the instance keeps running because its next generation cannot be installed or reloaded. */

@@ -72,6 +72,8 @@ export interface Allocation {
   state?: (StateRecord & { readonly agent: string }) | undefined;
   /** Since when this process has seen the instance continuously ready. */
   readySeenMs?: number | undefined;
+  /** When this process last saw an installation of the instance's code end. */
+  installedSeenMs?: number;
 }
 
 export interface Result extends ResultRecord {
@@ -374,6 +376,8 @@ function applyState(
     affectsPlan = !isSame || before.phase !== phase || before.ready !== ready;
     affectsPlan ||= before?.refusal?.generation !== record.refusal?.generation;
     affectsPlan ||= before?.isBuilding !== record.isBuilding;
+    affectsPlan ||= before?.isInstalling !== record.isInstalling;
+    if (before?.isInstalling && !record.isInstalling) allocation.installedSeenMs = nowMs;
     affectsPlan ||= before?.isUnconfirmed !== record.isUnconfirmed;
     // A program that cannot be started stays in backoff, so only this count shows its crash loop.
     affectsPlan ||= before?.restarts !== record.restarts;

@@ -46,6 +46,8 @@ const maxLateCrashes = 2;
  * is normal while a previous owner releases the port.
  */
 const maxOutageMs = 3_000;
+/** Time that the installation of stored code may take in addition to the deadline. */
+const maxInstallMs = 600_000;
 const maxHistory = 20;
 
 type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
@@ -249,7 +251,7 @@ function describeCrashes(crashed: Allocation | undefined): string | undefined {
 
 /**
  * Describes the failure if the progress deadline has passed. The deadline runs from when this
- * planner last saw the record change.
+ * planner last saw the record change or an installation end.
  */
 function missedDeadline(
   builder: PlanBuilder,
@@ -258,8 +260,11 @@ function missedDeadline(
 ): string | undefined {
   const { deployment } = replicaSet.worker;
   if (!deployment) return undefined;
-  const { deadlineMs } = replicaSet.spec.update;
-  const endsMs = deployment.seenMs + deadlineMs;
+  const { fresh, spec } = replicaSet;
+  const isInstalling = fresh.some(({ state }) => state?.isInstalling);
+  const deadlineMs = spec.update.deadlineMs + (isInstalling ? maxInstallMs : 0);
+  const installedMs = fresh.map(({ installedSeenMs = 0 }) => installedSeenMs);
+  const endsMs = Math.max(deployment.seenMs, ...installedMs) + deadlineMs;
   if (endsMs > builder.now.ms) {
     builder.wakeAt(endsMs);
     return undefined;
@@ -321,8 +326,16 @@ function rollBack(
   const spec = { ...good.spec, count: record.spec.count };
   const by = { changedAt: at, changedBy: "planner" };
   const restores = restoredBy(good);
-  const sameAs = good.generation;
-  const next: WorkerRecord = { ...record, ...by, spec, generation, sameAs, restores };
+  const { generation: sameAs, hasSharedCode } = good;
+  const next: WorkerRecord = {
+    ...record,
+    ...by,
+    spec,
+    generation,
+    sameAs,
+    restores,
+    hasSharedCode,
+  };
   const reason = `rolled back to ${good.generation}: ${why.message}`;
   const revision: RevisionRecord = {
     ...good,

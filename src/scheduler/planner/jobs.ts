@@ -2,7 +2,7 @@
 // agent is allowed to finish.
 
 import { keys } from "../model/keys.ts";
-import { instanceId, isOneOffName } from "../model/names.ts";
+import { instanceId, isOneOffName, releaseSlot } from "../model/names.ts";
 import { isCurrent } from "../model/records.ts";
 import { putJson } from "../store/store.ts";
 import { jsonOf, type Result } from "./cluster-state.ts";
@@ -82,8 +82,12 @@ export function alertFailedResults(builder: PlanBuilder, { worker }: ReplicaSet)
   }
 }
 
-/** The user of `portal worker exec` sees the outcome of that job directly, so it needs no alert. */
+/**
+ * The user of `portal worker exec` sees the outcome of that job directly, so it needs no alert.
+ * A failed release command is reported as the failure of its deployment.
+ */
 function needsAlert({ now }: PlanBuilder, result: Result): boolean {
+  if (result.slot === releaseSlot) return false;
   const { succeeded, isReported, createRevision, worker } = result;
   const { alertsSince = Number.POSITIVE_INFINITY } = now;
   return !succeeded && !isReported && createRevision > alertsSince && !isOneOffName(worker);

@@ -2,6 +2,7 @@
 // out. A claim and its order are written in one transaction, which requires that the slot has no
 // claim and that the agent is still registered.
 
+import { sharedChunksFeature } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent } from "../model/records.ts";
@@ -31,7 +32,12 @@ const maxPlacements = 1_000;
  */
 const maxPreemptions = 100;
 
-export function placePending(builder: PlanBuilder, placements: PendingPlacement[]): void {
+/** Calls `beforePlacing` with the priority of each placement. */
+export function placePending(
+  builder: PlanBuilder,
+  placements: PendingPlacement[],
+  beforePlacing: (priority: number) => void,
+): void {
   placements.sort((a, b) => b.replicaSet.spec.priority - a.replicaSet.spec.priority);
   const specs = new Map<ReplicaSet, string>();
   const outdatedCounts = new Map<ReplicaSet, Map<string, number>>();
@@ -39,6 +45,7 @@ export function placePending(builder: PlanBuilder, placements: PendingPlacement[
   let preemptions = 0;
   for (const placement of placements) {
     const { replicaSet } = placement;
+    beforePlacing(replicaSet.spec.priority);
     if (replicaSet.unplaced > 0) {
       replicaSet.unplaced++; // An identical instance already failed to fit, so skip the search.
       continue;
@@ -87,12 +94,13 @@ function countOutdated({ worker, record, spec }: ReplicaSet): Map<string, number
 }
 
 export function placementRequestOf(
-  { spec }: ReplicaSet,
+  { spec, record }: ReplicaSet,
   avoid?: string,
   except?: string,
 ): PlacementRequest {
   const { labels, strategy } = spec.placement;
   const features = featuresOf(spec);
+  if (record.hasSharedCode) features.push(sharedChunksFeature);
   return {
     ...resourceRequestOf(spec.name, spec),
     labels,
@@ -145,13 +153,13 @@ function place(
 
 /**
  * Reserves capacity that stopping instances will free, and preempts further instances if necessary.
- * Returns false if no machine can be freed.
+ * Returns false if no machine can be freed. The instances of the worker `spared` are not preempted.
  */
-function preempt(builder: PlanBuilder, request: PlacementRequest): boolean {
+export function preempt(builder: PlanBuilder, request: PlacementRequest, spared?: string): boolean {
   let best: { readonly machine: Machine; readonly victims: readonly Reservation[] } | undefined;
   for (const machine of builder.machines.all) {
     if (!builder.machines.isEligible(machine, request)) continue;
-    const victims = victimsOn(machine, request);
+    const victims = victimsOn(machine, request, spared);
     if (victims && (best === undefined || costOf(victims) < costOf(best.victims))) {
       best = { machine, victims };
     }
@@ -173,11 +181,16 @@ function preempt(builder: PlanBuilder, request: PlacementRequest): boolean {
  * Selects the instances to preempt, lowest priority first. Returns an empty list if those already
  * stopping free enough, and undefined if preemption cannot free enough.
  */
-function victimsOn(machine: Machine, request: PlacementRequest): Reservation[] | undefined {
+function victimsOn(
+  machine: Machine,
+  request: PlacementRequest,
+  spared?: string,
+): Reservation[] | undefined {
   let { stoppingCpu, stoppingMemoryBytes } = machine;
   if (machine.hasCapacity(request, stoppingCpu, stoppingMemoryBytes)) return [];
   const lowerPriority = [...machine.reservations]
     .filter(({ priority, isStopping }) => !isStopping && priority < request.priority)
+    .filter(({ worker }) => worker !== spared)
     .sort((a, b) => a.priority - b.priority);
   const victims: Reservation[] = [];
   for (const reservation of lowerPriority) {

@@ -72,11 +72,17 @@ export function plan(cluster: ClusterState, now: Now): Plan {
       if (isService(replicaSet)) services.push({ replicaSet, planned });
     }
   }
-  placePending(builder, placements);
-  for (const { replicaSet, planned } of services) {
-    replaceStale(builder, planned);
-    reviewDeployment(builder, replicaSet);
-  }
+  // Updates take their turn by priority, or a preempted instance would get its capacity back.
+  const updates = services
+    .map(({ planned }) => planned)
+    .sort((a, b) => b.spec.priority - a.spec.priority);
+  const updateAbove = (priority: number) => {
+    for (; updates[0] && updates[0].spec.priority > priority; updates.shift())
+      replaceStale(builder, updates[0]);
+  };
+  placePending(builder, placements, updateAbove);
+  updateAbove(Number.NEGATIVE_INFINITY);
+  for (const { replicaSet } of services) reviewDeployment(builder, replicaSet);
   pruneAccessRecords(builder);
   const { actions, reasons, slotReasons, replanAtMs, needs, needsAuthStatus } = builder;
   return { actions, reasons, slotReasons, replanAtMs, needs: [...needs], needsAuthStatus };

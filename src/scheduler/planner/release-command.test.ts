@@ -7,7 +7,7 @@ import {
   scaleWorker,
   stopWorker,
 } from "../control/worker-changes.ts";
-import { keys } from "../model/keys.ts";
+import { keys, prefixes } from "../model/keys.ts";
 import { PlanWorld, type TestSpec } from "./testing/plan-world.ts";
 
 /** Returns a world in which the first code serves, and the release command of the second runs. */
@@ -108,4 +108,11 @@ test("a build does not use up the deadline", () => {
   expect(world.view("web")?.deployment?.state).toBe("rolling");
   world.run(1, 3_600_000);
   expect(world.view("web")?.deployment?.state).toBe("failed");
+});
+
+test("a failed command sends one alert", async () => {
+  const { world, finish } = await open();
+  world.alertsSince = 0;
+  await finish(false);
+  expect((await world.author.store.read([prefixes.alerts])).entries).toHaveLength(1);
 });

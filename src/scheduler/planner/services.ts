@@ -14,7 +14,7 @@ import { type Allocation, agentOf, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
 import { cancelImpossibleMoves } from "./moves.ts";
 import { resourceRequestOf } from "./order-facts.ts";
-import { type PendingPlacement, placementRequestOf } from "./pending-placements.ts";
+import { type PendingPlacement, placementRequestOf, preempt } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { describeAllocation, isHealthy, isReady, type ReplicaSet } from "./replica-set.ts";
 
@@ -258,7 +258,8 @@ export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void
 
 /**
  * Updates an instance in place if its agent is still eligible. Otherwise stops it, so that its slot
- * is placed elsewhere. Returns false if no agent can take it.
+ * is placed elsewhere. Returns false if no agent can take it yet. The update of a service then
+ * preempts lower priorities.
  */
 export function replace(
   builder: PlanBuilder,
@@ -307,6 +308,12 @@ export function replace(
       : "its replacement fits only on another agent";
     builder.stop(allocation, machine.isDrained ? "its agent is drained" : why);
     return true;
+  }
+  if (spec.kind === "service" && !isCurrent(record, order.value.generation)) {
+    builder.adjustReservation(allocation, -1);
+    const isFreeing = preempt(builder, request, worker.name);
+    builder.adjustReservation(allocation, 1);
+    if (isFreeing) return false;
   }
   const why = builder.machines.explainNoFit(request);
   const what = machine.isDrained ? "leave its drained agent" : "be replaced";

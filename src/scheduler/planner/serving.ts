@@ -38,8 +38,15 @@ export function replicaSetToPlan(
   if (revision?.spec.kind !== "service" || revision.spec.schedule) return replicaSet;
   const spec = { ...revision.spec, count: record.spec.count + surgeOf(replicaSet) };
   // With `sameAs`, the exits of an update that has paused halfway remain final as well.
-  const { restores } = revision;
-  const old: WorkerRecord = { ...record, spec, generation, sameAs: record.generation, restores };
+  const { restores, hasSharedCode } = revision;
+  const old: WorkerRecord = {
+    ...record,
+    spec,
+    generation,
+    sameAs: record.generation,
+    restores,
+    hasSharedCode,
+  };
   const serving = replicaSetOf(builder, worker, old, [...replicaSet.fresh, ...replicaSet.stale]);
   // Only a drain moves an instance during the wait, whatever its generation.
   const living = [...serving.fresh, ...serving.stale];

@@ -1,4 +1,8 @@
+import { Readable } from "node:stream";
 import { expect, test } from "vitest";
+import { splitArchive } from "../artifacts/shared-chunks.ts";
+import { storeSplitArchive } from "../artifacts/stored-artifacts.ts";
+import { createWorker, restartWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import { PlanWorld, specOf, type TestSpec } from "./testing/plan-world.ts";
 
@@ -87,4 +91,60 @@ test("a check with a status is not given to an agent that would ignore it", () =
 test("a check's header cannot contain a line break", () => {
   const probe = { http: "/", headers: { Host: "a\r\nB: c" } };
   expect(() => specOf({ name: "web", checks: { ready: { probe } } })).toThrow("printable ASCII");
+});
+
+test.each(["stop-first", "start-first"] as const)(
+  "a larger %s update preempts lower priorities",
+  (order) => {
+    const world = new PlanWorld();
+    world.agent("a");
+    world.worker({ name: "batch", resources: { cpu: 2 } });
+    for (const cpu of [1, 3]) {
+      world.worker({ name: "web", priority: 1, resources: { cpu }, update: { order } });
+      world.run();
+    }
+    expect(world.placed).toEqual([expect.stringMatching(/^web\/.@a:2$/)]);
+  },
+);
+
+test("a stop-first update does not preempt its own instances", () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  for (const cpu of [2, 3]) {
+    world.worker({ name: "web", count: 2, priority: cpu, resources: { cpu } });
+    world.run();
+  }
+  expect(world.placed).toEqual(["web/0@a:1", "web/1@a:1"]);
+});
+
+test.each([true, undefined])(
+  "the deadline allows for an installation (hangs: %s)",
+  (isInstalling) => {
+    const world = new PlanWorld();
+    world.agent("a");
+    world.worker({ name: "web", update: { deadlineMs: 60_000 } });
+    world.settle();
+    report(world, { ready: false, isInstalling: true });
+    world.run(1, 300_000);
+    report(world, { isInstalling });
+    expect(world.view("web")?.deployment?.state).toBe("rolling");
+    world.run(1, isInstalling ? 600_000 : 60_000);
+    expect(world.view("web")?.deployment?.state).toBe("failed");
+  },
+);
+
+test("shared chunks are not given to an agent that cannot read them", async () => {
+  const world = new PlanWorld();
+  const split = await splitArchive(Readable.from([Buffer.alloc(1024)]));
+  const { sha256 } = await storeSplitArchive(world.author.store, split);
+  await createWorker(world.author, specOf({ name: "web", count: 2, artifact: { sha256 } }));
+  world.agent("a", { features: ["artifact"] });
+  expect(world.explain("web")).toContain("a newer Portal");
+  world.agent("b", { features: ["artifact", "sharedChunks"] });
+  world.run();
+  world.outcomes.set("web/2", "failed");
+  await restartWorker(world.author, "web");
+  world.run();
+  expect(world.view("web")?.deployment?.state).toBe("rolled-back");
+  expect(world.orders.map(({ agent }) => agent)).toEqual(["b", "b"]);
 });
