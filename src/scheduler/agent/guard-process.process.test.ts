@@ -1,13 +1,14 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
+import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import { runFileName } from "../instance/run-record.ts";
-import { deadlineFileName, guardFileName } from "./deadline.ts";
+import { agentProcessFileName, deadlineFileName, guardFileName } from "./deadline.ts";
 import { guard } from "./guard.ts";
 
 test.runIf(process.platform === "linux")(
@@ -56,3 +57,52 @@ test.runIf(process.platform === "linux")(
     }
   },
 );
+
+/** Guards one worker whose agent is gone, while the only member is down. */
+async function duringOutage(whenCutOff: string, leftMs: number) {
+  const processes = systemProcesses();
+  const dataFolder = mkdtempSync(join(tmpdir(), "portal-guard-"));
+  const write = (path: string, value: object) =>
+    writeFileSync(join(dataFolder, path), JSON.stringify(value));
+  const identify = async (pid = 0) => ({ pid, startTime: await processes.startTimeOf(pid) });
+  const worker = spawn("sleep", ["600"], { detached: true });
+  const exited = once(worker, "exit");
+  const bootId = await processes.bootId();
+  mkdirSync(join(dataFolder, "instances/web/0"), { recursive: true });
+  write(join("instances/web/0", runFileName), {
+    ...{ worker: "web", slot: "0", generation: 1, fencingToken: 1, whenCutOff, bootId },
+    ...{ ...(await identify(worker.pid)), startedAt: 1, restarts: 0, restartsAsked: 0 },
+  });
+  for (const name of [guardFileName, agentProcessFileName])
+    write(name, await identify(process.pid));
+  const atMs = uptimeMs() + leftMs;
+  const member = { addresses: [{ path: join(dataFolder, "member") }], ttlMs: 600_000 };
+  const agent = { pid: 2 ** 30, startTime: "1" };
+  write(deadlineFileName, { bootId, stopAtMs: atMs, killAtMs: atMs, agent, member });
+  const guarding = guard(dataFolder);
+  onTestFinished(async () => {
+    worker.kill("SIGKILL");
+    await guarding;
+    rmSync(dataFolder, { recursive: true, force: true });
+  });
+  const read = () => JSON.parse(readFileSync(join(dataFolder, deadlineFileName), "utf8"));
+  const stopAgent = () => write(agentProcessFileName, agent);
+  return { exited, stopAgent, isExtended: () => read().stopAtMs > atMs };
+}
+
+const onLinux = test.runIf(process.platform === "linux");
+
+onLinux("the guard extends the deadline during an outage, unless it has passed", async () => {
+  await expect.poll((await duringOutage("stop", 120_000)).isExtended).toBe(true);
+  const late = await duringOutage("stop", -1);
+  await late.exited;
+  expect(late.isExtended()).toBe(false);
+});
+
+onLinux("the guard stops a service with kept data only when no agent is running", async () => {
+  const { exited, stopAgent } = await duringOutage("pinned", -1);
+  const soon = new Promise((resolve) => setTimeout(resolve, 300, "running"));
+  expect(await Promise.race([exited, soon])).toBe("running");
+  stopAgent();
+  await exited;
+});

@@ -1,0 +1,24 @@
+import { expect, onTestFinished, test } from "vitest";
+import { startCluster } from "../../../test/support/cluster.mjs";
+import { Client } from "../../client/client.ts";
+import { systemNetwork } from "../../io/net/network.ts";
+import { ClientStore } from "../store/client-store.ts";
+import { localMemberFinder } from "./local-member.ts";
+
+test("a member is down only while it is not running, and returns with a higher term", async () => {
+  const cluster = await startCluster({ kinds: ["portal"], hasProxies: false });
+  onTestFinished(() => cluster.stop());
+  const { endpoints, members } = cluster;
+  await using client = new Client({ endpoints });
+  const store = new ClientStore(client);
+  const tunnel = await systemNetwork.listen({}, (connection) => connection.destroy());
+  const { addresses = [], term = 0 } =
+    (await localMemberFinder(tunnel.address, store).find()) ?? {};
+  await tunnel.close();
+  const finder = localMemberFinder(endpoints.join(","), store);
+  expect(await finder.isDown(addresses)).toBe(false);
+  await members[0]?.kill();
+  expect(await finder.isDown(addresses)).toBe(true);
+  await members[0]?.start();
+  await expect.poll(async () => (await finder.find())?.term).toBeGreaterThan(term);
+});
