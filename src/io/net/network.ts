@@ -118,6 +118,8 @@ export interface NetworkListener {
   readonly address: string;
   /** The bound port, or 0 for a Unix socket. */
   readonly port: number;
+  /** The descriptor for a child process to inherit. Undefined once the listener is closed. */
+  readonly fd?: number | undefined;
   /** Replaces the certificates for future connections. Does nothing on a listener without TLS. */
   setSecureContext(options: tls.SecureContextOptions): void;
   /** Stops accepting connections. Established connections stay open. */
@@ -127,11 +129,12 @@ export interface NetworkListener {
 export interface Network {
   /**
    * Starts listening, or rejects if the address cannot be bound. `onConnection` must set the
-   * connection's handler synchronously.
+   * connection's handler synchronously. `fd` is an inherited socket that is bound to the address.
    */
   listen(
     options: NetworkListenOptions,
     onConnection: (connection: Connection) => void,
+    fd?: number,
   ): Promise<NetworkListener>;
   /** Resolves when the connection is established and, with TLS, the peer has been verified. */
   connect(options: NetworkConnectOptions): Promise<Connection>;
@@ -142,7 +145,7 @@ const tlsHandshakeTimeoutMs = 10_000;
 
 /** The real network. */
 export const systemNetwork: Network = {
-  async listen(options, onConnection) {
+  async listen(options, onConnection, fd) {
     const target = await listenTarget(options);
     const acceptor =
       options.tls === undefined
@@ -152,7 +155,7 @@ export const systemNetwork: Network = {
     keepDescriptorReserve(server, "clients", options.tlsRules?.onRejected);
     return new Promise((resolve, reject) => {
       server.once("error", reject);
-      server.listen(target, () => {
+      server.listen(fd === undefined ? target : { fd }, target.backlog, () => {
         server.off("error", reject);
         // An accept error, such as running out of file descriptors, must not crash the process.
         server.on("error", () => {});
@@ -228,6 +231,11 @@ export function connectionOver(stream: Duplex): Connection {
   stream.pause();
   setImmediate(() => stream.resume());
   return connection;
+}
+
+/** Opens a socket that the parent process has passed on. */
+export function inheritedSocket(fd: number): Duplex {
+  return new net.Socket({ fd });
 }
 
 function serverOptions({ keepAliveMs = tcpKeepAliveMs }: NetworkListenOptions): net.ServerOpts {
@@ -307,6 +315,10 @@ class SocketListener implements NetworkListener {
     const isTcp = bound !== null && typeof bound === "object";
     this.port = isTcp ? bound.port : 0;
     this.address = isTcp ? socketAddress(bound.address, bound.port) : `unix:${path ?? ""}`;
+  }
+
+  get fd(): number | undefined {
+    return (this.#acceptor.server as { _handle?: { fd: number } })._handle?.fd;
   }
 
   setSecureContext(options: tls.SecureContextOptions): void {

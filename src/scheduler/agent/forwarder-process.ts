@@ -1,9 +1,10 @@
 // Entry point of the forwarder process, which the agent starts. The options are in the environment,
 // because other users can read a command line and the socket's name is secret.
 
-import { forward } from "../traffic/forwarder.ts";
+import { Forwarder } from "../traffic/forwarder.ts";
 
 const options = process.env.PORTAL_FORWARDER;
 // The control socket must be private from the moment at which it is created.
 process.umask(0o077);
-if (options !== undefined) void forward(JSON.parse(options)).then(() => process.exit(0));
+if (options !== undefined)
+  void new Forwarder(JSON.parse(options)).run().then(() => process.exit(0));

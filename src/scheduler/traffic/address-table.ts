@@ -60,6 +60,15 @@ export class AddressTable implements Addresses {
     this.#domainListener ??= new DomainListener(siteSocket, { ...this.#dependencies, ownerOf });
   }
 
+  /** Makes clients reconnect where that loses no request. Returns the number of open connections. */
+  shedConnections(): number {
+    const fromCaddy = [...(this.#domainListener?.connections ?? [])];
+    for (const connection of fromCaddy) connection.endWhenIdle();
+    let count = fromCaddy.length;
+    for (const address of this.#addresses.values()) count += address.shedConnections();
+    return count;
+  }
+
   async close(): Promise<void> {
     const closing = [...this.#addresses.values()].map((address) => address.close());
     await Promise.all([...closing, this.#domainListener?.close(closeTimeoutMs)]);

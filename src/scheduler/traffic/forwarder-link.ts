@@ -1,13 +1,35 @@
 // The connection between an agent and its forwarder, which carries one JSON message per line.
 //
-// An upgraded agent adopts the running forwarder, because replacing it would close connections.
-// Messages may therefore gain fields, but existing fields must keep their meaning.
+// A forwarder and its successor use the same messages (see forwarder-handover.ts). The two ends can
+// be different versions of Portal, so existing fields must keep their meaning.
 
 import { createInterface } from "node:readline";
+import type { Duplex } from "node:stream";
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
-import type { Connection } from "../../io/net/network.ts";
 import type { ListenerRecord } from "../model/endpoint-records.ts";
 import type { Route } from "./address-table.ts";
+
+export interface ForwarderOptions {
+  readonly agent: string;
+  readonly machine: string;
+  readonly dataFolder: string;
+  /** The path of the socket on which the agent connects. */
+  readonly socket: string;
+  /** The path of the socket on which Caddy connects. */
+  readonly siteSocket?: string | undefined;
+  /** Differs between forwarders whose program files or options differ. */
+  readonly stamp?: string;
+  /** The addresses of the listeners that a predecessor has passed on. */
+  readonly inherited?: readonly string[];
+}
+
+export interface ForwarderProgram {
+  readonly command: readonly string[];
+  readonly options: ForwarderOptions;
+}
+
+/** Identifies the forwarder process that owns the socket. */
+export const forwarderFileName = "forwarder.json";
 
 export interface ForwarderMessage {
   /** From the agent. The first list on a connection replaces all earlier routes. */
@@ -15,6 +37,12 @@ export interface ForwarderMessage {
   /** From the agent, with its first routes. A forwarder that was started for other names exits. */
   readonly agent?: string;
   readonly machine?: string;
+  /** From the agent, with its first routes. A forwarder with another stamp hands over to it. */
+  readonly program?: ForwarderProgram;
+  /** From a successor, once it has taken over. */
+  readonly isServing?: boolean;
+  /** From the agent. The forwarder responds with an empty message. */
+  readonly isPing?: boolean;
   /** From the agent. */
   readonly mustExit?: boolean;
   /** From the forwarder. */
@@ -33,10 +61,9 @@ export interface ForwarderLink {
 const maxUnreadBytes = 32 * 1024 * 1024;
 
 export function forwarderLink(
-  connection: Connection,
+  stream: Duplex,
   onMessage: (message: ForwarderMessage) => void,
 ): ForwarderLink {
-  const stream = connection.handOver(Buffer.alloc(0));
   const close = () => void stream.destroy();
   stream.on("error", close).on("end", close);
   createInterface({ input: stream })
@@ -55,7 +82,7 @@ export function forwarderLink(
 /** Applies changes to the routes of exposed instances, which are keyed by their id. */
 export function mergeRoutes(routes: Map<string, Route>, changes: readonly Route[]): void {
   for (const route of changes) {
-    if (route.record?.expose) routes.set(route.id, route);
+    if (route.record?.expose || route.record?.site) routes.set(route.id, route);
     else routes.delete(route.id);
   }
 }

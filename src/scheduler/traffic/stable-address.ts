@@ -108,6 +108,14 @@ export class StableAddress {
     this.#proxy.forward(exchange, this.#site?.sticky ?? true);
   }
 
+  /** Ends the connections of a site after their next response. Returns how many of any kind are open. */
+  shedConnections(): number {
+    for (const connection of this.#connections) {
+      if (!(connection instanceof ForwardedConnection)) connection.endWhenIdle();
+    }
+    return this.#connections.size;
+  }
+
   /** Frees the address at once, for another agent, and lets the requests in flight finish. */
   async close(): Promise<void> {
     const { clock } = this.#dependencies;
