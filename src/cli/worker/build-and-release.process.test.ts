@@ -106,6 +106,17 @@ test("a deploy warns when a dependency is left with the old code", async () => {
   expect((await deploy("site", ...flags)).err).toContain("migrate, which still has the old code");
 });
 
+test("a change warns of the weak checks that it introduces, and --check keeps its options", async () => {
+  const set = (...words: string[]) => worker("set", "checked", ...words);
+  const created = await worker("create", "checked", "-n", "0", "--port", "8080", "--", "true");
+  expect(created.err).toMatch(/^Warning: [^\n]*even if every request fails[^\n]*\n$/);
+  expect((await set("A=1")).err).toBe("");
+  expect((await set("--check", "/a", "--check-header", "Host=a")).err).toContain("redirect");
+  await set("--check", "/b", "--check-status", "204");
+  const { spec } = JSON.parse((await set("--check", "/c", "-w", "json")).out);
+  expect(spec.checks.ready.probe).toEqual({ http: "/c", status: 204, headers: { Host: "a" } });
+});
+
 async function startAgent(): Promise<void> {
   const limits = { leaseTtlMs: 60_000, reserveCpu: 0, reserveMemoryBytes: 0 };
   const machine = { dataFolder: join(root, "agent"), environment: process.env };

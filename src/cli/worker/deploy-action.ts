@@ -24,7 +24,6 @@ import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
 import { recordOf, recordsUnder } from "../../scheduler/store/record.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError, exitCodeFor } from "../exit-code.ts";
-import { healthWarnings } from "./health-warnings.ts";
 import { reportChanges, type WaitFlags, waitIfRequested } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { parseSpecChange, type SetFlags, splitCommand } from "./set-action.ts";
@@ -91,10 +90,6 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
       changed.isNew && generation !== changed.previous?.generation
         ? `${stopped ? "stored" : "deploying"} ${release}${size} as generation ${generation}`
         : `${changed.isNew ? "scaled, still" : "unchanged,"} at ${release}`;
-    if (changed.isNew) {
-      for (const warning of healthWarnings(changed.record.spec))
-        run.cli.note(`Warning: ${warning}`);
-    }
     await warnOfOtherCode(run, author, changed.record.spec);
     const wait = { ...flags, wait: flags.wait ?? true };
     await reportChanges(run, author, [[changed, done]], wait).catch(async (error) => {

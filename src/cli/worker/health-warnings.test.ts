@@ -4,6 +4,7 @@ import { healthWarnings } from "./health-warnings.ts";
 
 const safe = {
   name: "web",
+  artifact: { sha256: "0".repeat(64) },
   expose: { port: 80 },
   checks: { ready: { probe: { http: "/", status: 200 } } },
   update: { rollBackWindowMs: 0 },

@@ -3,10 +3,17 @@
 import { portNames, probeVariables, trafficPort } from "../../scheduler/model/ports.ts";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 
-/** Returns one warning for each weakness. Each names the flag that removes it. */
-export function healthWarnings(spec: WorkerSpec): string[] {
+/**
+ * Returns one warning for each weakness. Each names the flag that removes it. The weaknesses that
+ * `previous` already had are repeated only for new code.
+ */
+export function healthWarnings(spec: WorkerSpec, previous?: WorkerSpec): string[] {
   if (spec.kind !== "service" || spec.schedule) return [];
-  return [checkWarning(spec), windowWarning(spec)].filter((warning) => warning !== undefined);
+  const isSameCode = previous && previous.artifact?.sha256 === spec.artifact?.sha256;
+  const known = isSameCode ? healthWarnings(previous) : [];
+  return [checkWarning(spec), spec.artifact && windowWarning(spec)]
+    .filter((warning) => warning !== undefined)
+    .filter((warning) => !known.includes(warning));
 }
 
 function checkWarning(spec: WorkerSpec): string | undefined {

@@ -1,8 +1,10 @@
-// Implements `portal worker prune`, which deletes stored code without waiting for the planner.
+// Implements `portal worker prune`, which deletes unused code and imported secrets.
 
 import { pruneArtifacts } from "../../scheduler/artifacts/artifact-pruner.ts";
+import { pruneSecrets } from "../../scheduler/control/import-secrets.ts";
 import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
 import { keys } from "../../scheduler/model/keys.ts";
+import { isAuthError } from "../../scheduler/store/auth-errors.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { withOperator } from "./scheduler-run.ts";
 
@@ -10,11 +12,16 @@ export async function prune(run: CommandRun, names: string[]): Promise<void> {
   await withOperator(run, async ({ store }) => {
     for (const name of names) if (!(await findWorker(store, name))) throw noSuchWorker(name);
     const deleted = await pruneArtifacts(store, { withoutHistory: names, mayDelete: () => true });
+    const deletedSecrets = await pruneSecrets(store).catch((error) => {
+      if (!isAuthError(error)) throw error;
+      run.cli.note("Unused secrets remain, because this user may not change all of secrets/.");
+      return 0;
+    });
     const { revision } = await store.readKeys([keys.uploadFence]);
-    if (run.isJson) return run.printJson({ deleted, revision });
+    if (run.isJson) return run.printJson({ deleted, deletedSecrets, revision });
     await run.cli.print(
       run.cli.spell(
-        `unused artifacts deleted: ${deleted}\nTo free their space, discard the history of all keys with \`portal compact --physical ${revision}\`, and then run \`portal defrag --cluster\`.\n`,
+        `unused artifacts deleted: ${deleted}\nunused secrets deleted: ${deletedSecrets}\nTo free their space, discard the history of all keys with \`portal compact --physical ${revision}\`, and then run \`portal defrag --cluster\`.\n`,
       ),
     );
   });

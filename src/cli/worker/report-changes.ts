@@ -14,6 +14,7 @@ import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
+import { healthWarnings } from "./health-warnings.ts";
 import { waitForChanges } from "./wait-for-changes.ts";
 
 export interface WaitFlags {
@@ -34,7 +35,11 @@ export async function reportChanges(
   changes: readonly (readonly [changed: Changed, done: string])[],
   flags: WaitFlags,
 ): Promise<void> {
-  for (const [{ record }, done] of changes) await run.printText(`${record.spec.name}: ${done}`);
+  for (const [{ record, previous, isNew }, done] of changes) {
+    for (const warning of isNew ? healthWarnings(record.spec, previous?.spec) : [])
+      run.cli.note(`Warning: ${warning}`);
+    await run.printText(`${record.spec.name}: ${done}`);
+  }
   await waitIfRequested(
     run,
     author,

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterAll, expect, test } from "vitest";
+import { writeTree } from "../../io/archive/testing/archives.ts";
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
@@ -29,7 +30,7 @@ const token = async () => (await portal.client.get(await keyOfToken()))?.text;
 const under = async (prefix: string) => (await portal.client.getAll({ prefix })).kvs;
 
 test("imports a file as secrets that stay out of the code and follow a rollback", async () => {
-  writeFileSync(join(root, "a.js"), "code");
+  writeTree(root, { "a.js": "code", ".next/dev/compiled.js": "hunter1" });
   writeFileSync(file, "TOKEN=hunter1\nEMPTY=\n");
   await worker("deploy", "web", root, "--secret-file", file, "--no-wait", "--", "node", "a.js");
   expect(await token()).toBe("hunter1");
@@ -49,6 +50,21 @@ test("imports a file as secrets that stay out of the code and follow a rollback"
   const key = Buffer.from(await keyOfToken());
   await worker("delete", "web");
   expect((await new SecretKeys().read(portal.client)).has(key)).toBe(true);
+});
+
+test("prune deletes the values that a worker's history no longer refers to", async () => {
+  writeFileSync(file, "A=hunter1");
+  for (const name of ["live", "gone"]) {
+    await worker("create", name, "--", "true");
+    await worker("set", name, "--secret-file", file);
+  }
+  await worker("delete", "gone");
+  await worker("set", "live", "--unset", "A");
+  await portal.client.put("secrets/live/A@0123456789ab", "unused");
+  await portal.client.put("secrets/live/manual", "manual");
+  expect(await worker("prune")).toContain("unused secrets deleted: 1");
+  expect((await under("secrets/live/")).map(({ text }) => text)).toEqual(["hunter1", "manual"]);
+  expect(await under("secrets/gone/")).toHaveLength(1);
 });
 
 test.each([

@@ -33,7 +33,8 @@ export interface SpecChange {
 }
 
 /**
- * The path of a field in the specification and its new value. An undefined value removes the field.
+ * The path of a field in the specification and its new value. An undefined value removes the field,
+ * and a function computes the value from the present one.
  */
 type Edit = readonly [path: readonly string[], value: unknown];
 
@@ -83,7 +84,7 @@ export async function parseSpecChange(
   const secretValues = await readEnvFiles(secretFile, cli);
   const edits = [
     ...editsOf({ environment: await readEnvFiles(flags.envFile ?? [], cli) }),
-    ...editsOf(settingsOfFlags(name, others, cli.io.env)),
+    ...editsOf(settingsOfFlags(name, others, cli.io.env)).map(withHttpOptions),
     ...editsOf({ schedule: { timeZone: flags.timeZone, overlap: flags.overlap } }),
     ...pairs.map(editOfPair),
   ];
@@ -129,6 +130,13 @@ function nextRun({ run }: WorkerSpec, command: readonly string[], flags: SpecFla
   if ("module" in run && "module" in next) return { ...next, threadCount: run.threadCount };
   const isSameProgram = "command" in run && "command" in next && run.command[0] === command[0];
   return isSameProgram ? { ...run, ...next } : next;
+}
+
+/** A flag that changes the address of an HTTP check keeps the check's headers and status. */
+function withHttpOptions([path, value]: Edit): Edit {
+  const isHttp = (probe: unknown): probe is Fields => isRecord(probe) && "http" in probe;
+  if (!isHttp(value)) return [path, value];
+  return [path, (before: unknown) => ({ ...(isHttp(before) && before), ...value })];
 }
 
 function editOfPair(pair: string): Edit {
@@ -195,6 +203,7 @@ function withOneSource(edit: Edit): Edit[] {
 
 function edited(fields: Fields, [[key = "", ...rest], value]: Edit): Fields {
   const { [key]: before, ...others } = fields;
+  if (rest.length === 0 && typeof value === "function") return { ...fields, [key]: value(before) };
   const next = rest.length === 0 ? value : edited(isRecord(before) ? before : {}, [rest, value]);
   return next === undefined ? others : { ...fields, [key]: next };
 }

@@ -5,7 +5,9 @@
 
 import { randomBytes } from "node:crypto";
 import { findValueProblem } from "../agent/environment.ts";
-import type { Store } from "../store/store.ts";
+import { keys, prefixes } from "../model/keys.ts";
+import { textOf } from "../store/record.ts";
+import { type Store, unchangedEntry } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 
 export interface SecretImport {
@@ -44,6 +46,26 @@ export async function prepareSecrets(
       for (const put of puts) await store.commit([], [put]);
     },
   };
+}
+
+/**
+ * Deletes the imported secrets that no worker, generation or order mentions, and returns their
+ * number. Those of a deleted worker stay, because its kept data may be encrypted with them.
+ */
+export async function pruneSecrets(store: Store): Promise<number> {
+  const stored = (await store.read(["secrets/"])).entries;
+  const { entries } = await store.read([prefixes.workers, prefixes.revisions, prefixes.orders]);
+  // Searching the text also covers the records of a newer release.
+  const used = new Set(
+    entries.flatMap((entry) => textOf(entry).match(/(?<=")secrets\/[^"]+/g) ?? []),
+  );
+  let deleted = 0;
+  for (const { key } of stored.filter(({ key }) => isImportedSecret(key) && !used.has(key))) {
+    const worker = entries.find((entry) => entry.key === keys.worker(key.split("/")[1] ?? ""));
+    if (worker && (await store.commit([unchangedEntry(worker)], [{ delete: key }])).committed)
+      deleted++;
+  }
+  return deleted;
 }
 
 /** Recognizes an imported secret, also while no generation refers to it. */

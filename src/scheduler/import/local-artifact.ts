@@ -43,8 +43,13 @@ export interface LocalArtifactDependencies {
   readonly note: (line: string) => void;
 }
 
-/** Each Next.js build rewrites its compiler's cache, which the running app does not need. */
-const alwaysExcluded = [".git", "**/.next/cache/webpack", "**/.next/cache/turbopack"];
+/** Next.js keeps rewriting its compiler's cache and development output, which a site does not need. */
+const alwaysExcluded = [
+  ".git",
+  "**/.next/cache/webpack",
+  "**/.next/cache/turbopack",
+  "**/.next/dev",
+];
 const maxNamedFiles = 10;
 
 /** Packs a directory, or reads an archive. Throws an OperationError that names the cause. */

@@ -85,7 +85,7 @@ function deployCommand(cli: Cli, group: Command): void {
 function pruneCommand(cli: Cli, group: Command): void {
   clientCommand(cli, group, {
     usage: "prune [names...]",
-    summary: "Delete unused code from the store now",
+    summary: "Delete unused code and imported secrets from the store now",
     details:
       "The named workers also lose their earlier generations with other code, except the last one that succeeded. You cannot roll back to those afterwards.",
     examples: ["portal worker prune", "portal worker prune web"],
