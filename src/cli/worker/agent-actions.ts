@@ -14,7 +14,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal } from "./operation-actions.ts";
 import type { WaitFlags } from "./report-changes.ts";
-import { onlyName, withAuthor } from "./scheduler-run.ts";
+import { onlyName, withOperator } from "./scheduler-run.ts";
 
 export interface RebalanceFlags extends WaitFlags {
   readonly dryRun?: boolean;
@@ -26,7 +26,7 @@ export interface DrainFlags extends WaitFlags {
 }
 
 export async function list(run: CommandRun): Promise<void> {
-  const agents = await withAuthor(run, async ({ store }) =>
+  const agents = await withOperator(run, async ({ store }) =>
     agentViews(await readClusterState(store)),
   );
   if (run.isJson) return run.printJson({ agents });
@@ -38,7 +38,7 @@ export async function list(run: CommandRun): Promise<void> {
 
 export async function show(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "agent", "portal agents show node-2");
-  const agent = await withAuthor(run, async ({ store }) => {
+  const agent = await withOperator(run, async ({ store }) => {
     const view = agentView(await readClusterState(store), name);
     if (view) return view;
     throw noSuchAgent(name);
@@ -61,7 +61,7 @@ export async function drain(run: CommandRun, words: string[], flags: DrainFlags)
       "to move instances back, run `portal agents rebalance --wait` afterwards",
     );
   }
-  await withAuthor(run, async (author) => {
+  await withOperator(run, async (author) => {
     const { store } = author;
     if (off) {
       const wasDrained = await endDrain(author, name);
@@ -96,7 +96,7 @@ export async function rebalanceAgents(
 ): Promise<void> {
   const worker =
     words.length === 0 ? undefined : onlyName(words, "worker", "portal agents rebalance demo");
-  await withAuthor(run, async (author) => {
+  await withOperator(run, async (author) => {
     const { view, goal } = await rebalance(author, { worker, dryRun: flags.dryRun });
     const { moves, skipped } = view;
     for (const { instance, from } of moves) {

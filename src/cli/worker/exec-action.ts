@@ -66,6 +66,11 @@ export async function exec(
       const message = `the code of ${name} is an artifact, which only agents unpack`;
       throw new OperationError(message, "pass --remote to run the command on an agent");
     }
+    // Variables such as PATH would let the app's token run its own programs as this user.
+    if (spec.isolated || author.store.token) {
+      const message = `commands of ${name} may run only as its app's user`;
+      throw new OperationError(message, "pass --remote to run the command on an agent");
+    }
     const variables = await resolveVariables(spec, author.store).catch((error) => {
       throw error instanceof EnvironmentError
         ? new OperationError(`cannot run the command: ${error.problem}`)

@@ -21,7 +21,13 @@ export async function create(
   if (words.length !== (flags.allApps ? 0 : 1))
     throw new UsageError("specify either one app or --all-apps", "portal token create shop");
   const [app = null] = words;
-  const { id, token } = await withOperator(run, (user) => createToken(user, app, flags.address));
+  const { id, token } = await withOperator(run, async (author) => {
+    if (await author.store.allowsAnonymous())
+      run.cli.note(
+        "Warning: until you enable authentication in the store, any app can bypass a token's limits.",
+      );
+    return createToken(author, app, flags.address);
+  });
   if (run.isJson) return run.printJson({ id, app, token });
   run.cli.note(
     `Created token ${id} for ${app ?? "all apps"}. It is shown only once. Pass it to \`portal login\`, or set PORTAL_TOKEN.`,

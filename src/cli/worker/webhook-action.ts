@@ -11,7 +11,7 @@ import { check } from "../../scheduler/control/check.ts";
 import { webhookRequestSchema } from "../../scheduler/transfer/operations-api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { age } from "./describe.ts";
-import { withAuthor } from "./scheduler-run.ts";
+import { withOperator } from "./scheduler-run.ts";
 
 export interface WebhookFlags {
   readonly off?: boolean;
@@ -27,7 +27,7 @@ export async function webhook(
   if (flags.off && (url !== undefined || flags.test)) {
     throw new UsageError("--off cannot be combined with a URL or --test");
   }
-  await withAuthor(run, async (author) => {
+  await withOperator(run, async (author) => {
     if (flags.off) {
       await removeWebhook(author);
       return run.isJson

@@ -73,6 +73,8 @@ export interface StoreLease {
 export interface TokenAccess {
   /** Undefined for a token of all apps. */
   readonly app: string | undefined;
+  /** Makes Transfer run `readWhy`, because placement also depends on the other apps. */
+  readWhy<View>(worker: string): Promise<View>;
   /** Makes Transfer run `queryAgent`, because a token cannot hold the request's lease. */
   queryAgent(query: object, signal: AbortSignal): AsyncGenerator<Uint8Array, void>;
 }

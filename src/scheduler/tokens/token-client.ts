@@ -45,6 +45,7 @@ export class TokenClient implements Disposable {
       campaign: refuse,
       token: {
         app: app ?? undefined,
+        readWhy: (worker) => this.#call("why", { worker }),
         queryAgent: (query, signal) => this.#stream("queryAgent", query, signal),
       },
     };

@@ -15,6 +15,7 @@ import { queryAgent } from "../control/query-agent.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { errorReply } from "../transfer/error-reply.ts";
+import { readWhy } from "../view/why-view.ts";
 import { verifySecret } from "./deploy-tokens.ts";
 import {
   type Call,
@@ -90,6 +91,9 @@ async function* serve(
   switch (call.method) {
     case "describe":
       return yield { app: scope.app, by };
+    case "why":
+      if (!scope.hasWorker(call.worker)) throw scope.refusal(`read ${call.worker}`);
+      return yield await readWhy(store, call.worker, Date.now());
     case "read": {
       const refused = call.prefixes.find((prefix) => !scope.mayList(prefix));
       if (refused) throw scope.refusal(`read ${refused}`);

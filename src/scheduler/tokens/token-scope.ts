@@ -45,7 +45,7 @@ export class TokenScope {
   mayList(prefix: string): boolean {
     if (prefix.startsWith(prefixes.artifactChunks)) return false;
     const spansApps = prefix.startsWith(prefixes.all) && workerOfKey(prefix) === undefined;
-    return spansApps || prefix === prefixes.artifacts || this.mayRead(prefix);
+    return spansApps || this.mayRead(prefix);
   }
 
   sees(entry: Entry): boolean {
@@ -55,7 +55,9 @@ export class TokenScope {
 
   refusal(action: string): ControlError {
     const text = `The deploy token for ${this.app ?? "all apps"} may not ${action}`;
-    return new ControlError("forbidden", text, { hint: "run this command on the server" });
+    const hint =
+      "a token for APP manages the workers APP and APP.NAME; do anything else on the server";
+    return new ControlError("forbidden", text, { hint });
   }
 }
 

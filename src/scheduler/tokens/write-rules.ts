@@ -17,7 +17,7 @@ import { specOfRequest } from "../control/spec-of-request.ts";
 import { putWorker } from "../control/worker-changes.ts";
 import { storedName } from "../model/artifact.ts";
 import { keys, prefixes, tokenKeys } from "../model/keys.ts";
-import { appOf } from "../model/names.ts";
+import { appOf, slotSchema } from "../model/names.ts";
 import {
   orderRecordSchema,
   revisionRecordSchema,
@@ -135,7 +135,8 @@ class CheckedTransaction {
     }
     if (!key.startsWith(prefixes.schedules)) return false;
     const schedule = parse(scheduleRecordSchema);
-    return schedule.runs.length <= maxRuns && putJson(key, schedule);
+    const areSlots = schedule.runs.every((run) => slotSchema.safeParse(`at-${run}`).success);
+    return areSlots && schedule.runs.length <= maxRuns && putJson(key, schedule);
   }
 
   async #putWorker(key: string, record: WorkerRecord): Promise<Change | false> {
@@ -145,6 +146,9 @@ class CheckedTransaction {
     const isNewSpec = !before || needsGeneration(spec, before.spec);
     const steps = isNewSpec ? [1] : [0, 1];
     if (before && !steps.includes(generation - before.generation)) return false;
+    // A reused number would let the planner roll back to a revision that was not checked.
+    if (generation !== before?.generation)
+      this.conditions.push({ missing: keys.revision(spec.name, generation) });
     // The fence keeps two tokens from claiming one address at the same time.
     const held = before && !before.stopped ? addressesOf(before.spec) : [];
     const claimed = addressesOf(spec).filter((address) => !held.includes(address));

@@ -46,7 +46,9 @@ export class ClusterWatch implements AsyncDisposable {
 
   /** Waits for a change, or briefly. Throws a ControlError if the store rejects the caller. */
   async next(): Promise<void> {
-    if (isAuthError(this.#view.failure)) throw unknownOutcome(this.#view.failure);
+    const { failure } = this.#view;
+    const isRevoked = failure instanceof ControlError && failure.code === "unauthenticated";
+    if (isRevoked || isAuthError(failure)) throw unknownOutcome(failure);
     await this.#changed.wait(pollMs);
   }
 
@@ -67,6 +69,8 @@ export class ClusterWatch implements AsyncDisposable {
 
 function unknownOutcome(error: unknown): ControlError {
   const message = `The change was stored, but its outcome cannot be read: ${errorText(error)}`;
+  if (error instanceof ControlError)
+    return new ControlError(error.code, message, { ...(error.hint && { hint: error.hint }) });
   return isAuthError(error)
     ? new ControlError("forbidden", message, { hint: "check the user's password and roles" })
     : new ControlError("unavailable", message, {
