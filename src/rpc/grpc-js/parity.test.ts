@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { describe, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import type { Untyped } from "./definitions.ts";
 import type * as layer from "./exports.ts";
 import { compare } from "./testing/compare.ts";
@@ -48,6 +48,39 @@ describe("a client that sends", () => {
       return (await callUnary(client, 1, metadataOf(grpc, { "grpc-timeout": timeout }))).message;
     }),
   );
+});
+
+it("calls, clients and servers can be logged as JSON", async () => {
+  const [, grpc] = libraries[0] as (typeof libraries)[number];
+  const seen: unknown[] = [];
+  const log = (call: Untyped) => {
+    seen.push(JSON.parse(JSON.stringify(call)));
+    call.emit("error", { code: grpc.status.ABORTED });
+  };
+  const intercept: layer.ServerInterceptor = (_, call) => {
+    JSON.stringify(call);
+    return new grpc.ServerInterceptingCall(call);
+  };
+  for (const interceptors of [[], [intercept]]) {
+    const { client, server } = await start(
+      grpc,
+      { one: log, up: log, down: log, both: log },
+      { interceptors },
+    );
+    for (const begin of [
+      () => client.one(1, () => {}),
+      () => client.up(() => {}),
+      () => client.down(1),
+      () => client.both(),
+    ]) {
+      const call = begin().on("error", () => {});
+      JSON.stringify(call);
+      const status = await new Promise((resolve) => call.on("status", resolve));
+      expect(status).toMatchObject({ code: grpc.status.ABORTED });
+      JSON.stringify([call, status, client, client.getChannel(), server]);
+    }
+  }
+  expect(seen[0]).toMatchObject({ path: "/test.Json/One", request: 1, metadata: {} });
 });
 
 describe("a client with the target", () => {

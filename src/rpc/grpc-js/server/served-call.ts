@@ -66,6 +66,11 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   /** Called when no message is buffered any longer. */
   protected onBufferEmpty(): void {}
 
+  /** Lets handlers and interceptors log their call. The transport's state is circular. */
+  toJSON(): object {
+    return { host: this.getHost(), peer: this.getPeer() };
+  }
+
   start(listener: InterceptingServerListener): void {
     this.#listener = listener;
     if (!this.#hasEnded) listener.onReceiveMetadata(receivedMetadata(this.raw.headers, "request"));
