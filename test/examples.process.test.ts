@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { formatWithOptions, promisify } from "node:util";
 import { afterAll, expect, test } from "vitest";
+import { z } from "zod";
 import * as portalKv from "../src/index.ts";
 import { runExampleIn } from "./support/run-example.ts";
 
@@ -72,7 +73,7 @@ test.each([
 async function runBlock(code: string, client: portalKv.Client): Promise<string[]> {
   const lines: string[] = [];
   const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
-  const scope = { ...portalKv, client, console: { log } };
+  const scope = { ...portalKv, z, client, console: { log } };
   const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
   const run = new AsyncFunction(...Object.keys(scope), code) as (...values: unknown[]) => unknown;
   await run(...Object.values(scope));

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { Client, prefix } from "../src/index.ts";
 import { Portal } from "../src/portal.ts";
 import { NativeClient } from "../src/rpc/native/native-client.ts";
-import { NativeWatch } from "../src/rpc/native/native-watch.ts";
 import { maxWatchFrameBytes } from "../src/store/server/native/native-watches.ts";
+import { WatchCursor } from "../src/wire/watch/watch-cursor.ts";
 import { connect } from "./support/etcd-client.mjs";
 
 const [count, valueBytes] = [18, 1024 * 1024];
@@ -65,7 +65,7 @@ test("the JSON gateway delivers one line", async () => {
 
 test("the native protocol delivers frames of a bounded size", async () => {
   expect(count * valueBytes).toBeGreaterThan(maxWatchFrameBytes);
-  const frames = vi.spyOn(NativeWatch.prototype, "push");
+  const frames = vi.spyOn(WatchCursor.prototype, "accept");
   onTestFinished(() => frames.mockRestore());
   await using client = await NativeClient.connect({ address: portal.nativeEndpoints[0] as string });
   const sizes: unknown[] = [];

@@ -41,6 +41,27 @@ describe.each(stores)("on %s", (name) => {
     ]);
   });
 
+  it("feature-flags.mjs follows changes and refuses an invalid flag", async () => {
+    expect((await run("feature-flags.mjs")).split("\n")).toEqual([
+      "checkout for user 42: false",
+      "checkout for user 42: true",
+      '{"checkout":{"percent":50},"debug":{"percent":100}}',
+      "invalidValue example/flags/checkout",
+      "",
+    ]);
+  });
+
+  it("job-queue.mjs finishes every job once", async () => {
+    const lines = (await run("job-queue.mjs")).trim().split("\n");
+    expect(lines.sort()).toEqual(["done: BREAD", "done: SALT", "done: TEA", "waiting: 0"]);
+  });
+
+  it("cron.mjs hands over the leadership and repeats no tick", async () => {
+    const output = await run("cron.mjs");
+    expect(output.match(/^\w/gm)?.join("")).toMatch(/^(aabb|bbaa)$/);
+    expect(new Set(output.match(/\d+/g)).size).toBe(4);
+  });
+
   it("broker.mjs delivers each message to every plain subscriber and to one queue subscriber", async () => {
     const lines = (await run("broker.mjs")).trim().split("\n");
     const of = (who: string) =>

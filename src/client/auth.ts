@@ -1,6 +1,7 @@
 // Client for the Auth service, which manages users, roles and permissions. Once authentication is
 // enabled, the management calls require the root role.
 
+import { printable } from "../base/encoding/printable.ts";
 import { insteadOf, Kind } from "../base/options/option-rules.ts";
 import {
   type Permission as WirePermission,
@@ -200,5 +201,5 @@ function isWireRange(keys: KeySelector | WireRange): keys is WireRange {
 function permission({ permType, key, rangeEnd }: WirePermission): Permission {
   const type =
     permType === WireType.READ ? "read" : permType === WireType.WRITE ? "write" : "readwrite";
-  return { type, key, rangeEnd };
+  return printable({ type, key, rangeEnd });
 }

@@ -14,6 +14,7 @@ import { callKinds, clientOptionRules, toTimeLimitMs } from "./call-options.ts";
 import { Cluster } from "./cluster.ts";
 import { Caller, type RetryOptions } from "./connection/caller.ts";
 import { type Credentials, TokenSource } from "./connection/credentials.ts";
+import { splitEndpoints } from "./connection/endpoint.ts";
 import { connectTransport, type TlsOptions, type Transport } from "./connection/grpc-transport.ts";
 import { invalidArgument, toPortalError } from "./errors.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
@@ -26,8 +27,8 @@ import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 
 export interface ClientOptions {
   /**
-   * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`. When
-   * one fails or stops responding, the client moves to another.
+   * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`, in an
+   * array or separated by commas. When one fails or stops responding, the client moves to another.
    * Defaults to 127.0.0.1:2379, unless an unknown option such as `hosts` names another address,
    * which is an error.
    */
@@ -122,7 +123,7 @@ const clientRules = clientOptionRules<ClientOptions>(
  * A client for Portal or etcd. It connects when the first call is made.
  *
  * ```ts
- * await using client = new Client({ endpoints: ["127.0.0.1:2379"] });
+ * await using client = new Client("127.0.0.1:2379");
  * await client.put("greeting", "hello");
  * console.log((await client.get("greeting"))?.text);
  * ```
@@ -138,8 +139,12 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
   readonly #options: ClientOptions;
   readonly #dependencies: ClientDependencies;
 
-  constructor(given: ClientOptions = {}, dependencies: ClientDependencies = {}) {
-    const options = readClientOptions(given, DEFAULT_ENDPOINT);
+  /** Takes options, or only the endpoints, as in `new Client("a:2379,b:2379")`. */
+  constructor(
+    given: ClientOptions | string | readonly string[] = {},
+    dependencies: ClientDependencies = {},
+  ) {
+    const options = readClientOptions(expandEndpoints(given, dependencies), DEFAULT_ENDPOINT);
     const connections = connect(options, dependencies);
     super(new Keyspace(options.namespace), connections);
     this.#connections = connections;
@@ -204,6 +209,19 @@ export function readClientOptions(given: ClientOptions, fallback: string): Clien
   );
 }
 
+function expandEndpoints(
+  given: ClientOptions | string | readonly string[],
+  second: ClientDependencies,
+): ClientOptions {
+  // An empty string, as from an empty environment variable, selects the default endpoint.
+  if (!given || (typeof given !== "string" && !Array.isArray(given))) return given as ClientOptions;
+  // Ignoring options in the second argument could drop TLS or a namespace.
+  const { clock: _clock, random: _random, transport: _transport, ...stray } = second;
+  const names = Object.keys(stray).join(", ");
+  if (names === "") return { endpoints: given };
+  throw invalidArgument(`Cannot create a client: pass one object, as in { endpoints, ${names} }`);
+}
+
 interface Connections extends SharedConnections {
   readonly endpoints: readonly string[];
   readonly transport: Transport;
@@ -213,7 +231,7 @@ interface Connections extends SharedConnections {
 function connect(options: ClientOptions, dependencies: ClientDependencies): Connections {
   const { auth } = options;
   const given = options.endpoints ?? DEFAULT_ENDPOINT;
-  const endpoints = typeof given === "string" ? [given] : [...given];
+  const endpoints = typeof given === "string" ? splitEndpoints(given) : [...given];
   if (endpoints.length === 0) throw invalidArgument("Cannot create a client: endpoints is empty");
   const transport: Transport =
     dependencies.transport ??

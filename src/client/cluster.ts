@@ -1,5 +1,6 @@
 // Client for the Cluster service, which lists and changes the cluster's members.
 
+import { serializable } from "../base/encoding/printable.ts";
 import { insteadOf, Kind } from "../base/options/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "./call-options.ts";
@@ -87,11 +88,11 @@ function memberList(response: WireMemberList): MemberList {
 }
 
 function member(wire: WireMember): Member {
-  return {
+  return serializable({
     id: wire.ID,
     name: wire.name,
     peerUrls: wire.peerURLs,
     clientUrls: wire.clientURLs,
     isLearner: wire.isLearner,
-  };
+  });
 }

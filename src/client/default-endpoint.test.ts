@@ -36,8 +36,6 @@ test.each<[unknown]>([
   [{ store: "prod:2379" }],
   [new Settings()],
   [parse("http://prod:1")],
-  ["prod:2379"],
-  [["prod:2379"]],
   [new URL("http://prod:2379")],
   [2380],
 ])("rejects an address that is not given as endpoints: %j", async (options) => {
@@ -62,6 +60,24 @@ test.each<[unknown]>([
   [{ namespace: "prod:2379/" }],
 ])("uses the default if no other address is named: %j", async (options) => {
   expect(await endpointsOf(options)).toEqual([DEFAULT_ENDPOINT]);
+});
+
+test.each([
+  ["a:1", ["a:1"]],
+  ["", [DEFAULT_ENDPOINT]],
+  [
+    ["a:1", "b"],
+    ["a:1", "b"],
+  ],
+  ["a:1, [::1]:2,", ["a:1", "[::1]:2"]],
+  [{ endpoints: "http://a,http://b" }, ["http://a", "http://b"]],
+  ["unix:/run/a,b.sock,unix:/run/c,d:1", ["unix:/run/a,b.sock", "unix:/run/c", "d:1"]],
+])("takes the endpoints %j", async (given, endpoints) => {
+  expect(await endpointsOf(given)).toEqual(endpoints);
+});
+
+test("rejects options that follow the endpoints", () => {
+  expect(() => new Client("a:1", { tls: {} } as never)).toThrow("{ endpoints, tls }");
 });
 
 test("ignores other addresses if endpoints is set", async () => {

@@ -2,6 +2,7 @@
 // match message texts. The reason is the name of the etcd error if the message is one of etcd's,
 // and otherwise the name of the status code.
 
+import { serializable } from "../base/encoding/printable.ts";
 import { Status, type StatusCode, StatusError, type StatusErrorOptions } from "../base/status.ts";
 import { causeOf } from "../rpc/grpc/rpc-error.ts";
 import { type EtcdErrorName, EtcdErrors } from "../wire/errors.ts";
@@ -32,7 +33,13 @@ export type CodeReason = (typeof reasonsByCode)[StatusCode];
  * The reason why a call failed, such as "compacted", "leaseNotFound" or "unavailable". These values
  * are stable, so programs can branch on them.
  */
-export type ErrorReason = EtcdErrorName | CodeReason | "leaseLost" | "closed";
+export type ErrorReason =
+  | EtcdErrorName
+  | CodeReason
+  | "leaseLost"
+  | "closed"
+  | "invalidValue"
+  | "outcomeUnknown";
 
 const reasonsByText: ReadonlyMap<string, EtcdErrorName> = new Map(
   Object.entries(EtcdErrors).map(([name, error]) => [error.message, name as EtcdErrorName]),
@@ -93,6 +100,7 @@ export class LeaseLostError extends PortalError {
       reason: "leaseLost",
     });
     this.leaseId = leaseId;
+    serializable(this);
   }
 }
 
@@ -106,6 +114,40 @@ export class ClosedError extends PortalError {
       notExecuted: true,
       ...options,
     });
+  }
+}
+
+/** A value of a typed view is not JSON or does not fit the view's schema. */
+export class InvalidValueError extends PortalError {
+  override readonly name = "InvalidValueError";
+  /** The key, including the view's prefix. */
+  readonly key: string;
+
+  constructor(action: "read" | "write", key: string, cause: unknown) {
+    const why = (cause as Error | undefined)?.message ?? cause;
+    super(
+      action === "read" ? Status.FAILED_PRECONDITION : Status.INVALID_ARGUMENT,
+      `Cannot ${action} ${JSON.stringify(key)}: ${why}`,
+      { reason: "invalidValue", cause, notExecuted: true },
+    );
+    this.key = key;
+  }
+}
+
+/**
+ * An update was applied once or not at all, and the client cannot determine which. Its code is
+ * UNKNOWN, so that code that retries on UNAVAILABLE does not repeat the change.
+ */
+export class OutcomeUnknownError extends PortalError {
+  override readonly name = "OutcomeUnknownError";
+
+  constructor(keys: string, cause?: Error) {
+    const why = cause?.message ?? "the reply was lost";
+    super(
+      Status.UNKNOWN,
+      `Cannot confirm the update of ${keys}: ${why}. It may take or have taken effect, so repeat it only if that is harmless`,
+      { reason: "outcomeUnknown", cause },
+    );
   }
 }
 

@@ -23,10 +23,12 @@ export {
   CompactedError,
   type ErrorReason,
   hasReason,
+  InvalidValueError,
   isCompacted,
   isDeadlineExceeded,
   isUnavailable,
   LeaseLostError,
+  OutcomeUnknownError,
   PortalError,
   RolledBackError,
 } from "./errors.ts";
@@ -39,6 +41,14 @@ export { type Operation, type OperationResults, op } from "./kv/operation.ts";
 export type { RangeOptions, ReadOptions, SortOrder, SortTarget } from "./kv/range-request.ts";
 export type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "./kv/results.ts";
 export type { Txn, TxnResult } from "./kv/txn.ts";
+export {
+  type Change,
+  deleteKey,
+  type MultiUpdater,
+  type UpdateOptions,
+  type UpdateResult,
+  type Updater,
+} from "./kv/update.ts";
 export type { DeleteOptions, PutOptions } from "./kv/write-requests.ts";
 export { KeptKeys, type KeptKeysDependencies, type KeptKeysOptions } from "./lease/kept-keys.ts";
 export type { Lease, LeaseRenewal, LeaseTimeToLive } from "./lease/lease.ts";
@@ -61,7 +71,15 @@ export type { CampaignOptions, Election, Leadership } from "./recipes/election.t
 export type { Lock } from "./recipes/lock.ts";
 export type { LockOptions } from "./recipes/queues.ts";
 export type { Turn } from "./recipes/turn.ts";
+export type {
+  TypedEntry,
+  TypedEvent,
+  TypedKeys,
+  TypedOptions,
+  TypedWatcher,
+} from "./typed/typed-keys.ts";
 export { ClientKeySource, type Entry, type KeyChange } from "./watch/key-source.ts";
+export type { LiveMap, LiveOptions } from "./watch/live-map.ts";
 export { LiveView, type LiveViewDependencies, type LiveViewOptions } from "./watch/live-view.ts";
 export type { WatchBatch, WatchEvent } from "./watch/watch-event.ts";
 export type { Watcher, WatchOptions } from "./watch/watcher.ts";

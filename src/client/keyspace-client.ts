@@ -1,7 +1,8 @@
 // The key-related part of the client: reads, writes, watches, leases, locks and elections within
 // one namespace. The namespace's prefix is added to and stripped from keys transparently.
 
-import type { Bytes } from "./bytes.ts";
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { type Bytes, toText } from "./bytes.ts";
 import type { KeySelector } from "./kv/key-range.ts";
 import type { KeyValue } from "./kv/key-value.ts";
 import type { Keyspace } from "./kv/keyspace.ts";
@@ -9,12 +10,16 @@ import { Kv } from "./kv/kv.ts";
 import type { RangeOptions, ReadOptions } from "./kv/range-request.ts";
 import type { DeleteResult, PutResult, RangeResult } from "./kv/results.ts";
 import type { Txn } from "./kv/txn.ts";
+import type { MultiUpdater, UpdateOptions, UpdateResult, Updater } from "./kv/update.ts";
 import type { DeleteOptions, PutOptions } from "./kv/write-requests.ts";
 import type { Lease } from "./lease/lease.ts";
 import type { GrantOptions, LeaseOptions, Leases } from "./lease/leases.ts";
 import { Election } from "./recipes/election.ts";
 import { Lock } from "./recipes/lock.ts";
 import { type LockOptions, Queues, type SharedConnections } from "./recipes/queues.ts";
+import { TypedKeys, type TypedOptions } from "./typed/typed-keys.ts";
+import { ClientKeySource } from "./watch/key-source.ts";
+import { type LiveMap, type LiveOptions, openLiveMap } from "./watch/live-map.ts";
 import { Watcher, type WatchOptions } from "./watch/watcher.ts";
 
 export class KeyspaceClient {
@@ -44,16 +49,81 @@ export class KeyspaceClient {
     return new KeyspaceClient(this.#keyspace.under(prefix), this.#shared);
   }
 
+  /**
+   * Returns a view of the JSON values under `prefix`, which a Standard Schema checks on every read
+   * and write.
+   *
+   * ```ts
+   * const flags = client.typed("flags/", z.object({ on: z.boolean() }));
+   * await flags.put("checkout", { on: true });
+   * ```
+   */
+  typed<Value, Input = Value>(
+    prefix: string,
+    schema: StandardSchemaV1<Input, Value>,
+    options: TypedOptions = {},
+  ): TypedKeys<Value, Input> {
+    const { closeSignal } = this.#shared.caller;
+    return new TypedKeys(prefix, schema, options, { client: this.namespace(prefix), closeSignal });
+  }
+
+  /**
+   * Reads the values under `prefix` as text into a map that stays current. Rejects if the initial
+   * read fails.
+   */
+  live(prefix: string, options: LiveOptions = {}): Promise<LiveMap<string>> {
+    return openLiveMap(prefix, options, {
+      store: new ClientKeySource(this),
+      closeSignal: this.#shared.caller.closeSignal,
+      decode: async ({ value }) => ({ value: toText(value) }),
+    });
+  }
+
+  /** Reads one key. Resolves to undefined if the key does not exist. */
   get(key: Bytes, options?: ReadOptions): Promise<KeyValue | undefined> {
     return this.kv.get(key, options);
   }
 
+  /**
+   * Reads all selected keys in one response. A string selects exactly one key, so pass
+   * `prefix("users/")` to read the keys under a prefix.
+   */
   getAll(selector: KeySelector, options?: RangeOptions): Promise<RangeResult> {
     return this.kv.getAll(selector, options);
   }
 
+  /** Resolves to the number of selected keys. As in `getAll`, a string selects exactly one key. */
+  async count(selector: KeySelector, options?: ReadOptions): Promise<number> {
+    return (await this.kv.count(selector, options)).count;
+  }
+
+  /** Writes a key. With `ttlMs`, the key expires. */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
     return this.kv.put(key, value, options);
+  }
+
+  /**
+   * Changes one key atomically. See `Kv.update`.
+   *
+   * ```ts
+   * await client.update("visits", (kv) => String(Number(kv?.text ?? 0) + 1));
+   * ```
+   */
+  update(
+    key: Bytes,
+    updater: Updater<KeyValue, Bytes>,
+    options?: UpdateOptions,
+  ): Promise<UpdateResult<KeyValue | undefined>> {
+    return this.kv.update(key, updater, options);
+  }
+
+  /** Changes several keys atomically. See `Kv.updateAll`. */
+  updateAll(
+    keys: readonly Bytes[],
+    updater: MultiUpdater<KeyValue, Bytes>,
+    options?: UpdateOptions,
+  ): Promise<UpdateResult<readonly (KeyValue | undefined)[]>> {
+    return this.kv.updateAll(keys, updater, options);
   }
 
   delete(selector: KeySelector, options?: DeleteOptions): Promise<DeleteResult> {

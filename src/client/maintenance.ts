@@ -3,6 +3,7 @@
 // Each call is handled by the member that receives it. A client with several endpoints may be
 // connected to any of them, so use a client with a single endpoint to address a specific member.
 
+import { serializable } from "../base/encoding/printable.ts";
 import { Kind } from "../base/options/option-rules.ts";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
@@ -220,15 +221,17 @@ export class Maintenance {
 }
 
 function alarmList(response: AlarmResponse): AlarmList {
-  const alarms = response.alarms.map(({ memberID, alarm }) => ({
-    memberId: memberID,
-    alarm: alarmNames[alarm] ?? "unknown",
-  }));
+  const alarms = response.alarms.map(({ memberID, alarm }) =>
+    serializable({
+      memberId: memberID,
+      alarm: alarmNames[alarm] ?? "unknown",
+    }),
+  );
   return { header: headerOf(response), alarms };
 }
 
 function memberStatus(response: StatusResponse): MemberStatus {
-  return {
+  return serializable({
     header: headerOf(response),
     version: response.version,
     storageVersion: response.storageVersion,
@@ -242,5 +245,5 @@ function memberStatus(response: StatusResponse): MemberStatus {
     errors: response.errors,
     isLearner: response.isLearner,
     downgrade: response.downgradeInfo,
-  };
+  });
 }

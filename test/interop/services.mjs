@@ -1,5 +1,5 @@
 // Tests the service toolkit on a real etcd. It runs the contracts for auth, registries, brokers,
-// events, stores and locks, and the example programs. Prints "N passed, N failed".
+// events, stores and locks. Prints "N passed, N failed".
 import { startEtcd } from "./support/etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 
@@ -11,7 +11,6 @@ try {
   const env = { PORTAL_TEST_STORE: `http://${etcd.endpoint}` };
   const onEtcd = ["-t", "the store at"];
   counts.push(await runTests("toolkit", [...files, ...onEtcd], env));
-  counts.push(await runTests("examples", ["test/store-examples.process.test.ts", ...onEtcd], env));
 } finally {
   await etcd.stop();
 }

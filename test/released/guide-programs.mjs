@@ -7,7 +7,8 @@ import { fileURLToPath } from "node:url";
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 /** The imports that independent blocks assume. */
 const imports = [
-  'import { allKeys, Client, compare, hasReason, op, Portal, prefix, range } from "portal-kv";',
+  'import { allKeys, Client, compare, deleteKey, hasReason, op, Portal, prefix, range } from "portal-kv";',
+  'import { z } from "zod";',
 ];
 /** Pages whose blocks are independent of each other, by program name. */
 const independentBlockPages = { "client-guide.mjs": "clients/node.md" };

@@ -2,7 +2,9 @@
 import { Status } from "../../dist/src/base/status.js";
 import {
   ClosedError,
+  InvalidValueError,
   LeaseLostError,
+  OutcomeUnknownError,
   PortalError,
   RolledBackError,
 } from "../../dist/src/client/errors.js";
@@ -16,6 +18,9 @@ stable \`reason\`. Branch on the reason instead of the message. [Troubleshooting
 const clientErrors = [
   [new LeaseLostError(0n, ""), "The lease expired, was revoked or could not be renewed in time."],
   [new RolledBackError(0, ""), "The store was restored or replaced while it was being watched."],
+  [new InvalidValueError("read", "", ""), "A stored value does not fit a typed view's schema."],
+  [new InvalidValueError("write", "", ""), "A new value does not fit a typed view's schema."],
+  [new OutcomeUnknownError(""), "An update was applied once or not at all."],
   [new ClosedError(""), "The client, watcher or lease was closed before or during the call."],
 ];
 

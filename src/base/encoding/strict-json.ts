@@ -7,6 +7,7 @@
 import { types } from "node:util";
 import { asBuffer } from "../bytes.ts";
 import { Status, StatusError } from "../status.ts";
+import { hasReadableJson } from "./printable.ts";
 import { isBytes, typeName, viewAsBytes } from "./to-bytes.ts";
 
 const serializableTags: ReadonlySet<string> = new Set([
@@ -109,9 +110,11 @@ function wouldBeLost(value: object): boolean {
  * The replacer for JSON.stringify. It reads the original from `this`, because `value` has already
  * been through toJSON, which Buffer defines.
  */
-function replacer(this: unknown, key: string, value: unknown): unknown {
+function replacer(this: unknown, key: string, converted: unknown): unknown {
   const original = (this as Record<string, unknown>)[key];
   if (isBytes(original)) return asBuffer(viewAsBytes(original) as Uint8Array).toString("base64");
+  // The bytes in a client's result become base64 too, although its toJSON would write text.
+  const value = hasReadableJson(original) ? original : converted;
   // The result of toJSON has not been validated yet.
   if (value !== original) needsReplacer(value, key, 0);
   if (types.isTypedArray(value)) return [...value];

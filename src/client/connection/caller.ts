@@ -169,6 +169,21 @@ export class Caller {
   }
 
   /**
+   * Starts one time limit for an operation of several calls. The returned function gives the options
+   * for the next call, and throws once the time has run out or the signal has aborted.
+   */
+  shareTimeLimit(options: CallOptions): () => CallOptions & { readonly timeoutMs: number } {
+    const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
+    const { signal, token, repeatable } = options;
+    return () => {
+      if (signal?.aborted) throw cancelled(signal);
+      const timeoutMs = deadlineMs - this.clock.now();
+      if (timeoutMs <= 0) throw timedOut("before the write");
+      return { ...({ signal, token, repeatable } as CallOptions), timeoutMs };
+    };
+  }
+
+  /**
    * Waits for the next attempt, and returns false if there is none. A backoff that would outlast the
    * deadline is shortened, so that a server that starts late is still reached.
    */

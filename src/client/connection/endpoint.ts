@@ -25,6 +25,17 @@ export function parseEndpoint(text: string): Endpoint {
   return { kind: "tcp", ...address, secure };
 }
 
+/** Splits a comma-separated list. A socket path keeps a comma unless an address clearly follows it. */
+export function splitEndpoints(list: string): string[] {
+  const separator = /^\s*unixs?:/i.test(list)
+    ? /,(?=\s*(?:(?:unix|http)s?:|[^,/]+:\d+\s*(?:,|$)))/i
+    : ",";
+  return list
+    .split(separator)
+    .map((one) => one.trim())
+    .filter(Boolean);
+}
+
 /** Formats an endpoint for messages, as `host:port` or the socket path. */
 export function formatEndpoint(endpoint: Endpoint): string {
   if (endpoint.kind === "unix") return endpoint.path;

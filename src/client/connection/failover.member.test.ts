@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { Portal } from "../../portal.ts";
 import { NativeClient } from "../../rpc/native/native-client.ts";
@@ -128,8 +127,8 @@ test.concurrent("the native client skips a member that is silent from the start,
   const [read, write] = [client.get("native"), client.set("native", "1")];
   expect((await client.keepLeaseAlive(lease)).ttl).toBe(60);
   expect(await read).toBeUndefined();
-  await expect(watch.next()).rejects.toMatchObject({ code: Status.UNAVAILABLE });
   first.thaw();
   await write;
+  expect(String((await watch.next()).value?.kv?.value)).toBe("1");
   expect((await client.get("native"))?.version).toBe(1);
 });

@@ -1,9 +1,15 @@
 // A key with its value and revision metadata, as returned by reads and watches.
 
+import { printable } from "../../base/encoding/printable.ts";
 import type { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
 import { parseJson, toText } from "../bytes.ts";
 
+/** A key and its value. `JSON.stringify` and `console.log` show both as text if they are UTF-8. */
 export class KeyValue {
+  static {
+    printable(KeyValue.prototype);
+  }
+
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** The revision at which the key was created. */

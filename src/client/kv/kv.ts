@@ -22,8 +22,17 @@ import {
 } from "./results.ts";
 import { Txn } from "./txn.ts";
 import {
+  type MultiUpdater,
+  type UpdateOptions,
+  type UpdateResult,
+  type Updater,
+  updateKeys,
+} from "./update.ts";
+import {
   type DeleteOptions,
   deleteRules,
+  expiringPutRules,
+  grantTtl,
   type PutOptions,
   putRequest,
   putRules,
@@ -50,7 +59,10 @@ export class Kv {
     return (await this.getAll(key, options)).kvs[0];
   }
 
-  /** Reads all selected keys in one response. Use `pages` for ranges that may be large. */
+  /**
+   * Reads all selected keys in one response. A string selects exactly one key, so pass
+   * `prefix("users/")` to read the keys under a prefix. Use `pages` for ranges that may be large.
+   */
   getAll(selector: KeySelector, options: RangeOptions = {}): Promise<RangeResult> {
     return this.#range(selector, options);
   }
@@ -63,8 +75,41 @@ export class Kv {
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutResult> {
     const given = putRequest(key, value, options);
     const request = { ...given, key: this.#keyspace.key(given.key) };
-    const response = await this.#caller.write(this.#stubs.put, request, options, putRules);
+    let call: CallOptions = options;
+    if (options.ttlMs && options.lease === undefined) {
+      const checked = expiringPutRules.read(options);
+      const remaining = this.#caller.shareTimeLimit(checked);
+      request.lease = await grantTtl(this.#caller, checked.ttlMs as number, remaining());
+      call = remaining();
+    }
+    const response = await this.#caller.write(this.#stubs.put, request, call, putRules);
     return putResult(response, this.#keyspace);
+  }
+
+  /**
+   * Reads a key and writes what `updater` returns, unless another writer changed the key in between.
+   * In that case it starts again, so `updater` should have no side effects. The time limit covers
+   * all attempts.
+   *
+   * The change is never applied twice. If the client cannot determine whether it was applied, the
+   * call rejects with an `OutcomeUnknownError`.
+   */
+  async update(
+    key: Bytes,
+    updater: Updater<KeyValue, Bytes>,
+    options?: UpdateOptions,
+  ): Promise<UpdateResult<KeyValue | undefined>> {
+    const result = await this.updateAll([key], async ([kv]) => [await updater(kv)], options);
+    return { ...result, current: result.current[0] };
+  }
+
+  /** Like `update`, for several keys. It writes in one transaction, and only if none has changed. */
+  updateAll(
+    keys: readonly Bytes[],
+    updater: MultiUpdater<KeyValue, Bytes>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateResult<readonly (KeyValue | undefined)[]>> {
+    return updateKeys(keys, updater, options, { caller: this.#caller, txn: this.txn() });
   }
 
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {

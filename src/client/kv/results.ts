@@ -1,5 +1,6 @@
 // Defines the results of key-value calls and builds them from wire responses.
 
+import { serializable } from "../../base/encoding/printable.ts";
 import type {
   DeleteRangeResponse,
   PutResponse,
@@ -45,15 +46,17 @@ export interface DeleteResult {
   readonly previous: readonly KeyValue[];
 }
 
-const emptyHeader: ResponseHeader = Object.freeze({
-  clusterId: 0n,
-  memberId: 0n,
-  revision: 0,
-  raftTerm: 0,
-});
+const emptyHeader: ResponseHeader = Object.freeze(
+  serializable({
+    clusterId: 0n,
+    memberId: 0n,
+    revision: 0,
+    raftTerm: 0,
+  }),
+);
 
 export function headerOf(response: { header: WireHeader | undefined }): ResponseHeader {
-  return response.header ?? emptyHeader;
+  return response.header ? serializable(response.header) : emptyHeader;
 }
 
 export function putResult(response: PutResponse, keyspace: Keyspace): PutResult {

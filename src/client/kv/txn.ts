@@ -89,10 +89,22 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     return [...this.#clauses.success, ...this.#clauses.failure].some((step) => step.writes);
   }
 
-  async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
+  commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
+    return this.commitObserved(options);
+  }
+
+  /** @internal Commits, and passes the outcome of each request, including retries, to `onSent`. */
+  async commitObserved(
+    options: CallOptions,
+    onSent?: (response: Promise<TxnResponse>) => void,
+  ): Promise<TxnResult<Success, Failure>> {
     const request = this.#request(this.#keyspace);
     const response = await this.#caller.unary(
-      (rpc) => this.#caller.transport.kv.txn(request, rpc),
+      (rpc) => {
+        const sent = this.#caller.transport.kv.txn(request, rpc);
+        onSent?.(sent);
+        return sent;
+      },
       this.writes ? "write" : "read",
       options,
     );

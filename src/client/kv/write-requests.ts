@@ -2,15 +2,23 @@
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { insteadOf, Kind } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
+import type { Caller } from "../connection/caller.ts";
 import { invalidArgument } from "../errors.ts";
 import { rangeAdvice } from "./key-range.ts";
 
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
   readonly lease?: bigint | { readonly id: bigint };
+  /**
+   * Deletes the key after this time, rounded up to whole seconds, unless it is written again. The put
+   * first grants a lease for the key. The option is ignored with a warning if it is 0 or if `lease`
+   * is set.
+   */
+  readonly ttlMs?: number;
   /** Returns the previous key-value pair in the result. */
   readonly prevKv?: boolean;
   /**
@@ -22,19 +30,44 @@ export interface PutOptions extends CallOptions {
   readonly ignoreLease?: boolean;
 }
 
-const leaseAdvice = insteadOf("lease", "pass a lease from client.lease({ ttlMs })");
+export const ttlKind = {
+  wanted: "a positive number of milliseconds",
+  accepts: (value: unknown) => typeof value === "number" && value > 0,
+};
 
-export const putRules = clientOptionRules<PutOptions>(
-  "put",
-  {
-    ...callKinds,
-    lease: Kind.any,
-    prevKv: Kind.boolean,
-    ignoreValue: Kind.boolean,
-    ignoreLease: Kind.boolean,
-  },
-  { ttl: leaseAdvice, ttlMs: leaseAdvice },
-);
+const putKinds = {
+  ...callKinds,
+  lease: Kind.any,
+  prevKv: Kind.boolean,
+  ignoreValue: Kind.boolean,
+  ignoreLease: Kind.boolean,
+};
+
+/** The rules for a put that grants no lease of its own. */
+export const putRules = clientOptionRules<Omit<PutOptions, "ttlMs">>("put", putKinds, {
+  ttl: insteadOf("lease", "use ttlMs, or pass a lease"),
+  ttlMs: insteadOf(
+    "lease",
+    "it applies only with a positive value, without a lease and outside a transaction. In a transaction, pass a lease from client.lease({ ttlMs })",
+  ),
+});
+
+export const expiringPutRules = clientOptionRules<PutOptions>("put", {
+  ...putKinds,
+  ttlMs: ttlKind,
+});
+
+/** Grants a lease that is never renewed, and returns its ID. An infinite TTL needs no lease. */
+export async function grantTtl(
+  caller: Caller,
+  ttlMs: number,
+  options: CallOptions,
+): Promise<bigint> {
+  if (ttlMs === Number.POSITIVE_INFINITY) return 0n;
+  const TTL = Math.min(leaseSecondsOf({ ttlMs }, 0), Number.MAX_SAFE_INTEGER);
+  // A repeated grant only leaves an unused lease, which expires.
+  return (await caller.read(caller.transport.lease.leaseGrant, { TTL }, options)).ID;
+}
 
 /** Builds a put request. The key does not yet include the namespace's prefix. */
 export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {

@@ -5,6 +5,7 @@ import { callAbortController } from "../../base/async/call-signal.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { serializable } from "../../base/encoding/printable.ts";
 import type { LeaseKeepAliveResponse } from "../../wire/generated/rpc.ts";
 import type { CallOptions } from "../call-options.ts";
 import { hasReason, LeaseLostError } from "../errors.ts";
@@ -95,6 +96,7 @@ export class Lease implements AsyncDisposable {
     this.#dependencies = dependencies;
     this.#gates = dependencies.gates;
     this.lost = this.#whenLost.promise;
+    serializable(this);
   }
 
   /**
@@ -185,5 +187,10 @@ export class Lease implements AsyncDisposable {
 }
 
 export function renewal(response: LeaseKeepAliveResponse, header: ResponseHeader): LeaseRenewal {
-  return { header, id: response.ID, ttlMs: response.TTL * 1000, ttlSeconds: response.TTL };
+  return serializable({
+    header,
+    id: response.ID,
+    ttlMs: response.TTL * 1000,
+    ttlSeconds: response.TTL,
+  });
 }

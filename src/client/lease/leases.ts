@@ -3,6 +3,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
+import { printable, serializable } from "../../base/encoding/printable.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
@@ -168,7 +169,7 @@ export class Leases {
       options,
       timeToLiveRules,
     );
-    return {
+    return printable({
       header: headerOf(response),
       id: response.ID,
       ttlMs: response.TTL * 1000,
@@ -176,12 +177,15 @@ export class Leases {
       ttlSeconds: response.TTL,
       grantedTtlSeconds: response.grantedTTL,
       keys: this.#keyspace.strip(response.keys),
-    };
+    });
   }
 
   async list(options: CallOptions = {}): Promise<LeaseList> {
     const response = await this.#caller.read(this.#stubs.leaseLeases, {}, options);
-    return { header: headerOf(response), ids: response.leases.map((lease) => lease.ID) };
+    return serializable({
+      header: headerOf(response),
+      ids: response.leases.map((lease) => lease.ID),
+    });
   }
 
   /** @deprecated Use `Client.close`, or `release` of each lease. */

@@ -5,6 +5,7 @@
 // its transactions.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
+import { serializable } from "../../base/encoding/printable.ts";
 import type { CallOptions } from "../call-options.ts";
 import { type Comparison, compare } from "../kv/compare.ts";
 import type { ResponseHeader } from "../kv/results.ts";
@@ -35,7 +36,7 @@ export abstract class Turn implements AsyncDisposable {
   constructor(dependencies: TurnDependencies) {
     this.key = dependencies.key;
     this.revision = dependencies.revision;
-    this.header = dependencies.header;
+    this.header = serializable({ ...dependencies.header });
     this.lease = dependencies.lease;
     this.#release = dependencies.release;
   }

@@ -2,12 +2,15 @@
 // watch for the changes after it. Keys are strings, and values are bytes that usually hold JSON.
 
 import { isUtf8 } from "node:buffer";
+import { printable } from "../../base/encoding/printable.ts";
 import { Kind } from "../../base/options/option-rules.ts";
+import type { Landmark } from "../../wire/watch/store-history.ts";
 import { clientOptionRules } from "../call-options.ts";
 import { isCompacted } from "../errors.ts";
-import type { KeyspaceClient } from "../keyspace-client.ts";
+import type { KeySelector } from "../kv/key-range.ts";
 import type { KeyValue } from "../kv/key-value.ts";
-import type { Landmark } from "./store-history.ts";
+import type { Kv } from "../kv/kv.ts";
+import type { Watcher, WatchOptions } from "./watcher.ts";
 
 export interface Entry {
   readonly key: string;
@@ -45,6 +48,12 @@ export interface KeySource {
   watch(prefix: string, revision: number, signal: AbortSignal): AsyncIterable<readonly KeyChange[]>;
 }
 
+/** The key-value calls and watches of a `Client` or of one of its namespaces. */
+export interface KeyAccess {
+  readonly kv: Kv;
+  watch(selector: KeySelector, options?: WatchOptions): Watcher;
+}
+
 /** Maximum attempts for a paged read whose revision is compacted between pages. */
 const readAttempts = 5;
 
@@ -57,7 +66,7 @@ const noValue = new Uint8Array(0);
  * not UTF-8, because several of them could decode to the same string.
  */
 export class ClientKeySource implements KeySource {
-  readonly #client: KeyspaceClient;
+  readonly #client: KeyAccess;
   readonly #keysOnly: boolean;
   #lastRead: Landmark | undefined;
 
@@ -65,7 +74,7 @@ export class ClientKeySource implements KeySource {
    * With `keysOnly`, entries omit their values, which keeps a view small even if the values are
    * large.
    */
-  constructor(client: KeyspaceClient, options: { readonly keysOnly?: boolean } = {}) {
+  constructor(client: KeyAccess, options: { readonly keysOnly?: boolean } = {}) {
     this.#client = client;
     this.#keysOnly = rules.read(options).keysOnly ?? false;
   }
@@ -125,7 +134,7 @@ export class ClientKeySource implements KeySource {
   #entry(kv: KeyValue): Entry {
     if (!this.#keysOnly) return toEntry(kv);
     const { keyText: key, createRevision, modRevision } = kv;
-    return { key, value: noValue, createRevision, modRevision };
+    return printable({ key, value: noValue, createRevision, modRevision });
   }
 }
 
@@ -133,5 +142,5 @@ export function toEntry(kv: KeyValue): Entry {
   const { keyText: key, createRevision, modRevision } = kv;
   // Copy the value. It is a view into the response buffer and would otherwise retain the whole
   // response.
-  return { key, value: new Uint8Array(kv.value), createRevision, modRevision };
+  return printable({ key, value: new Uint8Array(kv.value), createRevision, modRevision });
 }

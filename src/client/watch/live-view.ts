@@ -7,6 +7,7 @@
 import { Backoff } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { printable } from "../../base/encoding/printable.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -35,6 +36,8 @@ export interface LiveViewDependencies {
   readonly store: KeySource;
   readonly clock?: Clock;
   readonly log?: Logger;
+  /** @internal Called when a read or a watch has failed. It may close the view. */
+  readonly onFailure?: (error: unknown) => void;
 }
 
 const rules = clientOptionRules<LiveViewOptions>("LiveView", {
@@ -44,7 +47,8 @@ const rules = clientOptionRules<LiveViewOptions>("LiveView", {
 });
 
 /**
- * An in-memory mirror of the keys under a set of prefixes, kept current by a watch.
+ * An in-memory mirror of the keys under a set of prefixes, kept current by a watch. For a single
+ * prefix of text or JSON values, `client.live` is simpler.
  *
  * ```ts
  * const view = new LiveView({ prefixes: ["jobs/"] }, { store: new ClientKeySource(client) });
@@ -83,7 +87,7 @@ export class LiveView implements AsyncDisposable {
     this.#log = (dependencies.log ?? warningLog(this.#clock)).named("live-view");
     for (const prefix of options.prefixes) this.#byPrefix.set(prefix, new Map());
     this.ready = this.#readiness.promise;
-    this.#running = this.#run();
+    this.#running = this.#run(dependencies);
   }
 
   /** The store revision that the view reflects, or 0 before the initial read. */
@@ -141,7 +145,7 @@ export class LiveView implements AsyncDisposable {
     return this.close();
   }
 
-  async #run(): Promise<void> {
+  async #run({ onFailure }: LiveViewDependencies): Promise<void> {
     const { signal } = this.#abort;
     const backoff = new Backoff({ initialMs: 100, maxMs: 5_000 });
     while (!signal.aborted) {
@@ -157,6 +161,7 @@ export class LiveView implements AsyncDisposable {
           this.#apply(events);
         }
       } catch (error) {
+        onFailure?.(error);
         if (signal.aborted) return;
         if (error instanceof RolledBackError) {
           this.#wasRolledBack = true;
@@ -181,7 +186,7 @@ export class LiveView implements AsyncDisposable {
       for (const { key } of map.values()) {
         if (seen.has(key)) continue;
         const value = new Uint8Array(0);
-        const entry = { key, value, createRevision: 0, modRevision: revision };
+        const entry = printable({ key, value, createRevision: 0, modRevision: revision });
         changes.push({ type: "delete", entry });
       }
     }
@@ -199,7 +204,7 @@ export class LiveView implements AsyncDisposable {
     const bytes = this.#bytes + this.#growth(changes);
     const { bytesMax = 256 * 1024 * 1024, prefixes } = this.#options;
     if (bytes > bytesMax) {
-      const what = `${prefixes.join(", ")}: ${bytes} bytes, and the limit is ${bytesMax}`;
+      const what = `${prefixes.join(", ") || "the prefix"}: ${bytes} bytes, and the limit is ${bytesMax}`;
       throw new RangeError(
         `There is too much data under ${what}. Delete keys that are no longer needed`,
       );

@@ -13,10 +13,16 @@ import type {
   WatchRequest,
   WatchResponse,
 } from "../../wire/generated/rpc.ts";
+import { type Landmark, StoreHistory } from "../../wire/watch/store-history.ts";
 import type { Caller } from "../connection/caller.ts";
 import { SharedStream } from "../connection/shared-stream.ts";
-import { ClosedError, CompactedError, errorFromText, hasReason } from "../errors.ts";
-import { type Landmark, StoreHistory } from "./store-history.ts";
+import {
+  ClosedError,
+  CompactedError,
+  errorFromText,
+  hasReason,
+  RolledBackError,
+} from "../errors.ts";
 
 /** The multiplexer's interface to one watch. */
 export interface Subscription {
@@ -121,13 +127,13 @@ export class WatchMultiplexer {
     this.#verification = verification;
     const history = this.#history;
     const first = this.#all().find((subscription) => this.#positioned.has(subscription));
-    const key = first?.createRequest().key;
+    const key = first?.createRequest().key ?? new Uint8Array(0);
     let failure: unknown;
     const rollback = await history
-      .verify(
-        this.#caller,
-        key?.length ? (key as Uint8Array) : Uint8Array.of(0),
-        verification.signal,
+      .verify(key, (request) =>
+        this.#caller.read(this.#caller.transport.kv.range, request, {
+          signal: verification.signal,
+        }),
       )
       .catch((error: unknown) => {
         failure = error;
@@ -139,8 +145,9 @@ export class WatchMultiplexer {
       return this.#stream.replace();
     if (rollback && history === this.#history) {
       this.#history = new StoreHistory();
+      const error = new RolledBackError(rollback.revision, rollback.why);
       for (const subscription of this.#all()) {
-        if (this.#positioned.has(subscription)) subscription.onFailed(rollback);
+        if (this.#positioned.has(subscription)) subscription.onFailed(error);
       }
     }
     if (!this.#isReady) this.#createAll();

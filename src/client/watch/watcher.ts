@@ -18,13 +18,13 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "../../wire/generated/rpc.ts";
+import type { Landmark } from "../../wire/watch/store-history.ts";
+import { WatchCursor } from "../../wire/watch/watch-cursor.ts";
 import { clientOptionRules, lookUpChoice, wholeNumber } from "../call-options.ts";
 import { ClosedError, PortalError } from "../errors.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "../kv/key-range.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import { headerOf } from "../kv/results.ts";
-import type { Landmark } from "./store-history.ts";
-import { WatchCursor } from "./watch-cursor.ts";
 import { type WatchBatch, type WatchEvent, watchEvent } from "./watch-event.ts";
 import type { Subscription, WatchMultiplexer } from "./watch-multiplexer.ts";
 

@@ -2,8 +2,8 @@
 // in headers and stored in keys.
 
 import { z } from "zod";
+import { checkMessage } from "../../base/options/check-message.ts";
 import { Status } from "../../base/status.ts";
-import { checkMessage } from "../contract/check-message.ts";
 import { defineService } from "../contract/contract.ts";
 
 /**

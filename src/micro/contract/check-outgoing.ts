@@ -6,9 +6,9 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { checkMessage } from "../../base/options/check-message.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import { jsonCodec } from "../codec/json-codec.ts";
-import { checkMessage } from "./check-message.ts";
 import { checkReceived } from "./check-received.ts";
 
 type Fields = Record<string, unknown>;

@@ -3,8 +3,8 @@
 // expected types are inferred from the validation issues.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { validValue } from "../../base/options/check-message.ts";
 import type { StatusCode } from "../../base/status.ts";
-import { validValue } from "./check-message.ts";
 
 /**
  * An issue with the non-standard fields of zod, valibot and arktype. In zod, `errors` holds the

@@ -3,6 +3,7 @@
 // their types from it.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { checkSchema } from "../../base/options/check-message.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import type {
   MessageInit,
@@ -13,7 +14,6 @@ import type {
 } from "../../rpc/grpc/types.ts";
 import type { ProtoType } from "../codec/codec.ts";
 import { ComponentRules } from "../component-rules.ts";
-import { checkSchema } from "./check-message.ts";
 
 /** Describes an endpoint with schemas from zod, valibot or any other Standard Schema library. */
 export interface EndpointSpec {

@@ -3,6 +3,7 @@
 
 import { Stream } from "node:stream";
 import type { Logger } from "../../base/log/logger.ts";
+import { checkMessage } from "../../base/options/check-message.ts";
 import { Status, StatusError, statusName } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HandlerErrors } from "../../rpc/grpc/server/handler-errors.ts";
@@ -15,7 +16,6 @@ import {
   untilAborted,
 } from "../call/message-streams.ts";
 import { type Middleware, runMiddleware, untilEnded } from "../call/middleware.ts";
-import { checkMessage } from "../contract/check-message.ts";
 import { checkOutgoing } from "../contract/check-outgoing.ts";
 import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";

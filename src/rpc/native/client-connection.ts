@@ -2,6 +2,7 @@
 // watches. If the connection is lost or delivers an invalid reply, all its requests and watches
 // fail, and it cannot be used again.
 
+import { listenForAbort } from "../../base/async/abort.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { FieldReader } from "../../base/encoding/varint.ts";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
@@ -13,12 +14,17 @@ import {
   type DeepPartial,
   ErrorResponse,
   MessageType,
-  type WatchCreateRequest,
   WatchEvent,
 } from "../../wire/generated/portal.ts";
 import { FrameLink, type FrameLinkOwner } from "../frames/frame-link.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
-import { NativeWatch } from "./native-watch.ts";
+import { printableReply } from "./printable-replies.ts";
+
+interface WatchListener {
+  onEvent(event: WatchEvent): void;
+  /** Called when the connection has failed or, without a failure, when the client closes it. */
+  onEnd(failure: Error | undefined): void;
+}
 
 interface PendingReply {
   readonly type: number;
@@ -60,7 +66,7 @@ export class ClientConnection implements FrameLinkOwner {
   readonly link: FrameLink;
   readonly #timeoutMs: number;
   readonly #pending = new Map<number, PendingReply>();
-  readonly #watches = new Map<number, NativeWatch>();
+  readonly #watches = new Map<number, WatchListener>();
   readonly #closed = new Wakeup();
   readonly #waiting = new Wakeup();
   readonly #ending = new AbortController();
@@ -109,8 +115,8 @@ export class ClientConnection implements FrameLinkOwner {
   }
 
   /**
-   * Leaves a silent member. Watches fail, and renewals and reads are also sent on `next`. Every
-   * request can still be answered by this member.
+   * Leaves a silent member. Watches are interrupted, and renewals and reads are also sent on `next`.
+   * Every request can still be answered by this member.
    */
   handOver(next: ClientConnection): void {
     this.#isLeft = true;
@@ -150,7 +156,22 @@ export class ClientConnection implements FrameLinkOwner {
       message.requestId = BigInt(requestId);
       return requests.encode(message).finish();
     });
-    return replies.decode(reply);
+    return printableReply(replies.decode(reply));
+  }
+
+  /** Sends a request that no caller has made, so `close` does not wait for its reply. */
+  sendInBackground<Request, Reply>(
+    exchange: Exchange<Request, Reply>,
+    request: DeepPartial<Request>,
+  ): Promise<Reply> {
+    const requestId = this.#lastId + 1;
+    const reply = this.send(exchange, request);
+    const abandon = () => {
+      this.#isLeft = true;
+      this.#takePending(requestId)?.reject(this.#failure ?? closedError());
+    };
+    listenForAbort(this.ending, abandon);
+    return reply.finally(() => this.ending.removeEventListener("abort", abandon));
   }
 
   #request(type: number, encoder: Encode): Promise<Buffer> {
@@ -164,22 +185,10 @@ export class ClientConnection implements FrameLinkOwner {
     });
   }
 
-  async watch(request: DeepPartial<WatchCreateRequest>): Promise<NativeWatch> {
-    const watchId = ++this.#lastWatchId;
-    const watch = new NativeWatch({
-      onFull: (isFull) => this.#countFull(isFull),
-      cancel: () => this.#cancel(watchId),
-    });
-    this.#watches.set(watchId, watch);
-    try {
-      await this.send(exchanges.watch, { ...request, watchId });
-      return watch;
-    } catch (error) {
-      // After a timeout the server may still create the watch, so cancel it. The cancellation fails
-      // harmlessly if the watch does not exist.
-      this.#cancel(watchId).catch(() => undefined);
-      throw error;
-    }
+  /** Returns a new watch ID, and routes its events to `listener`. The caller creates the watch. */
+  addWatch(listener: WatchListener): number {
+    this.#watches.set(++this.#lastWatchId, listener);
+    return this.#lastWatchId;
   }
 
   /** Ends all watches, waits for in-flight requests, and closes the connection. */
@@ -219,7 +228,7 @@ export class ClientConnection implements FrameLinkOwner {
   #dispatch(type: number, payload: Buffer): void {
     if (type === MessageType.MsgWatchEvent) {
       const event = WatchEvent.decode(payload);
-      this.#watches.get(event.watchId)?.push(event);
+      this.#watches.get(event.watchId)?.onEvent(event);
       if (event.canceled) this.#watches.delete(event.watchId);
     } else if (type === MessageType.MsgErrorRsp) {
       const { code, message, cause, requestId } = ErrorResponse.decode(payload);
@@ -253,13 +262,14 @@ export class ClientConnection implements FrameLinkOwner {
     return pending;
   }
 
-  #countFull(isFull: boolean): void {
+  /** The socket is not read while any watch has too many unread events. */
+  countFullWatch(isFull: boolean): void {
     this.#fullWatches += isFull ? 1 : -1;
     if (this.#fullWatches > 0) this.link.pauseSocket();
     else this.link.resume();
   }
 
-  async #cancel(watchId: number): Promise<void> {
+  async cancelWatch(watchId: number): Promise<void> {
     if (!this.#watches.delete(watchId)) return;
     try {
       await this.send(exchanges.cancelWatch, { watchId });
@@ -298,7 +308,7 @@ export class ClientConnection implements FrameLinkOwner {
   }
 
   #endWatches(failure: Error | undefined): void {
-    for (const watch of this.#watches.values()) watch.end(failure);
+    for (const watch of this.#watches.values()) watch.onEnd(failure);
     this.#watches.clear();
   }
 }

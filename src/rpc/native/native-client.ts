@@ -6,9 +6,11 @@
 // UNAVAILABLE and are not retried. The next request reconnects and authenticates again. With
 // several addresses, the client also leaves a member that has gone silent (native-failover.ts).
 
+import { AsyncResource } from "node:async_hooks";
 import type { ConnectionOptions } from "node:tls";
 import { orAborted } from "../../base/async/abort.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
+import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { type Bytes, toBytes } from "../../base/encoding/to-bytes.ts";
 import { Kind, OptionRules } from "../../base/options/option-rules.ts";
@@ -27,14 +29,14 @@ import { dial } from "../frames/dial.ts";
 import { ClientConnection, closedError } from "./client-connection.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
 import { monitor, type Opener, openServing } from "./native-failover.ts";
-import type { NativeWatch } from "./native-watch.ts";
+import { NativeWatch, type NativeWatchOptions } from "./native-watch.ts";
 import { normalizeRequest } from "./normalize-request.ts";
 
 export interface NativeClientOptions {
   /**
    * The server's address: "host:port", "tcp://host:port" or "tls://host:port". The default port is
-   * 2378. With a list of members, the client uses the first one that is serving, and moves to another
-   * if that one stops responding.
+   * 2378. With several members, in an array or separated by commas, the client uses the first one
+   * that is serving, and moves to another if that one stops responding.
    */
   readonly address: string | readonly string[];
   /** TLS options. Setting them enables TLS, as does a "tls://" address. */
@@ -63,6 +65,7 @@ const rules = new OptionRules<NativeClientOptions>("NativeClient", {
 const leaseRules = new OptionRules<{ readonly ttlMs: number }>("grantLease", {
   ttlMs: Kind.duration,
 });
+const watchRules = new OptionRules<NativeWatchOptions>("watch", { onInterrupted: Kind.function });
 const loginRules = new OptionRules("a login", {
   name: Kind.any,
   password: Kind.any,
@@ -84,13 +87,15 @@ export class NativeClient implements AsyncDisposable {
   #login: Native.AuthRequest | undefined;
   #connection: ClientConnection | undefined;
   #connecting: Promise<ClientConnection> | undefined;
-  #isClosed = false;
+  /** Cancels the connection attempt. It is set while only resuming watches wait for it. */
+  #backgroundAttempt: AbortController | undefined;
+  readonly #closing = new AbortController();
 
   private constructor(options: NativeClientOptions) {
     // The options may be shared with a Client, for which 0 means no limit.
     this.#options =
       options.timeoutMs === 0 ? { ...options, timeoutMs: Number.POSITIVE_INFINITY } : options;
-    const texts = [options.address].flat();
+    const texts = [options.address ?? []].flat().flatMap((list) => list.split(","));
     const addresses = (texts.length > 0 ? texts : [""]).map((text) =>
       serverAddressOf(options.tls, text),
     );
@@ -103,8 +108,10 @@ export class NativeClient implements AsyncDisposable {
    * Connects, and authenticates if `auth` is set. Rejects with the system error if the connection
    * cannot be established.
    */
-  static async connect(input: NativeClientOptions): Promise<NativeClient> {
-    const options = rules.read(input);
+  static async connect(input: NativeClientOptions | string): Promise<NativeClient> {
+    const options = rules.read<NativeClientOptions>(
+      typeof input === "string" ? { address: input } : input,
+    );
     const client = new NativeClient(options);
     try {
       client.#connection = await client.#open(options.signal);
@@ -114,14 +121,29 @@ export class NativeClient implements AsyncDisposable {
     }
   }
 
-  /** Sets a key. `more` holds further request fields, such as `lease`. */
+  /**
+   * Sets a key. `more` holds further request fields, such as `lease`. With `ttlMs` instead, the
+   * client first grants a lease for the key, so later requests can overtake this one.
+   */
   async set(
     key: Bytes,
     value: Bytes,
-    more?: DeepPartial<Native.SetRequest>,
+    more?: DeepPartial<Native.SetRequest> & { readonly ttlMs?: number },
   ): Promise<Native.SetResponse> {
     const pair = { key: keyOf(key), value: toBytes(value, "Cannot set a key") };
-    return this.#sendWith(exchanges.set, pair, more);
+    if (!more?.ttlMs || more.lease !== undefined) return this.#sendWith(exchanges.set, pair, more);
+    const { ttlMs, ...fields } = more;
+    leaseRules.check({ ttlMs });
+    const request = {
+      ...normalizeRequest(exchanges.set, fields),
+      key: Buffer.from(pair.key),
+      value: Buffer.from(pair.value),
+    };
+    if (ttlMs !== Number.POSITIVE_INFINITY) {
+      const ttl = leaseSecondsOf({ ttlMs }, 0);
+      request.lease = (await this.#send(exchanges.grantLease, { ttl })).lease;
+    }
+    return this.#send(exchanges.set, request);
   }
 
   /** Reads a key. Resolves with undefined if the key does not exist. */
@@ -199,20 +221,36 @@ export class NativeClient implements AsyncDisposable {
 
   /**
    * Creates a watch, and resolves with an async iterator of its events. Leaving the loop cancels
-   * the watch. The iterator throws if the connection is lost.
+   * the watch. After a lost connection, the watch resumes without losing or repeating events. It
+   * throws OUT_OF_RANGE if they have been compacted, or if the store was restored or replaced.
    *
    * A watch whose events are not read eventually blocks the whole connection. Use a separate client
    * for a slow consumer.
    */
-  async watch(key: Bytes, more: DeepPartial<Native.WatchCreateRequest> = {}): Promise<NativeWatch> {
+  async watch(
+    key: Bytes,
+    more: DeepPartial<Native.WatchCreateRequest> = {},
+    options: NativeWatchOptions = {},
+  ): Promise<NativeWatch> {
     const request = { ...normalizeRequest(exchanges.watch, more || {}), key: keyOf(key) };
-    const connection = this.#connection?.isUsable ? this.#connection : await this.#reconnect();
-    return connection.watch(request);
+    // `keys.map(client.watch, client)` passes the array of keys as the third argument.
+    const { onInterrupted } = watchRules.read<NativeWatchOptions>(
+      Array.isArray(options) ? {} : options,
+    );
+    const watch = new NativeWatch(request, {
+      closeSignal: this.#closing.signal,
+      reconnect: async () =>
+        this.#connection?.isUsable ? this.#connection : this.#reconnect("resume"),
+      onInterrupted: AsyncResource.bind((error: Error) => invokeCallback(onInterrupted, error)),
+    });
+    await watch.attach(this.#connection?.isUsable ? this.#connection : await this.#reconnect());
+    return watch;
   }
 
-  /** Waits for in-flight requests, and then closes the connection. */
+  /** Ends the watches, waits for in-flight requests, and then closes the connection. */
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#closing.abort();
+    this.#backgroundAttempt?.abort();
     // A failure to connect is reported to the requests that are waiting for the connection.
     if (this.#connecting) await this.#connecting.catch(() => undefined);
     await Promise.all([this.#connection?.close(), ...this.#left]);
@@ -279,16 +317,19 @@ export class NativeClient implements AsyncDisposable {
    * Opens a new connection. Concurrent callers share one attempt, and resume in order before any
    * later request is sent.
    */
-  #reconnect(): Promise<ClientConnection> {
-    if (this.#isClosed) return Promise.reject(closedError());
+  #reconnect(purpose: "request" | "resume" = "request"): Promise<ClientConnection> {
+    if (this.#closing.signal.aborted) return Promise.reject(closedError());
     if (this.#connecting === undefined) {
       const settle = (connection?: ClientConnection) => {
         this.#connection = connection;
         this.#connecting = undefined;
+        this.#backgroundAttempt = undefined;
       };
-      this.#connecting = this.#open();
+      this.#backgroundAttempt = new AbortController();
+      this.#connecting = this.#open(this.#backgroundAttempt.signal);
       this.#connecting.then(settle, () => settle());
     }
+    if (purpose === "request") this.#backgroundAttempt = undefined;
     return this.#connecting;
   }
 

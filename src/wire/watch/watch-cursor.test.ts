@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { Event } from "../../wire/generated/kv.ts";
-import { WatchResponse } from "../../wire/generated/rpc.ts";
+import { Event } from "../generated/kv.ts";
+import { WatchResponse } from "../generated/rpc.ts";
 import { WatchCursor } from "./watch-cursor.ts";
 
 function response(revisions: readonly number[], fragment = false): WatchResponse {

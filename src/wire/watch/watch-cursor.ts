@@ -4,8 +4,11 @@
 // no other event has been delivered. A new server-side watch that starts at `nextRevision`
 // therefore resumes without gaps or duplicates.
 
-import type { Event } from "../../wire/generated/kv.ts";
-import type { WatchResponse } from "../../wire/generated/rpc.ts";
+import type { Event } from "../generated/kv.ts";
+import type { WatchResponse } from "../generated/rpc.ts";
+
+/** The fields that the watch responses of gRPC and of the native protocol have in common. */
+export type WatchUpdate = Pick<WatchResponse, "header" | "events" | "fragment">;
 
 export interface Advance {
   readonly events: readonly Event[];
@@ -42,7 +45,7 @@ export class WatchCursor {
   /**
    * Processes a response and returns the new events or progress, or undefined if there is neither.
    */
-  accept(response: WatchResponse): Advance | undefined {
+  accept(response: WatchUpdate): Advance | undefined {
     if (response.events.length === 0 && this.#incomplete.length === 0) {
       return this.#progress(response.header?.revision ?? 0);
     }

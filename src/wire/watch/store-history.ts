@@ -6,10 +6,10 @@
 // Only a linearizable read decides. It reveals a different cluster ID, a lower revision, or that
 // the last value that a watch delivered was never written to this store.
 
-import type { KeyValue } from "../../wire/generated/kv.ts";
-import type { ResponseHeader, WatchResponse } from "../../wire/generated/rpc.ts";
-import type { Caller } from "../connection/caller.ts";
-import { hasReason, isCompacted, RolledBackError } from "../errors.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import type { KeyValue } from "../generated/kv.ts";
+import type { RangeResponse, ResponseHeader } from "../generated/rpc.ts";
+import type { WatchUpdate } from "./watch-cursor.ts";
 
 /** A revision that the store is known to have reached, and optionally a pair that it held by then. */
 export interface Landmark {
@@ -18,6 +18,13 @@ export interface Landmark {
 }
 
 type Witness = Pick<KeyValue, "key" | "modRevision"> & { readonly value: Uint8Array | undefined };
+
+type Read = (request: {
+  key: Uint8Array;
+  revision?: number;
+  keysOnly?: boolean;
+  countOnly?: boolean;
+}) => Promise<RangeResponse>;
 
 export class StoreHistory {
   #clusterId = 0n;
@@ -38,7 +45,12 @@ export class StoreHistory {
     this.#witness = { key: Buffer.from(key), modRevision, value: value && Buffer.from(value) };
   }
 
-  recordResponse({ header, events, fragment, created }: WatchResponse): void {
+  recordResponse({
+    header,
+    events,
+    fragment,
+    created,
+  }: WatchUpdate & { readonly created?: boolean }): void {
     // When etcd's proxy confirms a watch itself, it reports the watch's start revision, which the
     // store may not have reached.
     if (created && !header?.clusterId) return;
@@ -54,20 +66,20 @@ export class StoreHistory {
   }
 
   /**
-   * Resolves to an error if the store no longer has the recorded history. `watchedKey` is any key
+   * Resolves to a finding if the store no longer has the recorded history. `watchedKey` is any key
    * that the client may read. Rejects if the store cannot be read.
    */
   async verify(
-    caller: Caller,
     watchedKey: Uint8Array,
-    signal: AbortSignal,
-  ): Promise<RolledBackError | undefined> {
+    read: Read,
+  ): Promise<{ readonly revision: number; readonly why: string } | undefined> {
     const [reached, witness] = [this.#revision, this.#witness];
-    const read = (request: Parameters<typeof caller.transport.kv.range>[0]) =>
-      caller.read(caller.transport.kv.range, request, { signal });
-    const { header } = await read({ key: watchedKey, countOnly: true });
+    const { header } = await read({
+      key: watchedKey.length > 0 ? watchedKey : Uint8Array.of(0),
+      countOnly: true,
+    });
     if (header === undefined) return undefined;
-    const rolledBack = (why: string) => new RolledBackError(header.revision, why);
+    const rolledBack = (why: string) => ({ revision: header.revision, why });
     if (header.revision < reached) {
       return rolledBack(`it is at revision ${header.revision}, but had reached ${reached}`);
     }
@@ -79,7 +91,9 @@ export class StoreHistory {
       const isSame = kv?.modRevision === revision && (!value || !Buffer.compare(kv.value, value));
       return isSame ? undefined : rolledBack(`its revision ${revision} holds a different change`);
     } catch (error) {
-      if (isCompacted(error) || hasReason(error, "permissionDenied")) return undefined;
+      // The witness may have been compacted, or the permission to read it revoked.
+      const code = error instanceof StatusError && error.code;
+      if (code === Status.OUT_OF_RANGE || code === Status.PERMISSION_DENIED) return undefined;
       throw error;
     }
   }

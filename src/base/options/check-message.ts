@@ -1,8 +1,8 @@
-// Validates messages against the schemas of their contract. The receiver validates, and uses the
-// schema's output, with defaults and conversions applied.
+// Validates messages and stored values against Standard Schemas. Callers use the schema's output,
+// with defaults and conversions applied.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { type StatusCode, StatusError } from "../../base/status.ts";
+import { type StatusCode, StatusError } from "../status.ts";
 
 /** Maximum number of validation issues listed in an error. */
 const maxIssues = 10;

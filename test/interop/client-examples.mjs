@@ -1,0 +1,10 @@
+// Runs the example programs and the tests of the client's atomic updates on a real etcd. Prints
+// "N passed, N failed".
+import { startEtcd } from "./support/etcd-process.mjs";
+import { finish, runTests } from "./support/vitest-run.mjs";
+
+const files = ["test/store-examples.process.test.ts", "src/client/kv/update.member.test.ts"];
+const etcd = await startEtcd();
+const env = { PORTAL_TEST_STORE: `http://${etcd.endpoint}` };
+const run = runTests("client-examples", [...files, "-t", "the store at"], env);
+finish([await run.finally(() => etcd.stop())]);
