@@ -79,18 +79,25 @@ export class Forwarder {
     const { socket, inherited } = this.#options;
     if (inherited) await this.#followPredecessor();
     await this.#recordIdentity();
-    if (hasSocketFiles) await systemDisk.remove(socket);
-    const listener = await network.listen({ path: socket, exclusive: true }, (agent) =>
+    // The rename is atomic, so that an agent never finds the path empty and starts a second forwarder.
+    const path = hasSocketFiles ? `${socket.slice(0, -1)}~` : socket;
+    if (hasSocketFiles) await systemDisk.remove(path);
+    const listener = await network.listen({ path, exclusive: true }, (agent) =>
       this.#accept(agent),
     );
-    if (hasSocketFiles) await restrictToOwner(socket);
+    if (hasSocketFiles) {
+      await restrictToOwner(path);
+      await systemDisk.rename(path, socket);
+    }
     this.#predecessor?.send({ isServing: true });
     await this.#wakeup.wait(firstRoutesTimeoutMs);
     while (!this.#mustExit && (await this.#isNeeded())) await this.#wakeup.wait(pollMs);
     this.#mustExit = true;
     for (const link of [this.#predecessor, this.#successor]) link?.close();
-    // Closing the listener deletes the socket's path, which may belong to another forwarder by now.
-    if (!this.#successor && !(await this.#isReplaced())) await listener.close();
+    if (!this.#successor && !(await this.#isReplaced())) {
+      if (hasSocketFiles) await systemDisk.remove(socket);
+      await listener.close();
+    }
     await this.#table.close();
   }
 
