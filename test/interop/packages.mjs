@@ -16,6 +16,7 @@ const needs = {
   cli: { zsh: "zsh" },
   dashboard: process.env.CHROMIUM ? {} : { chromium: "chromium" },
   "disk-soak": loopDiskPackages,
+  "front-door": { caddy: "caddy", pebble: "pebble", openssl: "openssl" },
   native: {
     cmake: "cmake",
     "g++": "g++",

@@ -82,6 +82,7 @@ async function printUrls(
     for (const { address } of domainsOf(site)) {
       const url = states.find((one) => one.address === address && one.url)?.url;
       if (url) await run.printText(`${name}: ${url}`);
+      else run.cli.note(`Warning: no agent serves ${address} yet`);
     }
     const worker = cluster.workers.get(name);
     for (const problem of worker ? addressProblems(cluster, worker) : [])

@@ -1,6 +1,7 @@
 // Checks that the port settings of a specification agree with each other, with its probes and with
 // the other workers.
 
+import { domainToASCII, domainToUnicode } from "node:url";
 import { isWildcardHost } from "../../base/text/address.ts";
 import { prefixes } from "../model/keys.ts";
 import {
@@ -44,6 +45,9 @@ function findSiteProblem({ site, expose, kind }: RequestedSpec): InvalidField | 
   const hosts = domainsOf(site).map(({ host }) => host);
   if (new Set(hosts).size < hosts.length)
     return { field: "site.domains", message: "repeats a name" };
+  // Caddy would reject its whole configuration because of such a name.
+  const invalid = hosts.find((host) => domainToASCII(domainToUnicode(host)) !== host);
+  if (invalid) return { field: "site.domains", message: `${invalid} is not valid Punycode` };
   if (hosts.length > 0 || expose) return undefined;
   return { field: "site", message: "needs `site.domains` (--domain) or `expose` (--port)" };
 }

@@ -10,6 +10,8 @@ export interface CaddySettings {
   readonly adminSocket: string;
   /** The socket of the forwarder's `DomainListener`. */
   readonly siteSocket: string;
+  /** The file for Caddy's log, instead of its standard error. */
+  readonly log: string | undefined;
   /** The file in which Caddy logs why it cannot get a certificate. */
   readonly certificateLog: string;
   /** An empty host stands for all interfaces. */
@@ -67,17 +69,20 @@ export function caddyConfig(
     http: server(http, redirect),
     https: tlsHosts.length > 0 ? server(https, proxy) : undefined,
   };
-  const writer = {
+  const writer = (path: string) => ({
     output: "file",
-    filename: literal(settings.certificateLog),
+    filename: literal(path),
     roll_size_mb: 1,
-    roll_keep: 1,
+    roll_keep: 3,
+  });
+  const include = ["tls.obtain", "tls.renew"];
+  const logs = {
+    default: settings.log && { writer: writer(settings.log) },
+    certificates: { writer: writer(settings.certificateLog), level: "ERROR", include },
   };
   const config = {
     ...bootstrapConfig(settings.adminSocket),
-    logging: {
-      logs: { certificates: { writer, level: "ERROR", include: ["tls.obtain", "tls.renew"] } },
-    },
+    logging: { logs },
     apps: {
       http: { http_port: http.port, https_port: https.port, servers },
       tls: { automation: { policies: policies(settings, tlsHosts) } },

@@ -31,8 +31,9 @@ export function frontDoorOptions(
     dataFolder,
     folder,
     program: external ? undefined : (flags.caddy ?? "caddy"),
-    adminSocket: external || join(dirname(siteSocket), "private", "caddy"),
+    adminSocket: external || ownAdminSocket(siteSocket),
     siteSocket,
+    log: external ? undefined : join(folder, "caddy.log"),
     certificateLog: join(external ? dirname(external) : folder, "certificates.log"),
     http: flags.httpPort ?? { host: "", port: 80 },
     https: flags.httpsPort ?? { host: "", port: 443 },
@@ -40,4 +41,9 @@ export function frontDoorOptions(
     acmeCaFile: flags.acmeCaFile && resolve(flags.acmeCaFile),
     acmeEmail: flags.acmeEmail,
   };
+}
+
+/** Returns the admin socket of a Caddy that the agent starts. */
+export function ownAdminSocket(siteSocket: string): string {
+  return join(dirname(siteSocket), "private", "caddy");
 }

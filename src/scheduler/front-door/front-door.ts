@@ -45,7 +45,8 @@ export interface FrontDoorDependencies extends AddressTableDependencies {
 type AddressReport = ListenerRecord["addresses"][number];
 
 const pollMs = 1_000;
-const certificatePollMs = 600_000;
+const retryMs = 3_000;
+const certificatePollMs = 60_000;
 const startTimeoutMs = 30_000;
 /** The agent stops its own Caddy after this long without a domain. */
 const maxUnusedMs = 60_000;
@@ -61,6 +62,7 @@ export class FrontDoor implements Addresses {
   /** The results of the last check, by the domain's address. */
   #states = new Map<string, Pick<AddressReport, "error" | "warning">>();
   #recheckAtMs = 0;
+  #loadedAtMs = 0;
   readonly #closed = new AbortController();
   readonly #wakeup: AutoResetEvent;
   #running: Promise<void> | undefined;
@@ -106,59 +108,83 @@ export class FrontDoor implements Addresses {
         timer.cancel();
         continue;
       }
-      try {
-        await this.#configure(domains);
-        await this.#checkCertificates(domains);
-        lastMessage = "";
-      } catch (cause) {
-        const error = {
-          code: cause instanceof NoCaddyError ? "NO_CADDY" : "",
-          message: errorText(cause),
-        };
-        if (error.message !== lastMessage) log.warn(`cannot open the front door: ${error.message}`);
-        lastMessage = error.message;
-        this.#states = new Map(domains.map(({ address }) => [address, { error }]));
-      }
+      const message = await this.#reconcile(domains);
+      if (message && message !== lastMessage) log.warn(`cannot open the front door: ${message}`);
+      lastMessage = message;
       for (const worker of new Set(this.#domains.claims.map((one) => one.worker)))
         this.#report(worker);
-      await this.#wakeup.wait(pollMs);
+      await this.#wakeup.wait(message ? retryMs : pollMs);
     }
   }
 
-  async #configure(domains: readonly OwnedDomain[]): Promise<void> {
+  /** Updates Caddy and the domains' states. Returns the message of a failure, or "". */
+  async #reconcile(domains: readonly OwnedDomain[]): Promise<string> {
+    let affected = domains;
+    try {
+      const running = (await this.#admin.config()) ?? (await this.#start());
+      const loaded = new Set(tlsHostsOf(running));
+      const isServed = ({ host, scheme }: OwnedDomain) =>
+        running.apps !== undefined && loaded.has(host) === (scheme === "https");
+      await this.#configure(domains, running, domains.every(isServed)).catch(async (error) => {
+        // Caddy keeps its previous configuration, so a new domain does not fail the other sites.
+        await this.#checkCertificates(domains.filter(isServed));
+        if (!domains.every(isServed)) affected = domains.filter((domain) => !isServed(domain));
+        throw error;
+      });
+      await this.#checkCertificates(domains);
+      return "";
+    } catch (cause) {
+      const code = cause instanceof NoCaddyError ? "NO_CADDY" : "";
+      const message = errorText(cause);
+      for (const { address } of affected) this.#states.set(address, { error: { code, message } });
+      return message;
+    }
+  }
+
+  async #configure(
+    domains: readonly OwnedDomain[],
+    running: CaddyConfig,
+    hasNames: boolean,
+  ): Promise<void> {
     const options = this.#options;
-    const running = (await this.#admin.config()) ?? (await this.#start());
     // Under a service manager, Caddy runs as another user.
     if (!options.program)
       await Promise.all([options.dataFolder, dirname(options.siteSocket)].map(allowTraversal));
-    const loaded = new Set(tlsHostsOf(running));
-    const hasNames = domains.every(({ host, scheme }) => loaded.has(host) === (scheme === "https"));
     const isLoaded = (canDelay: boolean) =>
-      isDeepStrictEqual(running, caddyConfig(options, [...loaded], canDelay));
+      isDeepStrictEqual(running, caddyConfig(options, tlsHostsOf(running), canDelay));
     if (hasNames && (isLoaded(true) || isLoaded(false))) return;
-    const hosts = domains.filter(({ scheme }) => scheme === "https").map(({ host }) => host);
-    await this.#requireFreePort("http", running);
+    const hosts = tlsHosts(domains);
+    const mayBind = await this.#requireFreePort("http", running);
     if (hosts.length > 0) await this.#requireFreePort("https", running);
-    await this.#admin.load(caddyConfig(options, hosts, await this.#admin.canDelayClose()));
-    this.#recheckAtMs = 0;
+    const config = caddyConfig(options, hosts, await this.#admin.canDelayClose());
+    await this.#admin.load(config).catch((error) => {
+      const remedy =
+        "give Caddy CAP_NET_BIND_SERVICE, or set the agent's --http-port and --https-port";
+      throw mayBind ? error : new Error(`${errorText(error)}; ${remedy}`);
+    });
+    this.#loadedAtMs = this.#dependencies.clock.now();
     this.#dependencies.log.info("configured the front door");
   }
 
-  /** Caddy binds with SO_REUSEPORT, so it would silently share a port with another Caddy. */
-  async #requireFreePort(scheme: "http" | "https", running: CaddyConfig): Promise<void> {
+  /**
+   * Caddy binds with SO_REUSEPORT, so it would silently share a port with another Caddy. Returns
+   * false if the agent lacks the right to bind the port, which Caddy may still have.
+   */
+  async #requireFreePort(scheme: "http" | "https", running: CaddyConfig): Promise<boolean> {
     const { host, port } = this.#options[scheme];
     const own = Object.values(running.apps?.http?.servers ?? {}).flatMap(
       ({ listen = [] }) => listen,
     );
-    if (own.some((address) => address.endsWith(`:${port}`))) return;
+    if (own.some((address) => address.endsWith(`:${port}`))) return true;
     try {
       const address = { host: host || "0.0.0.0", port, exclusive: true };
       await (
         await this.#dependencies.network.listen(address, (client) => client.destroy())
       ).close();
+      return true;
     } catch (error) {
-      // Caddy may have the right to bind a port that the agent cannot.
-      if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") return;
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "EADDRINUSE") return code !== "EACCES";
       const remedy = `stop the program that has it, such as caddy.service or nginx, or set the agent's --${scheme}-port`;
       throw new Error(`port ${port} is in use; ${remedy}`);
     }
@@ -170,7 +196,7 @@ export class FrontDoor implements Addresses {
     if (platform.pipePrefix !== undefined)
       throw new NoCaddyError("domains need an agent on Linux or macOS");
     if (!program)
-      throw new Error(
+      throw new NoCaddyError(
         `Caddy is not running on ${adminSocket}; install it (apt install caddy) and run \`portal setup\`, or start its service`,
       );
     await ensureFolder();
@@ -209,14 +235,15 @@ export class FrontDoor implements Addresses {
 
   async #checkCertificates(domains: readonly OwnedDomain[]): Promise<void> {
     const nowMs = this.#dependencies.clock.now();
-    const isDue = nowMs >= this.#recheckAtMs;
-    if (isDue) this.#recheckAtMs = nowMs + certificatePollMs;
-    const unverified = domains.filter(({ scheme, address }) => {
-      const state = this.#states.get(address);
-      return scheme === "https" && (isDue || !state || state.error || state.warning);
-    });
+    const isKnown = ({ address }: OwnedDomain) =>
+      this.#states.has(address) && !this.#states.get(address)?.error;
+    const isIssuing =
+      nowMs < this.#loadedAtMs + certificatePollMs &&
+      [...this.#states.values()].some(({ warning }) => warning);
+    if (nowMs < this.#recheckAtMs && !isIssuing && domains.every(isKnown)) return;
+    this.#recheckAtMs = nowMs + certificatePollMs;
     const warnings = await certificateWarnings(
-      unverified.map(({ host }) => host),
+      tlsHosts(domains),
       this.#options,
       this.#dependencies,
     );
@@ -249,6 +276,10 @@ export class FrontDoor implements Addresses {
       report && { ...report, addresses: [...report.addresses, ...domains.values()] },
     );
   }
+}
+
+function tlsHosts(domains: readonly OwnedDomain[]): string[] {
+  return domains.filter(({ scheme }) => scheme === "https").map(({ host }) => host);
 }
 
 class NoCaddyError extends Error {}

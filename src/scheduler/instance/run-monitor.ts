@@ -148,7 +148,7 @@ export class RunMonitor {
 
 /**
  * Fits the checks to the run's ports. Without a readiness check, an instance that receives traffic
- * is ready when its port accepts connections.
+ * is ready when its port accepts connections, and that of a site when it serves "/".
  */
 function checksOf(spec: WorkerSpec, { ports }: RunRecord): WorkerSpec["checks"] {
   if (ports === undefined) return spec.checks;

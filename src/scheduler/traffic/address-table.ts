@@ -37,6 +37,7 @@ export class AddressTable implements Addresses {
   readonly #addresses = new Map<string, StableAddress>();
   readonly #domains = new DomainOwners();
   #domainListener: DomainListener | undefined;
+  #isRetired = false;
 
   constructor(machine: string, dependencies: AddressTableDependencies) {
     this.#machine = machine;
@@ -54,7 +55,7 @@ export class AddressTable implements Addresses {
     }
     this.#domains.update(routes);
     const { siteSocket } = this.#dependencies;
-    if (siteSocket === undefined || this.#domains.byHost.size === 0) return;
+    if (siteSocket === undefined || this.#isRetired || this.#domains.byHost.size === 0) return;
     const ownerOf = (host: string) =>
       this.#addresses.get(this.#domains.byHost.get(host)?.worker ?? "");
     this.#domainListener ??= new DomainListener(siteSocket, { ...this.#dependencies, ownerOf });
@@ -62,9 +63,9 @@ export class AddressTable implements Addresses {
 
   /** Makes clients reconnect where that loses no request. Returns the number of open connections. */
   shedConnections(): number {
-    const fromCaddy = [...(this.#domainListener?.connections ?? [])];
-    for (const connection of fromCaddy) connection.endWhenIdle();
-    let count = fromCaddy.length;
+    // The socket belongs to the successor, even if the first domain arrives only now.
+    this.#isRetired = true;
+    let count = this.#domainListener?.shedConnections() ?? 0;
     for (const address of this.#addresses.values()) count += address.shedConnections();
     return count;
   }

@@ -20,10 +20,10 @@ export interface DomainListenerDependencies extends Omit<StableAddressDependenci
 
 /** Further connections are closed immediately. */
 const maxConnections = 50_000;
-const retryMs = 5_000;
+const recheckMs = 2_000;
 
 export class DomainListener {
-  readonly connections = new Set<ClientConnection>();
+  readonly #connections = new Set<ClientConnection>();
   readonly #dependencies: DomainListenerDependencies;
   readonly #server = new SiteServer();
   readonly #closed = new AbortController();
@@ -31,7 +31,14 @@ export class DomainListener {
 
   constructor(path: string, dependencies: DomainListenerDependencies) {
     this.#dependencies = dependencies;
-    this.#listener = this.#listen(path);
+    this.#listener = this.#keepListening(path);
+  }
+
+  /** Gives up the path, and ends each connection after its next response. Returns their number. */
+  shedConnections(): number {
+    this.#closed.abort();
+    for (const connection of this.#connections) connection.endWhenIdle();
+    return this.#connections.size;
   }
 
   /** Stops listening, and gives the requests in flight `timeoutMs` to finish. */
@@ -39,38 +46,48 @@ export class DomainListener {
     const { clock } = this.#dependencies;
     this.#closed.abort();
     await (await this.#listener)?.close();
-    for (const connection of this.connections) connection.endWhenIdle();
     const endMs = clock.now() + timeoutMs;
-    while (this.connections.size > 0 && clock.now() < endMs) await delay(clock, 50);
-    for (const connection of this.connections) connection.destroy();
+    while (this.shedConnections() > 0 && clock.now() < endMs) await delay(clock, 50);
+    for (const connection of this.#connections) connection.destroy();
   }
 
-  /** The rename takes the path from an earlier forwarder atomically, whose exit then leaves it. */
-  async #listen(path: string): Promise<NetworkListener | undefined> {
+  /**
+   * The rename takes the path from an earlier forwarder atomically. It is repeated if the socket is
+   * deleted, or if a successor takes the path and then fails.
+   */
+  async #keepListening(path: string): Promise<NetworkListener | undefined> {
     const { network, clock, log } = this.#dependencies;
+    const { signal } = this.#closed;
     const temporary = join(dirname(path), "private", String(process.pid));
-    while (!this.#closed.signal.aborted) {
-      let listener: NetworkListener | undefined;
+    const isServed = () =>
+      network.connect({ path }).then(
+        (probe) => {
+          probe.destroy();
+          return true;
+        },
+        ({ code }) => code !== "ENOENT" && code !== "ECONNREFUSED",
+      );
+    let listener: NetworkListener | undefined;
+    for (; !signal.aborted; await delay(clock, recheckMs, signal)) {
+      if (listener && (await isServed())) continue;
       try {
+        await listener?.close();
         await systemDisk.makeFolder(dirname(temporary));
         await systemDisk.remove(temporary);
         const options = { path: temporary, exclusive: true, isOpenToAll: true };
         listener = await network.listen(options, (client) => this.#accept(client));
         await systemDisk.rename(temporary, path);
-        return listener;
       } catch (error) {
-        await listener?.close();
         log.warn(`cannot listen for the front door, retrying: ${errorText(error)}`);
-        await delay(clock, retryMs, this.#closed.signal);
       }
     }
-    return undefined;
+    return listener;
   }
 
   #accept(client: Connection): void {
-    if (this.connections.size >= maxConnections) return client.destroy();
-    const onClose = (connection: ClientConnection) => this.connections.delete(connection);
-    this.connections.add(this.#server.serve(client, this.#route, onClose));
+    if (this.#connections.size >= maxConnections) return client.destroy();
+    const onClose = (connection: ClientConnection) => this.#connections.delete(connection);
+    this.#connections.add(this.#server.serve(client, this.#route, onClose));
   }
 
   readonly #route: RequestHandler = (request, response) => {

@@ -22,6 +22,8 @@ import { systemProcesses } from "../../io/process/processes.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import { deadlineFileName, parseDeadline, parseIdentity } from "../agent/deadline.ts";
+import { CaddyAdmin } from "../front-door/caddy-admin.ts";
+import { ownAdminSocket } from "../front-door/front-door-options.ts";
 import type { ListenerRecord } from "../model/endpoint-records.ts";
 import { AddressTable, type Route } from "./address-table.ts";
 import { HandoverNetwork, mergeReports, predecessorFd } from "./forwarder-handover.ts";
@@ -76,7 +78,7 @@ export class Forwarder {
 
   /** Resolves when the process should exit. */
   async run(): Promise<void> {
-    const { socket, inherited } = this.#options;
+    const { socket, siteSocket, inherited } = this.#options;
     if (inherited) await this.#followPredecessor();
     await this.#recordIdentity();
     // The rename is atomic, so that an agent never finds the path empty and starts a second forwarder.
@@ -97,6 +99,8 @@ export class Forwarder {
     if (!this.#successor && !(await this.#isReplaced())) {
       if (hasSocketFiles) await systemDisk.remove(socket);
       await listener.close();
+      // Without an agent, nothing else would stop the Caddy that it started.
+      if (siteSocket && !this.#agent) await new CaddyAdmin(ownAdminSocket(siteSocket)).stop();
     }
     await this.#table.close();
   }

@@ -40,6 +40,8 @@ export class SiteServer {
         return void socket.destroy();
       }
       socket.unshift(head);
+      // Without this, a client that leaves during the handshake would not be noticed.
+      socket.once("end", () => response.headersSent || socket.destroy());
       socket.on("drain", () => response.emit("drain"));
       response.shouldKeepAlive = false;
       response.once("finish", () => request.socket.destroySoon());

@@ -63,6 +63,7 @@ const suiteSettings = {
   property: { cores: 0.2, long: ["--runs=600"] },
   dashboard: { cores: 0.6 },
   backup: { cores: 0.6 },
+  "front-door": { cores: 0.2, long: ["--latest"] },
   peer: { cores: 0.2 },
   bbolt: { cores: 0.7 },
   snapshot: { cores: 0.7 },
