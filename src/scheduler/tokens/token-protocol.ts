@@ -57,11 +57,11 @@ export interface ReplyLine {
   readonly error?: { code: ControlErrorCode; message: string; hint?: string };
 }
 
-/** Like JSON.stringify, but writes bytes as `{ base64 }`. */
+/** Like JSON.stringify, but writes bytes as `{ base64 }` and ignores `toJSON` methods. */
 export function encodeMessage(message: object): string {
-  return JSON.stringify(message, function (this: Record<string, unknown>, name, value) {
+  return JSON.stringify(message, function (this: Record<string, unknown>, name) {
     const raw = this[name];
-    return raw instanceof Uint8Array ? { base64: Buffer.from(raw).toString("base64") } : value;
+    return raw instanceof Uint8Array ? { base64: Buffer.from(raw).toString("base64") } : raw;
   });
 }
 

@@ -119,6 +119,7 @@ test("a token changes its app, and the history names the token", async () => {
     "why shop",
   ])
     await succeed(`worker ${verb}`);
+  expect((await recordOf("shop")).hasSharedCode).toBe(true);
   expect(await succeed("worker history shop")).toMatch(/token [0-9a-f]{12}/);
   writeFiles("code", {
     "../job.yaml": "{ name: shop.job, run: { shell: x }, artifact: { path: code } }",

@@ -121,11 +121,11 @@ class CheckedTransaction {
       check(schema, tryParseJson(Buffer.from(value).toString()), `The value of ${key}`);
     if (key.startsWith(prefixes.workers)) return this.#putWorker(key, parse(workerRecordSchema));
     if (key.startsWith(prefixes.revisions) && this.#worker) {
-      const { spec, generation, changedBy: by, changedAt: at } = this.#worker;
+      const { spec, generation, hasSharedCode, changedBy: by, changedAt: at } = this.#worker;
       if (key !== keys.revision(spec.name, generation)) return false;
       const sent = parse(revisionRecordSchema);
       const stored = await this.#read(key, revisionRecordSchema);
-      const revision = stored ?? { ...sent, spec, generation, by, at };
+      const revision = stored ?? { ...sent, spec, generation, hasSharedCode, by, at };
       return putJson(key, { ...revision, commit: sent.commit });
     }
     if (key.startsWith(prefixes.orders)) {
@@ -164,12 +164,15 @@ class CheckedTransaction {
       const text = `"${spec.name}" cannot use ${conflict}: it belongs to another app`;
       throw new ControlError("conflict", text, { hint: "choose another one" });
     }
-    if (isNewSpec) await this.#checkSpec(spec, specs.filter(isOwn));
-    this.#worker = { ...record, changedBy: this.#caller.by };
+    const hasSharedCode = isNewSpec
+      ? await this.#admit(spec, specs.filter(isOwn))
+      : before.hasSharedCode;
+    this.#worker = { ...record, hasSharedCode, changedBy: this.#caller.by };
     return putWorker(this.#worker);
   }
 
-  async #checkSpec(spec: WorkerSpec, granted: readonly WorkerSpec[]): Promise<void> {
+  /** Checks a new specification and pins its code. Returns the record's `hasSharedCode`. */
+  async #admit(spec: WorkerSpec, granted: readonly WorkerSpec[]) {
     const { store, scope } = this.#caller;
     specOfRequest(spec);
     const mayUseCode = await this.#mayUseCode(spec, granted);
@@ -178,6 +181,7 @@ class CheckedTransaction {
     const pin = await pinArtifact(store, spec.artifact);
     this.conditions.push(...pin.conditions);
     this.changes.push(...pin.changes);
+    return pin.isShared;
   }
 
   /** Allows the token's uploads, and any code that an operator has deployed to the app. */
