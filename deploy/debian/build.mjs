@@ -14,6 +14,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
@@ -39,9 +40,10 @@ const packaged = (name) => readFileSync(join(from, name));
 const own = (name) => readFileSync(join(root, "deploy/debian", name));
 const executable = packaged("bin/portal");
 const conffile = "etc/default/portal";
+const units = readdirSync(join(root, "deploy/debian")).filter((name) => name.endsWith(".service"));
 const files = {
   "usr/bin/portal": executable,
-  "usr/lib/systemd/system/portal.service": own("portal.service"),
+  ...Object.fromEntries(units.map((name) => [`usr/lib/systemd/system/${name}`, own(name)])),
   [conffile]: own("portal.default"),
   "usr/share/man/man1/portal.1.gz": gzipSync(packaged("share/man/man1/portal.1"), { level: 9 }),
   "usr/share/bash-completion/completions/portal": packaged(
@@ -141,11 +143,13 @@ Architecture: ${architecture}
 Maintainer: ${DEBFULLNAME} <${DEBEMAIL}>
 Installed-Size: ${Math.ceil(bytes / 1024)}
 Depends: ${["init-system-helpers (>= 1.54~)", "passwd", ...libraries()].join(", ")}
+Suggests: caddy
 Section: database
 Priority: optional
 Description: replicated key-value store that speaks the etcd v3 API
  This package contains the server, the command-line client, the scheduler and
  the dashboard in one executable, and a systemd unit that runs a member. It
- can be installed beside etcd.
+ can be installed beside etcd. "portal setup" enables further units that run
+ production sites.
 `;
 }

@@ -16,6 +16,7 @@ type AddCommand = (cli: Cli, program: Command) => Command;
 
 /** The client commands, in the order in which the help lists them. */
 const commands: Readonly<Record<string, () => Promise<AddCommand>>> = {
+  setup: async () => (await import("./commands/scheduler/setup-command.ts")).setupCommand,
   agent: async () => (await import("./commands/scheduler/agent-command.ts")).agentCommand,
   transfer: async () => (await import("./commands/scheduler/transfer-command.ts")).transferCommand,
   worker: async () => (await import("./commands/scheduler/worker-command.ts")).workerCommand,

@@ -8,7 +8,7 @@ import { installed } from "./downloads.mjs";
 import { forWindows, installWineAndNode, WineMachine } from "./wine-machine.mjs";
 
 const copied = [
-  ...["bin", "dist", "examples", "proto", "tools", "test/platforms/windows"],
+  ...["bin", "deploy/debian", "dist", "examples", "proto", "tools", "test/platforms/windows"],
   "test/support/free-ports.mjs",
   ...["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"],
 ];

@@ -35,10 +35,13 @@ export async function gatherAssets() {
   const input = ["src/main", ...agentPrograms].map((name) => `${name}.ts`);
   const chunks = await bundleProgram({ input, plugins: [withOwnInstallation] });
   const page = readdirSync(join(root, "dist/dashboard")).map((name) => `dist/dashboard/${name}`);
+  const units = readdirSync(join(root, "deploy/debian"))
+    .filter((name) => name.endsWith(".service"))
+    .map((name) => `deploy/debian/${name}`);
   const assets = new Map([
     ...chunks.map(({ fileName, code }) => [fileName, code]),
     ...(await Promise.all(threads.map(threadAsset))),
-    ...["package.json", ...page].map((path) => [path, readFileSync(join(root, path))]),
+    ...["package.json", ...page, ...units].map((path) => [path, readFileSync(join(root, path))]),
     ...addons.map((name) => [`addons/${name}`, readFileSync(addonOf(name))]),
   ]);
   assets.set("assets.json", JSON.stringify([...assets.keys()]));

@@ -15,6 +15,7 @@ import {
 } from "../cli-io.ts";
 import { createPrinter, type Printer } from "../output/printer.ts";
 import type { Output, View } from "../output/view.ts";
+import { withAdminLogin } from "../setup/admin-login.ts";
 import { spellCommands } from "../tool-name.ts";
 import type { Screen } from "../worker/describe.ts";
 import { addGlobalFlags, type GlobalOptions, resolveGlobalOptions } from "./global-options.ts";
@@ -92,7 +93,7 @@ export class CommandRun {
     for (let level: Command | null = command; level; level = level.parent) {
       levels.unshift(level.opts());
     }
-    const globals = resolveGlobalOptions(levels, cli.io.env);
+    const globals = await withAdminLogin(resolveGlobalOptions(levels, cli.io.env));
     const style = { hex: globals.hex, colors: cli.colors(cli.io.stdout) };
     const printer = await createPrinter(globals.writeOut, style);
     if (globals.discovery === undefined) return new CommandRun(cli, globals, printer);

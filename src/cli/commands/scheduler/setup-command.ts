@@ -1,0 +1,37 @@
+// Defines `portal setup`, which prepares a server for production sites.
+
+import type { Command } from "commander";
+import { type Cli, clientCommand } from "../command-run.ts";
+
+export function setupCommand(cli: Cli, program: Command): Command {
+  return clientCommand(cli, program, {
+    usage: "setup",
+    summary: "Prepare this server for production sites",
+    details: [
+      "Starts the store, an agent, a Transfer, backups and the front door as systemd services, and enables authentication.",
+      "It shows its plan first. You can repeat it at any time: it remembers its flags, and keeps your data and your changes",
+      "to the settings in /etc/portal/setup. Run it as root.",
+    ].join(" "),
+    examples: [
+      "portal setup",
+      "portal setup --public-address server.example.com --acme-email ops@example.com",
+      "portal setup --join join.env",
+    ],
+    load: async () => (await import("../../setup/setup-run.ts")).runSetup,
+  })
+    .option("--dry-run", "only show the plan")
+    .option("--yes", "do not ask for confirmation on a terminal")
+    .option(
+      "--public-address <host>",
+      "address at which laptops and CI reach this server (default: one of its IP addresses)",
+    )
+    .option("--private-address <ip>", "let other machines join at this address of the server")
+    .option(
+      "--join <file>",
+      "add this machine to the server that wrote this file; - reads standard input",
+    )
+    .option("--name <name>", "name of this machine's agent (default: the host name)")
+    .option("--acme-email <address>", "contact address for the certificate authority")
+    .option("--acme-directory <url>", "ACME directory of another certificate authority")
+    .option("--acme-ca-file <file>", "CA certificates that verify --acme-directory");
+}

@@ -1,0 +1,156 @@
+// Runs `portal setup`: validates the flags, shows and applies the plan, and prints the next steps.
+
+import { existsSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { hostname, networkInterfaces } from "node:os";
+import { resolve } from "node:path";
+import { errorText } from "../../base/error-text.ts";
+import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { parseRemoteAddress } from "../../base/text/address.ts";
+import { decodeTextFile } from "../../base/text/decode-text-file.ts";
+import { Client, type ClientOptions } from "../../client/client.ts";
+import { takeFlock } from "../../io/lock/flock.ts";
+import { systemHost as host } from "../../io/process/system-host.ts";
+import { systemClock as clock } from "../../io/time/clock.ts";
+import { deployPort, settingsPath, storePort } from "../../operations/setup/layout.ts";
+import type { MachineSettings } from "../../operations/setup/machine-settings.ts";
+import { planSetup } from "../../operations/setup/plan-setup.ts";
+import { findProgram } from "../../operations/setup/units.ts";
+import { nameSchema } from "../../scheduler/model/names.ts";
+import { askPassword } from "../ask-password.ts";
+import { readAll } from "../cli-io.ts";
+import { type CommandRun, confirm } from "../commands/command-run.ts";
+
+interface SetupFlags {
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+  readonly publicAddress?: string;
+  readonly privateAddress?: string;
+  readonly join?: string;
+  readonly name?: string;
+  readonly acmeEmail?: string;
+  readonly acmeDirectory?: string;
+  readonly acmeCaFile?: string;
+}
+
+export async function runSetup(run: CommandRun, words: string[], flags: SetupFlags): Promise<void> {
+  if (words.length > 0) throw new UsageError(`setup takes no arguments: ${words.join(" ")}`);
+  const { cli } = run;
+  const options = { ...checkFlags(flags), systemdVersion: await checkMachine() };
+  // The lock lasts until the process exits.
+  if ((await takeFlock("/run/portal-setup.lock", "file")).isHeld === false)
+    throw new OperationError("another `portal setup` is running", "wait until it has finished");
+  const { user: name, password } = run.globals;
+  const login = name ? { name, password: password ?? (await askPassword(cli.io)) } : undefined;
+  const join = flags.join === undefined ? undefined : await readJoinFile(run, flags.join);
+  const connect = (own: ClientOptions) =>
+    new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });
+  const plan = await planSetup({ ...options, login, join }, { host, clock, connect });
+
+  const lines = plan.steps.map((step) => `  - ${step.text}\n`).join("");
+  await cli.print(lines ? `Plan:\n${lines}\n` : "Nothing needs to change.\n");
+  for (const warning of plan.warnings) cli.note(`Warning: ${warning}`);
+  if (flags.dryRun) return;
+  if (lines && !flags.yes) await confirm(cli);
+  if (lines) await cli.print("Applying the plan ...\n");
+  await plan.apply();
+  await cli.print(nextSteps(plan.settings));
+}
+
+function checkFlags(flags: SetupFlags) {
+  const check = (
+    flag: string,
+    value: string | undefined,
+    kind: string,
+    isValid: (text: string) => boolean,
+  ) => {
+    // systemd would split or unquote a value with any other character.
+    if (value === undefined || (/^[\w@%+=:,./~?&[\]-]+$/.test(value) && isValid(value)))
+      return value;
+    throw new UsageError(`--${flag}: ${JSON.stringify(value)} is not ${kind}`);
+  };
+  const own = Object.values(networkInterfaces())
+    .flatMap((addresses) => addresses ?? [])
+    .filter(({ internal, scopeid }) => !internal && !scopeid)
+    .map(({ address }) => address);
+  const isAddress = (text: string) => typeof parseRemoteAddress(text, deployPort) !== "string";
+  const caFile = flags.acmeCaFile && resolve(flags.acmeCaFile);
+  check(
+    "name",
+    flags.name ?? hostname(),
+    "a valid agent name",
+    (text) => nameSchema.safeParse(text).success,
+  );
+  return {
+    hostName: hostname(),
+    publicAddress: check("public-address", flags.publicAddress, "a host or host:port", isAddress),
+    privateAddress: check(
+      "private-address",
+      flags.privateAddress,
+      `one of this machine's addresses (${own.join(", ")})`,
+      (ip) => own.includes(ip),
+    ),
+    agentFlags: {
+      name: flags.name,
+      "acme-email": check("acme-email", flags.acmeEmail, "an email address", (text) =>
+        /.@./.test(text),
+      ),
+      "acme-directory": check("acme-directory", flags.acmeDirectory, "an https URL", (text) =>
+        /^https:\/\/./.test(text),
+      ),
+      "acme-ca-file": check("acme-ca-file", caFile, "an existing path without spaces", existsSync),
+    },
+  };
+}
+
+/** Returns systemd's version. */
+async function checkMachine(): Promise<number> {
+  const refusal = (cause: string, hint: string) =>
+    new OperationError(`Cannot set up this machine: ${cause}`, hint);
+  if (!existsSync("/run/systemd/system"))
+    throw refusal(
+      "it does not run systemd",
+      "run `portal server`, `portal agent` and `portal transfer` under your own supervisor",
+    );
+  if (process.getuid?.() !== 0) throw refusal("only root can", "repeat the command with sudo");
+  if (!(await findProgram(host, "portal")))
+    throw refusal(
+      "Portal is not in /usr/bin or /usr/local/bin",
+      "install the Debian package or the executable",
+    );
+  return Number(/\d+/.exec(await host.run("systemctl", "--version")));
+}
+
+async function readJoinFile({ cli }: CommandRun, path: string): Promise<string> {
+  try {
+    return decodeTextFile(await (path === "-" ? readAll(cli.io.stdin) : readFile(path)), path);
+  } catch (error) {
+    const hint = `copy ${settingsPath("join")} from the first machine`;
+    throw new UsageError(`Cannot read the join file: ${errorText(error)}`, hint);
+  }
+}
+
+function nextSteps({ files }: MachineSettings): string {
+  if (!files.member) return "\nThis machine has joined. `sudo portal agents list` shows it.\n";
+  const invite = files.join
+    ? ""
+    : "  server$ sudo portal setup --private-address IP_OF_THIS_SERVER\n";
+  return `
+This server is ready. Point your domains at it, and open ports 80, 443 and ${deployPort} in its firewall.
+
+Deploy from a laptop. In CI, set PORTAL_TOKEN instead of logging in.
+  server$ sudo portal token create shop
+  laptop$ portal login
+  laptop$ portal worker deploy shop . --domain shop.example.com -- npm start
+
+Open the dashboard at http://127.0.0.1:2377, and sign in as ${files.admin.get("PORTAL_USER")}.
+  laptop$ ssh -L 2377:127.0.0.1:2377 SERVER
+  server$ sudo grep PASSWORD ${files.admin.path}
+
+Add a machine that has Portal installed and reaches port ${storePort} over a private network.
+${invite}  laptop$ ssh root@SERVER cat ${settingsPath("join")} | ssh root@OTHER portal setup --join -
+
+Backups stay on this machine and do not include apps' kept directories.
+Copy /var/lib/portal-backup, /var/lib/portal-agent/kept and /etc/portal elsewhere regularly.
+`;
+}

@@ -1,0 +1,160 @@
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { Client, type ClientOptions } from "../../client/client.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { Portal } from "../../portal.ts";
+import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
+import { keys } from "../../scheduler/model/keys.ts";
+import { type Account, certificatePath, keyPath, settingsPath } from "./layout.ts";
+import { planSetup, type SetupOptions } from "./plan-setup.ts";
+import { MemoryHost } from "./testing/memory-host.ts";
+
+let folder: string;
+let portal: Portal;
+let host: MemoryHost;
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), "portal-setup-"));
+  const flags = { "unsafe-no-fsync": "true", "bcrypt-cost": "4" };
+  portal = await Portal.start({ dataDir: folder, flags });
+  host = newHost();
+});
+
+afterEach(async () => {
+  await portal.close();
+  await rm(folder, { recursive: true, force: true });
+});
+
+const connect = ({ auth }: ClientOptions) =>
+  new Client({ endpoints: portal.endpoints, timeoutMs: 60_000, ...(auth && { auth }) });
+const text = (path: string) => host.files.get(path) ?? "";
+const variables = (name: Account | "member") => parseSystemdEnvFile(text(settingsPath(name)));
+
+function connectAs(account: Account): Client {
+  const { PORTAL_USER: name = "", PORTAL_PASSWORD: password = "" } = variables(account);
+  return connect({ auth: { name, password } });
+}
+
+function newHost(name = "one"): MemoryHost {
+  const made = new MemoryHost();
+  made.onStart = async (unit) => {
+    if (unit !== "portal-agent") return;
+    await using anonymous = connect({});
+    await expect(anonymous.get("key")).rejects.toThrow("user name is empty");
+    await using agent = connectAs("agent");
+    await agent.put(keys.agent(name), "");
+  };
+  return made;
+}
+
+function plan(options: Partial<SetupOptions> = {}) {
+  const defaults = { systemdVersion: 252, hostName: "one", agentFlags: {} };
+  return planSetup({ ...defaults, ...options }, { host, clock: systemClock, connect });
+}
+
+const setUp = async (options?: Partial<SetupOptions>) => (await plan(options)).apply();
+
+test("planning changes nothing", async () => {
+  host.changesLeft = 0;
+  expect((await plan()).steps).not.toEqual([]);
+  await using client = connect({});
+  expect((await client.auth.userList()).users).toEqual([]);
+});
+
+test("a second run completes one that was interrupted at any change", async () => {
+  for (let changes = 0, isComplete = false; !isComplete; changes++) {
+    host = newHost();
+    host.changesLeft = changes;
+    await setUp().catch(() => undefined);
+    isComplete = host.changesLeft >= 0;
+    host.changesLeft = Number.POSITIVE_INFINITY;
+    await setUp();
+    expect((await plan()).steps).toEqual([]);
+    expect(host.running.size).toBe(5);
+    expect(host.running.get("portal")?.has(settingsPath("member"))).toBe(true);
+    const certificate = new X509Certificate(text(certificatePath));
+    expect(certificate.checkPrivateKey(createPrivateKey(text(keyPath)))).toBe(true);
+    await using admin = connectAs("admin");
+    await admin.delete(keys.agent("one"));
+    await admin.auth.disable();
+  }
+}, 120_000);
+
+test("a later run keeps edits, earlier flags and the agent's name, and the front door keeps running", async () => {
+  await setUp({ publicAddress: "example.com" });
+  const door = host.running.get("portal-front-door");
+  const edit = (path: string, from: string, to: string) =>
+    host.files.set(path, text(path).replace(from, to));
+  edit(settingsPath("member"), "ETCD_AUTO_COMPACTION", "#ETCD_AUTO_COMPACTION");
+  edit(settingsPath("agent"), "--name=one", "--labels a=b\n  --acme-email a@b --name one");
+  expect((await plan({ hostName: "renamed" })).steps).toEqual([]);
+  await setUp({ agentFlags: { "acme-email": "c@d" } });
+  expect(variables("agent").DAEMON_ARGS).toMatch(/^--labels a=b --name one \S+ --acme-email=c@d$/);
+  expect(text(settingsPath("agent"))).not.toContain("a@b");
+  expect(variables("transfer").DAEMON_ARGS).toContain("example.com");
+  expect(host.running.get("portal-front-door")).toBe(door);
+});
+
+test("a store with authentication needs its root, whose password is kept", async () => {
+  const login = { name: "root", password: "secret" };
+  await using client = connect({});
+  await client.auth.userAdd("root", { password: "secret" });
+  await client.auth.userGrantRole("root", "root");
+  await client.auth.enable();
+  await expect(plan()).rejects.toMatchObject({ hint: expect.stringContaining("--user root") });
+  await setUp({ login });
+  await client.auth.authenticate("root", "secret");
+  await using transfer = connectAs("transfer");
+  await expect(transfer.auth.disable()).rejects.toThrow("permission denied");
+});
+
+test("a later run enables authentication again", async () => {
+  await setUp();
+  await using admin = connectAs("admin");
+  await admin.auth.disable();
+  await setUp();
+  await using anonymous = connect({});
+  await expect(anonymous.get("key")).rejects.toThrow("user name is empty");
+});
+
+test("a configured Caddy is left running, and missing programs are named", async () => {
+  host.files.set("/etc/caddy/Caddyfile", "example.com");
+  host.programs.clear();
+  expect((await plan()).warnings.join()).toMatch(/install caddy.*install nodejs.*caddy.service/);
+  await setUp();
+  expect(host.running.has("portal-front-door")).toBe(false);
+  host.programs.add("caddy");
+  await setUp();
+  expect([...host.running.keys()]).toEqual(expect.arrayContaining(["caddy", "portal-front-door"]));
+});
+
+test("a machine with services of its own is refused", async () => {
+  host.running.delete("portal");
+  await expect(plan()).rejects.toThrow("a server other than portal.service");
+  host.files.set("/etc/default/portal", "#ETCD_CERT_FILE=a\nETCD_LISTEN_PEER_URLS=http://a:1");
+  await expect(plan()).rejects.toThrow("configured with ETCD_LISTEN_PEER_URLS");
+  host.files.set("/etc/systemd/system/portal-agent.service", "[Unit]");
+  await expect(plan()).rejects.toThrow("portal-agent.service is masked, or is a unit of your own");
+});
+
+test("another machine joins with the join file and a free name", async () => {
+  await setUp({ privateAddress: "10.0.0.9" });
+  await setUp({ privateAddress: "10.0.0.1" });
+  expect((await plan()).steps).toEqual([]);
+  expect(variables("member").ETCD_LISTEN_CLIENT_URLS).not.toContain("10.0.0.9");
+  const join = text(settingsPath("join")).replaceAll("\n", "\r\n");
+  await expect(plan({ join })).rejects.toThrow("its own store");
+
+  host = newHost("two");
+  await expect(plan({ join: "" })).rejects.toThrow("the file has no PORTAL_ENDPOINTS");
+  await expect(plan({ join })).rejects.toThrow("already named one");
+  await setUp({ join, hostName: "two" });
+  expect(variables("agent").PORTAL_ENDPOINTS).toBe("https://10.0.0.1:2379");
+  expect(new X509Certificate(text(certificatePath)).checkIP("10.0.0.1")).toBe("10.0.0.1");
+  // The local member is not empty, so it stays.
+  expect([...host.running.keys()]).toEqual(["portal", "portal-front-door", "portal-agent"]);
+  expect((await plan()).steps).toEqual([]);
+});

@@ -1,0 +1,69 @@
+// A machine in memory on which the packages of Portal and Caddy have just been installed.
+
+import { createHash } from "node:crypto";
+import type { Host } from "../../../io/process/system-host.ts";
+
+const suffixes = ["", "-agent", "-transfer", "-backup", "-front-door"];
+
+export class MemoryHost implements Host {
+  readonly files = new Map<string, string>([
+    ["/etc/caddy/Caddyfile", "welcome"],
+    ...suffixes.map(
+      (suffix) => [`/usr/lib/systemd/system/portal${suffix}.service`, "[Unit]"] as const,
+    ),
+  ]);
+  readonly programs = new Set(["caddy", "node", "npm"]);
+  readonly users = new Set(["portal"]);
+  readonly enabled = new Set(["portal", "caddy"]);
+  /** Maps each running unit to the files as they were when it started. */
+  readonly running = new Map([...this.enabled].map((name) => [name, new Map(this.files)]));
+  /** Every further change fails when this reaches zero. */
+  changesLeft = Number.POSITIVE_INFINITY;
+  onStart = async (_unit: string): Promise<unknown> => undefined;
+
+  async read(path: string): Promise<string | undefined> {
+    return this.files.get(path);
+  }
+
+  async write(path: string, text: string): Promise<void> {
+    this.#change();
+    this.files.set(path, text);
+  }
+
+  async remove(path: string): Promise<void> {
+    this.#change();
+    this.files.delete(path);
+  }
+
+  async run(program: string, ...words: string[]): Promise<string> {
+    const name = words.join(" ").split(" ").at(-1) as string;
+    const action = program === "systemctl" ? words[0] : program;
+    if (action === "sh" || action === "id") {
+      if ((action === "sh" ? this.programs : this.users).has(name)) return name;
+      throw new Error("not found");
+    }
+    if (action === "dpkg-query")
+      return ` /etc/caddy/Caddyfile ${createHash("md5").update("welcome").digest("hex")}`;
+    if (action === "show") return this.#show(name);
+    this.#change();
+    if (action === "useradd") this.users.add(name);
+    if (action === "enable") this.enabled.add(name);
+    if (action === "disable") for (const units of [this.enabled, this.running]) units.delete(name);
+    if (action === "restart" || (action === "start" && !this.running.has(name))) {
+      await this.onStart(name);
+      this.running.set(name, new Map(this.files));
+    }
+    return "";
+  }
+
+  #show(name: string): string {
+    const own = `/etc/systemd/system/${name}.service`;
+    return `ActiveState=${this.running.has(name) ? "active" : "inactive"}
+      UnitFileState=${this.enabled.has(name) ? "enabled" : "disabled"}
+      FragmentPath=${this.files.has(own) ? own : ""}`;
+  }
+
+  #change(): void {
+    if (this.changesLeft-- <= 0) throw new Error("interrupted");
+  }
+}
