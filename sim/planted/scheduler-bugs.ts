@@ -60,7 +60,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     name: "an agent that resumes its lease assumes that it never expires",
     maxSeeds: 20,
-    likelySeed: 9,
+    likelySeed: 5,
     plant: () =>
       replaceMethod(
         MemoryClient,
