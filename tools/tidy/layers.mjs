@@ -71,7 +71,7 @@ export const layers = {
     "store/auth",
     "io",
   ],
-  "operations/setup": ["client", "scheduler", "store/config", "io"],
+  "operations/setup": ["client", "scheduler", "scheduler/import", "store/config", "io"],
   "operations/check": ["client", "io"],
   "operations/mirror": ["client", "io"],
   "operations/statefulset": [
