@@ -188,7 +188,9 @@ export class Machines {
       part(
         counts.features,
         ["needs", "need"],
-        `a newer Portal for ${request.features?.join(", ")}`,
+        request.features?.includes("isolation")
+          ? "--isolate-apps"
+          : `a newer Portal for ${request.features?.join(", ")}`,
       ),
       part(counts.antiAffinity, ["has", "have"], "a conflict with placement.apartFrom"),
       part(counts.capacity, ["lacks", "lack"], `free capacity for ${describeResources(request)}`),

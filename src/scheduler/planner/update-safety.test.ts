@@ -148,3 +148,10 @@ test("shared chunks are not given to an agent that cannot read them", async () =
   expect(world.view("web")?.deployment?.state).toBe("rolled-back");
   expect(world.orders.map(({ agent }) => agent)).toEqual(["b", "b"]);
 });
+
+test("an isolated worker names the flag that its agent lacks", () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  world.worker({ name: "web", isolated: true });
+  expect(world.explain("web")).toContain("the only agent needs --isolate-apps");
+});
