@@ -29,7 +29,7 @@ function Facts({ worker }: { readonly worker: WorkerView }) {
   const { run, artifact, directory, user, schedule, resources, dependsOn } = spec;
   const facts = {
     Command: <code title={commandOf(run)}>{commandOf(run)}</code>,
-    Address: spec.expose && <Addresses worker={worker} />,
+    Address: (spec.expose || spec.site) && <Addresses worker={worker} />,
     Release: artifact && <code title={artifact.sha256}>{formatRelease(artifact)}</code>,
     Source: artifact?.url && <code>{artifact.url.split("?")[0]}</code>,
     Directory: directory && <code>{directory}</code>,
@@ -65,11 +65,11 @@ function Facts({ worker }: { readonly worker: WorkerView }) {
 /** Shows each stable address with the agents that listen on it. Failures are listed as problems. */
 function Addresses({ worker: { addresses = [], spec } }: { readonly worker: WorkerView }) {
   const listeners = new Map<string, string[]>();
-  for (const { address, agent, state } of addresses) {
-    if (state === "listening") listeners.set(address, [...(listeners.get(address) ?? []), agent]);
+  for (const { address, url = address, agent, state } of addresses) {
+    if (state === "listening") listeners.set(url, [...(listeners.get(url) ?? []), agent]);
   }
-  if (listeners.size === 0)
-    return <span class="muted">No agent listens on port {spec.expose?.port}</span>;
+  const wanted = spec.site?.domains?.[0] ?? `port ${spec.expose?.port}`;
+  if (listeners.size === 0) return <span class="muted">No agent listens on {wanted}</span>;
   return (
     <>
       {[...listeners].map(([address, agents]) => (

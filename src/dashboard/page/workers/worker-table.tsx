@@ -80,6 +80,11 @@ function WorkerRow({ worker, now }: RowProps) {
               {name}
             </a>
             {spec.kind === "job" && <span class="tag">job</span>}
+            {spec.site?.domains?.[0] && (
+              <span class="tag" title={spec.site.domains.join(", ")}>
+                site
+              </span>
+            )}
             {spec.expose && (
               <span class="tag" title="The port of the stable address">
                 :{spec.expose.port}
