@@ -1,6 +1,6 @@
 // Packs the npm package, unpacks it into an empty project and uses it from JavaScript and
 // TypeScript. The project sees only the packages that package.json lists as dependencies.
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import {
   existsSync,
   mkdirSync,
@@ -16,7 +16,9 @@ import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { codeBlocks } from "./support/code-blocks.ts";
+import { startPortal } from "./support/servers.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
@@ -107,6 +109,23 @@ test("the package has no development files, and contains every file that it impo
     }
   }
   expect(missing).toEqual([]);
+});
+
+test("the README's programs embed the store and watch a typed value from a second process", async () => {
+  const server = await startPortal();
+  onTestFinished(() => server.stop());
+  // Only this directory gets zod, so that the other tests notice a dependency that is not declared.
+  link("zod", join(project, "hello"));
+  for (const { text } of codeBlocks(readFileSync(join(installed, "README.md"), "utf8"))) {
+    const name = /^\/\/ (\w+\.mjs)/.exec(text)?.[1];
+    if (name) write(`hello/${name}`, text.replace("127.0.0.1:2379", server.endpoint));
+  }
+  expect(await run(process.execPath, "hello/embedded.mjs")).toBe("hello\n");
+  const watcher = spawn(process.execPath, ["hello/flags.mjs", "watch"], { cwd: project });
+  onTestFinished(() => void watcher.kill());
+  const putAndRead = async () =>
+    (await run(process.execPath, "hello/flags.mjs")) + (watcher.stdout.read() ?? "");
+  await expect.poll(putAndRead).toMatch(/^checkout \{ on: true \}\n/);
 });
 
 test(
