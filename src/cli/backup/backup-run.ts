@@ -263,7 +263,7 @@ function metricsAddress(text: string | undefined): HostPort | undefined {
   if (text === undefined) return undefined;
   const address = parseAddress(text.replace(/^http:\/\//, ""));
   if (typeof address !== "string") return address;
-  throw new UsageError(`--listen-metrics: ${address}`, "write it like 127.0.0.1:2382");
+  throw new UsageError(`--listen-metrics: ${address}`, "write it like 127.0.0.1:9382");
 }
 
 function requireOneEndpoint(run: CommandRun): void {
