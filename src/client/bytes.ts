@@ -18,7 +18,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
  */
 export function toBytes(input: Bytes): Uint8Array {
   if (typeof input === "string") {
-    if (isWellFormed(input)) return encoder.encode(input);
+    if (isWellFormed(input)) return encodeShortAscii(input) ?? encoder.encode(input);
     throw invalidArgument(
       "Cannot use a string with an unpaired surrogate as a key or a value: use toWellFormed(), or pass bytes",
     );
@@ -27,6 +27,18 @@ export function toBytes(input: Bytes): Uint8Array {
   if (bytes !== undefined) return new Uint8Array(bytes);
   const text = `Cannot use ${typeName(input)} as a key or a value: pass a string, or bytes such as a Uint8Array`;
   throw invalidArgument(text);
+}
+
+/** V8 keeps arrays of up to 64 bytes on its heap, whereas TextEncoder always allocates outside it. */
+function encodeShortAscii(text: string): Uint8Array | undefined {
+  if (text.length > 64) return undefined;
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return undefined;
+    bytes[at] = code;
+  }
+  return bytes;
 }
 
 /** Decodes `bytes` as UTF-8. A leading U+FEFF is kept, and invalid sequences become U+FFFD. */

@@ -94,7 +94,10 @@ const rules = clientOptionRules<UpdateOptions>(
 
 const conflictBackoff = { initialMs: 2, maxMs: 500, jitter: 1 };
 
-/** The codes with which a server refuses a transaction instead of executing it. */
+/**
+ * The codes of a server's final refusal, which the caller receives unchanged. etcd may still apply
+ * the write that exhausts its quota, but that error is never retried.
+ */
 const refusals: ReadonlySet<number> = new Set([
   Status.INVALID_ARGUMENT,
   Status.NOT_FOUND,

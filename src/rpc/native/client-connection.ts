@@ -16,6 +16,7 @@ import {
   MessageType,
   WatchEvent,
 } from "../../wire/generated/portal.ts";
+import { SpareWriter } from "../../wire/spare-writer.ts";
 import { FrameLink, type FrameLinkOwner } from "../frames/frame-link.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
 import { printableReply } from "./printable-replies.ts";
@@ -67,6 +68,7 @@ export class ClientConnection implements FrameLinkOwner {
   readonly #timeoutMs: number;
   readonly #pending = new Map<number, PendingReply>();
   readonly #watches = new Map<number, WatchListener>();
+  readonly #writer = new SpareWriter();
   readonly #closed = new Wakeup();
   readonly #waiting = new Wakeup();
   readonly #ending = new AbortController();
@@ -154,7 +156,7 @@ export class ClientConnection implements FrameLinkOwner {
     }
     const reply = await this.#request(type, (requestId) => {
       message.requestId = BigInt(requestId);
-      return requests.encode(message).finish();
+      return this.#writer.bytesOf(requests, message);
     });
     return printableReply(replies.decode(reply));
   }
