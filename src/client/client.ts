@@ -25,6 +25,9 @@ import { Maintenance } from "./maintenance.ts";
 import type { SharedConnections } from "./recipes/queues.ts";
 import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 
+/** @internal */
+export { splitEndpoints };
+
 export interface ClientOptions {
   /**
    * Server addresses, as `host:port`, `http://host:port`, `https://host:port` or `unix:/path`, in an

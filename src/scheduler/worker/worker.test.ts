@@ -35,5 +35,6 @@ test("a later call cannot name another cluster and get the first client", async 
   const worker = workerWith(underAgent);
   await using client = await worker.client();
   expect(await worker.client({ endpoints: ["own:2", "own:1"] })).toBe(client);
+  expect(await worker.client({ endpoints: "own:2, own:1" })).toBe(client);
   await expect(worker.client({ endpoints: "other:1" })).rejects.toThrow("new Client");
 });

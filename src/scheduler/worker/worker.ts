@@ -174,10 +174,10 @@ export class Worker {
     this.#client ??= this.#createClient(options);
     const client = await this.#client;
     if (isFirst) return client;
-    const { readClientOptions } = await import("../../client/client.ts");
+    const { readClientOptions, splitEndpoints } = await import("../../client/client.ts");
     const used = client.endpoints.join(",");
     const named = readClientOptions(options, used).endpoints ?? [];
-    const wanted = typeof named === "string" ? [named] : [...named];
+    const wanted = typeof named === "string" ? splitEndpoints(named) : [...named];
     if (wanted.length === 0 || wanted.some((one) => client.endpoints.includes(one))) return client;
     const text = `Cannot connect to ${wanted}: the worker's client already uses ${used}. Call new Client() for another cluster`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
