@@ -223,6 +223,10 @@ async function checkChanges(machine, secure, plain) {
     assert.equal((await get(http, plain("Blog.example:80"))).status, 200);
     await echoes();
     assert.equal(machine.reloads, 1);
+    const polls = () => readFileSync(machine.options.log, "utf8").split('"/config/"').length;
+    const before = polls();
+    await machine.admin.config();
+    assert.equal(polls(), before, "Caddy logs the agent's polls");
   });
   await check("a refused certificate is reported with its cause", async () => {
     await machine.set("blocked", "blocked.example");

@@ -46,7 +46,11 @@ function findSiteProblem({ site, expose, kind }: RequestedSpec): InvalidField | 
   if (new Set(hosts).size < hosts.length)
     return { field: "site.domains", message: "repeats a name" };
   // Caddy would reject its whole configuration because of such a name.
-  const invalid = hosts.find((host) => domainToASCII(domainToUnicode(host)) !== host);
+  const invalid = hosts.find((host) => {
+    // Depending on its version, Node decodes an invalid name to nothing or leaves it unchanged.
+    const decoded = domainToUnicode(host);
+    return /(?:^|\.)xn--/.test(decoded) || domainToASCII(decoded) !== host;
+  });
   if (invalid) return { field: "site.domains", message: `${invalid} is not valid Punycode` };
   if (hosts.length > 0 || expose) return undefined;
   return { field: "site", message: "needs `site.domains` (--domain) or `expose` (--port)" };

@@ -77,7 +77,8 @@ export function caddyConfig(
   });
   const include = ["tls.obtain", "tls.renew"];
   const logs = {
-    default: settings.log && { writer: writer(settings.log) },
+    // At INFO, Caddy logs each of the agent's polls, and 2.6 ignores `exclude` for them.
+    default: { writer: settings.log && writer(settings.log), level: "WARN" },
     certificates: { writer: writer(settings.certificateLog), level: "ERROR", include },
   };
   const config = {
