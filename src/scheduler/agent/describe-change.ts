@@ -2,6 +2,7 @@
 // change is worth reporting.
 
 import type { InstanceFacts } from "../instance/types.ts";
+import { releaseSlot } from "../model/names.ts";
 
 export interface ChangeText {
   /** Kind of the event. It is also a structured field of the log line. */
@@ -33,6 +34,8 @@ export function describeChange(
   if (after.pid !== undefined && after.pid !== before?.pid) {
     return { kind: "started", level: "info", text: `started ${id} (pid ${after.pid})` };
   }
+  // A release command is always reported as unready, whatever its process does.
+  if (id.endsWith(`/${releaseSlot}`)) return undefined;
   if (after.ready === (before?.ready ?? false)) return undefined;
   return after.ready
     ? { kind: "ready", level: "info", text: `${id} is ready` }
