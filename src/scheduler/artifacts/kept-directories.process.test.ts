@@ -214,8 +214,9 @@ test("an upload counts as data even if it is named like a disposable file", asyn
 test.runIf(process.getuid?.() === 0)("a job that shares data leaves it to its owner", async () => {
   const web = await install("v1", { keep: ["data"], user: "nobody" });
   await install("v1", { worker: "backup", dataOf: "web" });
+  await install("v1", { worker: "report", dataOf: "web", keep: ["reports"] });
   const { uid } = fs.statSync(web.path);
-  for (const path of [web.path, join(web.path, "data")]) {
+  for (const path of [web.path, join(web.path, "data"), join(web.path, "reports")]) {
     expect(fs.statSync(path)).toMatchObject({ uid, mode: 0o40700 });
   }
 });

@@ -216,8 +216,8 @@ export class Releases {
         );
       }
       // A worker that only shares the data, such as root's backup job, must not lock out its owner.
-      const isShared = dataOf !== worker && this.#usesOf(dataOf).length > 0;
-      if (!isShared) await kept.giveTo(dataOf, path);
+      const owner = dataOf === worker ? undefined : this.#usesOf(dataOf)[0]?.[0];
+      if (hasNew || owner === undefined) await kept.giveTo(dataOf, owner ?? path);
     });
     if (hasNew && this.#timer) void this.prune();
   }
