@@ -1,5 +1,5 @@
 // Provides the published cache traces from libCacheSim's source package. pip downloads them once
-// into bench/.cache. A checksum ensures that they are the traces that docs/benchmarks.md reports on.
+// into bench/.cache. A checksum ensures that every run replays the same traces.
 //
 // An object keeps the size of its first occurrence, and is charged the same bytes as in a group's
 // cache.

@@ -2,6 +2,9 @@
 // Dockerfile's build stage runs it, and so does the build without a base image.
 //
 //     node deploy/image/root-filesystem.mjs PACKAGE_DIRECTORY NEW_DIRECTORY
+//
+// To build without a base image, run `npm run package`, pass dist/package and STAGE/rootfs to this
+// script, and give `--build-context build=STAGE` to Buildah.
 
 import { execFileSync, spawnSync } from "node:child_process";
 import {
