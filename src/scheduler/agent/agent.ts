@@ -282,7 +282,7 @@ export class Agent {
     while (this.#shutdownMode === undefined && !lease.lost.aborted && !this.#isDeregistered) {
       await this.#wakeup.wait();
     }
-    if (this.#shutdownMode === "leave-workers") this.#detachAll(lease);
+    if (this.#shutdownMode === "leave-workers") await this.#leaveWorkers(lease, watchdog);
     else if (this.#shutdownMode === "stop-workers") await this.#deregister(lease);
     else if (watchdog.isExtended) lease.release();
     else await this.#onLeaseLost(lease);
@@ -396,7 +396,8 @@ export class Agent {
     });
   }
 
-  #detachAll(lease: StoreLease): void {
+  async #leaveWorkers(lease: StoreLease, watchdog: LeaseWatchdog): Promise<void> {
+    if (this.workerCount > 0) await watchdog.renewForSuccessor();
     for (const assignment of this.#assignments.all) assignment.detach();
     lease.release();
   }

@@ -75,7 +75,7 @@
 
 import type { NetworkAddress } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
+import { delay, settlesWithin } from "../../io/time/delay.ts";
 import type { StoreLease } from "../store/store.ts";
 import { type MemberWatch, workDeadline } from "./deadline.ts";
 
@@ -125,6 +125,7 @@ export interface LeaseWatchdogDependencies {
 }
 
 const guardRetryMs = 1_000;
+const maxLastRenewalMs = 3_000;
 /**
  * A renewal is overdue when only this fraction of the TTL remains. Renewals are sent when two
  * thirds remain.
@@ -182,6 +183,20 @@ export class LeaseWatchdog {
   extend(sentAtMs: number): void {
     if (this.#dependencies.clock.now() >= this.#safeUntilMs) return;
     this.#extendedUntilMs = Math.max(this.#extendedUntilMs, sentAtMs + this.#lease.ttlMs);
+  }
+
+  /**
+   * Tries to give the next agent a whole TTL. Otherwise it would have only the remainder, which a
+   * restart of the member just before can reduce to a second.
+   */
+  async renewForSuccessor(): Promise<void> {
+    const limitMs = Math.min(maxLastRenewalMs, this.#lease.ttlMs / 20);
+    const { clock } = this.#dependencies;
+    const sentAtMs = clock.now();
+    // Only automatic renewals advance the lease's `safeUntilMs`.
+    const renewal = this.#lease.renew().then(() => this.extend(sentAtMs));
+    await settlesWithin(clock, limitMs, renewal);
+    await this.#updateGuard();
   }
 
   close(): void {

@@ -50,3 +50,18 @@ test("rejects a copy of a live agent's directory, but accepts the directory afte
   world.bootId = "the next";
   await world.registered(await world.start());
 });
+
+test("an agent that leaves its workers gives its successor a whole TTL", async () => {
+  const world = new AgentWorld();
+  const { agent } = await world.start({ leaseTtlMs: 30_000 });
+  world.order({ name: "demo", run: { command: ["demo"] } });
+  await world.clock.until(() => world.processes.living.length === 1);
+  // The next regular renewal is not due yet.
+  await world.clock.advance(8_000);
+  const left = agent.end("leave-workers");
+  await world.clock.advance(27_000);
+  await left;
+  expect(world.processes.living).toHaveLength(1);
+  await world.clock.advance(2_500);
+  expect(world.processes.living).toEqual([]);
+});
