@@ -90,6 +90,7 @@ test("the package has no development files, and contains every file that it impo
     "LICENSE",
     ...readme,
     "bin",
+    "deploy",
     "dist",
     "package.json",
     "proto",

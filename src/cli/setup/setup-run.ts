@@ -3,7 +3,6 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { hostname, networkInterfaces } from "node:os";
-import { resolve } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { parseRemoteAddress } from "../../base/text/address.ts";
@@ -35,6 +34,11 @@ interface SetupFlags {
 
 export async function runSetup(run: CommandRun, words: string[], flags: SetupFlags): Promise<void> {
   if (words.length > 0) throw new UsageError(`setup takes no arguments: ${words.join(" ")}`);
+  if (run.globals.endpointsSource === "flag")
+    throw new UsageError(
+      "setup does not take --endpoints",
+      "use --join to add this machine to another",
+    );
   const { cli } = run;
   const options = { ...checkFlags(flags), systemdVersion: await checkMachine() };
   // The lock lasts until the process exits.
@@ -42,10 +46,11 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
     throw new OperationError("another `portal setup` is running", "wait until it has finished");
   const { user: name, password } = run.globals;
   const login = name ? { name, password: password ?? (await askPassword(cli.io)) } : undefined;
-  const join = flags.join === undefined ? undefined : await readJoinFile(run, flags.join);
+  const join = flags.join && (await readInput(run, "--join", flags.join));
+  const acmeCa = flags.acmeCaFile && (await readInput(run, "--acme-ca-file", flags.acmeCaFile));
   const connect = (own: ClientOptions) =>
     new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });
-  const plan = await planSetup({ ...options, login, join }, { host, clock, connect });
+  const plan = await planSetup({ ...options, login, join, acmeCa }, { host, clock, connect });
 
   const lines = plan.steps.map((step) => `  - ${step.text}\n`).join("");
   await cli.print(lines ? `Plan:\n${lines}\n` : "Nothing needs to change.\n");
@@ -74,7 +79,6 @@ function checkFlags(flags: SetupFlags) {
     .filter(({ internal, scopeid }) => !internal && !scopeid)
     .map(({ address }) => address);
   const isAddress = (text: string) => typeof parseRemoteAddress(text, deployPort) !== "string";
-  const caFile = flags.acmeCaFile && resolve(flags.acmeCaFile);
   check(
     "name",
     flags.name ?? hostname(),
@@ -87,7 +91,7 @@ function checkFlags(flags: SetupFlags) {
     privateAddress: check(
       "private-address",
       flags.privateAddress,
-      `one of this machine's addresses (${own.join(", ")})`,
+      `one of this machine's addresses (${own.join(", ") || "none"})`,
       (ip) => own.includes(ip),
     ),
     agentFlags: {
@@ -98,7 +102,6 @@ function checkFlags(flags: SetupFlags) {
       "acme-directory": check("acme-directory", flags.acmeDirectory, "an https URL", (text) =>
         /^https:\/\/./.test(text),
       ),
-      "acme-ca-file": check("acme-ca-file", caFile, "an existing path without spaces", existsSync),
     },
   };
 }
@@ -121,12 +124,11 @@ async function checkMachine(): Promise<number> {
   return Number(/\d+/.exec(await host.run("systemctl", "--version")));
 }
 
-async function readJoinFile({ cli }: CommandRun, path: string): Promise<string> {
+async function readInput({ cli }: CommandRun, flag: string, path: string): Promise<string> {
   try {
     return decodeTextFile(await (path === "-" ? readAll(cli.io.stdin) : readFile(path)), path);
   } catch (error) {
-    const hint = `copy ${settingsPath("join")} from the first machine`;
-    throw new UsageError(`Cannot read the join file: ${errorText(error)}`, hint);
+    throw new UsageError(`${flag}: cannot read ${path}: ${errorText(error)}`);
   }
 }
 
@@ -151,6 +153,6 @@ Add a machine that has Portal installed and reaches port ${storePort} over a pri
 ${invite}  laptop$ ssh root@SERVER cat ${settingsPath("join")} | ssh root@OTHER portal setup --join -
 
 Backups stay on this machine and do not include apps' kept directories.
-Copy /var/lib/portal-backup, /var/lib/portal-agent/kept and /etc/portal elsewhere regularly.
+Regularly copy /etc/portal, /var/lib/portal-backup and /var/lib/portal-agent/{kept,agent.json}.
 `;
 }

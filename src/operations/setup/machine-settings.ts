@@ -54,7 +54,8 @@ const memberDefaults = {
 
 const defaultFlags: Readonly<Record<Account, string>> = {
   admin: "",
-  agent: "",
+  // A busy member can take longer to restart than the default TTL allows.
+  agent: "--lease-ttl=1m",
   transfer: `--deploy-listen=:${deployPort}`,
   backup: "/var/lib/portal-backup --every=10m --keep=3 --new-cluster-from=1000000000",
 };
@@ -103,7 +104,10 @@ export async function joinedMachineSettings(
   join: string | undefined,
 ): Promise<MachineSettings> {
   const open = (account: Account) =>
-    SettingsFile.open(host, settingsPath(account), { PORTAL_CACERT: certificatePath });
+    SettingsFile.open(host, settingsPath(account), {
+      PORTAL_CACERT: certificatePath,
+      DAEMON_ARGS: defaultFlags[account],
+    });
   const files = { agent: await open("agent"), admin: await open("admin") };
   if (join === undefined) return { files, certificate: (await host.read(certificatePath)) ?? "" };
   const variables = parseSystemdEnvFile(join);

@@ -92,7 +92,7 @@ test("a later run keeps edits, earlier flags and the agent's name, and the front
   edit(settingsPath("agent"), "--name=one", "--labels a=b\n  --acme-email a@b --name one");
   expect((await plan({ hostName: "renamed" })).steps).toEqual([]);
   await setUp({ agentFlags: { "acme-email": "c@d" } });
-  expect(variables("agent").DAEMON_ARGS).toMatch(/^--labels a=b --name one \S+ --acme-email=c@d$/);
+  expect(variables("agent").DAEMON_ARGS).toMatch(/ --labels a=b --name one \S+ --acme-email=c@d$/);
   expect(text(settingsPath("agent"))).not.toContain("a@b");
   expect(variables("transfer").DAEMON_ARGS).toContain("example.com");
   expect(host.running.get("portal-front-door")).toBe(door);
@@ -142,6 +142,7 @@ test("a machine with services of its own is refused", async () => {
 
 test("another machine joins with the join file and a free name", async () => {
   await setUp({ privateAddress: "10.0.0.9" });
+  expect((await plan({ privateAddress: "10.0.0.1" })).warnings.join()).toContain("join again");
   await setUp({ privateAddress: "10.0.0.1" });
   expect((await plan()).steps).toEqual([]);
   expect(variables("member").ETCD_LISTEN_CLIENT_URLS).not.toContain("10.0.0.9");

@@ -53,6 +53,8 @@ export interface SetupOptions {
   readonly privateAddress?: string | undefined;
   /** The text of the first machine's join file. */
   readonly join?: string | undefined;
+  /** The CA certificates of the ACME directory. They are copied to where Caddy can read them. */
+  readonly acmeCa?: string | undefined;
   /** A user with the role root, for a store that already has authentication. */
   readonly login?: Login | undefined;
 }
@@ -108,6 +110,8 @@ export async function planSetup(
   const steps = await fileSteps(context, units);
   const needsRestart = steps.length > 0 || (await host.read(markerPath)) !== undefined;
   const warnings = await missingPrograms(host);
+  if (settings.key && (await host.read(settingsPath("join"))))
+    warnings.push("The store gets a new certificate, so other machines must join again.");
   const caddy = await readUnit(host, "caddy");
   if (caddy.isActive || caddy.isEnabled) {
     if (await isCaddyUnconfigured(host, caddy))
@@ -205,6 +209,11 @@ async function fileSteps(context: Context, units: readonly Unit[]): Promise<Step
   const bootstrap = { admin: { listen: `unix/${frontDoorSocket}`, origins: ["localhost"] } };
   const json = `${JSON.stringify(bootstrap)}\n`;
   steps.push(...(await writeSteps(host, `${setupFolder}/front-door.json`, json, "public")));
+  if (context.acmeCa) {
+    const path = `${setupFolder}/acme-ca.pem`;
+    steps.push(...(await writeSteps(host, path, context.acmeCa, "public")));
+    files.agent.setFlags({ "acme-ca-file": path });
+  }
   for (const file of Object.values(files))
     steps.push(...(await writeSteps(host, file.path, file.text)));
   return steps;
