@@ -142,7 +142,8 @@ export class CommandRun {
   }
 
   printJson(value: unknown): Promise<void> {
-    return this.cli.print(`${JSON.stringify(value)}\n`);
+    const text = `${JSON.stringify(value)}\n`;
+    return this.cli.print(this.cli.io.stdout.isTTY ? text : Buffer.from(text));
   }
 
   /** Prints a line, unless the output is JSON. */

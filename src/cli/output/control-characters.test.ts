@@ -1,8 +1,9 @@
+import { Command } from "commander";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
 import { createLogger } from "../../base/log/logger.ts";
 import { runCommandLine } from "../cli.ts";
-import { Cli } from "../commands/command-run.ts";
+import { Cli, CommandRun } from "../commands/command-run.ts";
 import { testIo } from "../testing/test-io.ts";
 import { plainTable } from "./plain-table.ts";
 import { createPrinter } from "./printer.ts";
@@ -35,6 +36,12 @@ test("JSON keeps its value", async () => {
   const { cli, out } = terminal();
   await cli.print(JSON.stringify([raw, "\\\u202e"]));
   expect(JSON.parse(out())).toEqual([raw, "\\\u202e"]);
+});
+
+test.each([false, true])("JSON is escaped only on a terminal (%s)", async (isTTY) => {
+  const { cli, out } = terminal(isTTY);
+  await (await CommandRun.of(cli, new Command())).printJson("\u200f");
+  expect(out()).toBe(isTTY ? '"\\u200f"\n' : '"\u200f"\n');
 });
 
 test("a cell cannot add a row or shift a column", () => {
