@@ -94,11 +94,12 @@ function generate() {
 }
 
 /**
- * Patches the generated decoders in two ways:
+ * Patches the generated decoders in three ways:
  *
  * - An int64 outside the safe integer range is clamped instead of rejected. Clients legitimately
  *   send 2^63 - 1 as a limit or revision to mean "no bound", and comparisons still give the right
  *   result.
+ * - An int64 becomes a number without a detour through a string, which is four times as slow.
  * - The nesting limit is raised to fit a transaction with 128 nested operations.
  */
 function adjustDecoders(path) {
@@ -108,6 +109,7 @@ function adjustDecoders(path) {
       /throw new globalThis\.Error\("Value is (?:larger|smaller) than Number\.(M\w+)"\);/g,
       "return globalThis.Number.$1;",
     )
+    .replaceAll("Number(int64.toString())", "Number(int64)")
     .replaceAll("previousRecursionDepth >= 100", "previousRecursionDepth >= 300");
   if (adjusted !== source) writeFileSync(path, adjusted);
 }
