@@ -1,7 +1,7 @@
 // Client for the Auth service, which manages users, roles and permissions. Once authentication is
 // enabled, the management calls require the root role.
 
-import { printable } from "../base/encoding/printable.ts";
+import { inspectable, serializable } from "../base/encoding/printable.ts";
 import { insteadOf, Kind } from "../base/options/option-rules.ts";
 import {
   type Permission as WirePermission,
@@ -158,7 +158,7 @@ export class Auth {
 
   async roleGet(role: string, options: CallOptions = {}): Promise<RolePermissions> {
     const response = await this.#caller.read(this.#stubs.roleGet, { role }, options);
-    return { header: headerOf(response), permissions: response.perm.map(permission) };
+    return serializable({ header: headerOf(response), permissions: response.perm.map(permission) });
   }
 
   async roleList(options: CallOptions = {}): Promise<RoleList> {
@@ -201,5 +201,5 @@ function isWireRange(keys: KeySelector | WireRange): keys is WireRange {
 function permission({ permType, key, rangeEnd }: WirePermission): Permission {
   const type =
     permType === WireType.READ ? "read" : permType === WireType.WRITE ? "write" : "readwrite";
-  return printable({ type, key, rangeEnd });
+  return inspectable({ type, key, rangeEnd });
 }

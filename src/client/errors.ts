@@ -2,7 +2,6 @@
 // match message texts. The reason is the name of the etcd error if the message is one of etcd's,
 // and otherwise the name of the status code.
 
-import { serializable } from "../base/encoding/printable.ts";
 import { Status, type StatusCode, StatusError, type StatusErrorOptions } from "../base/status.ts";
 import { causeOf } from "../rpc/grpc/rpc-error.ts";
 import { type EtcdErrorName, EtcdErrors } from "../wire/errors.ts";
@@ -100,7 +99,11 @@ export class LeaseLostError extends PortalError {
       reason: "leaseLost",
     });
     this.leaseId = leaseId;
-    serializable(this);
+  }
+
+  /** @internal Loggers prefer this to the error itself, so it includes the message and the stack. */
+  toJSON(): object {
+    return { ...this, leaseId: String(this.leaseId), message: this.message, stack: this.stack };
   }
 }
 

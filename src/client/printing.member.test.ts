@@ -2,7 +2,7 @@
 
 import { deepStrictEqual } from "node:assert";
 import { inspect } from "node:util";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { toJson } from "../base/encoding/strict-json.ts";
 import { Portal } from "../portal.ts";
 import { NativeClient } from "../rpc/native/native-client.ts";
@@ -30,7 +30,6 @@ test("every result of Client is readable", async () => {
     await client.put("a", "2", { prevKv: true }),
     await client.getAll(allKeys),
     await client.update("a", () => "3"),
-    await new ClientKeySource(client).read([""]),
     await client
       .txn()
       .do(op.get("a"), client.txn().do(op.delete("a", { prevKv: true })))
@@ -43,7 +42,6 @@ test("every result of Client is readable", async () => {
     await client.maintenance.status(),
     await client.maintenance.hashKv(),
     await client.auth.roleGrantPermission("r", "read", "a"),
-    await client.auth.roleGet("r"),
     new LeaseLostError(1n, "it expired"),
   ]);
 });
@@ -79,4 +77,30 @@ test("binary values become base64, and results keep their fields", async () => {
     lease: "0",
   });
   expect(toJson({ kv })).toBe(toJson({ kv: { ...kv } }));
+});
+
+test("entries and permissions print as text, but keep their released JSON", async () => {
+  await client.put("e", "1");
+  await client.auth.roleAdd("e");
+  await client.auth.roleGrantPermission("e", "read", "e");
+  const role = await client.auth.roleGet("e");
+  const { entries } = await new ClientKeySource(client).read(["e"]);
+  for (const part of [entries[0], role.permissions[0]]) {
+    expect(JSON.stringify(part)).toBe(JSON.stringify({ ...part }));
+    expect(inspect(part)).not.toMatch(/Buffer|Uint8Array/);
+  }
+  expect(JSON.stringify(role)).toContain('"key":"e"');
+});
+
+test("a program that defines the JSON of bigints keeps its output", async () => {
+  await client.put("b", "1");
+  const kv = await client.get("b");
+  Reflect.set(BigInt.prototype, "toJSON", () => 0);
+  onTestFinished(() => void Reflect.deleteProperty(BigInt.prototype, "toJSON"));
+  expect(JSON.stringify(kv)).toBe(JSON.stringify({ ...kv }));
+});
+
+test("a logger that prefers toJSON still gets an error's message", () => {
+  const error = new LeaseLostError(1n, "it expired");
+  expect(JSON.parse(JSON.stringify(error))).toMatchObject({ leaseId: "1", message: error.message });
 });

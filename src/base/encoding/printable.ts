@@ -11,15 +11,22 @@ const inspectHook = { value: fieldsAsText, writable: true, configurable: true };
 /**
  * Adds a `toJSON` to an object or a prototype. It writes bigints as decimal strings, and bytes as
  * text or, if they are not UTF-8, as `{ base64 }`. It covers the object's own fields and the items
- * of its arrays. A nested object needs its own call.
+ * of its arrays. A nested object needs its own call, unless it is `inspectable`.
  */
 export function serializable<Target extends object>(target: Target): Target {
   return Object.defineProperty(target, "toJSON", jsonHook);
 }
 
-/** Like `serializable`, and also makes `console.log` show UTF-8 bytes as text. */
+/**
+ * Makes `console.log` show UTF-8 bytes as text. Use it alone for an object without bigints, because
+ * released programs may rely on its JSON.
+ */
+export function inspectable<Target extends object>(target: Target): Target {
+  return Object.defineProperty(target, inspect.custom, inspectHook);
+}
+
 export function printable<Target extends object>(target: Target): Target {
-  return Object.defineProperty(serializable(target), inspect.custom, inspectHook);
+  return inspectable(serializable(target));
 }
 
 /** Reports whether the `toJSON` of `value` comes from this file. */
@@ -28,7 +35,10 @@ export function hasReadableJson(value: unknown): boolean {
 }
 
 function fieldsAsJson(this: object): object {
+  // Such a program could serialize results in earlier releases, and keeps its output.
+  if ("toJSON" in BigInt.prototype) return { ...this };
   return mapFields(this, (field) => {
+    if (Object(field)[inspect.custom] === fieldsAsText) return fieldsAsJson.call(field as object);
     const value = textIfUtf8(field);
     if (ArrayBuffer.isView(value))
       return { base64: asBuffer(value as Uint8Array).toString("base64") };

@@ -2,7 +2,7 @@
 // watch for the changes after it. Keys are strings, and values are bytes that usually hold JSON.
 
 import { isUtf8 } from "node:buffer";
-import { printable } from "../../base/encoding/printable.ts";
+import { inspectable } from "../../base/encoding/printable.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import type { Landmark } from "../../wire/watch/store-history.ts";
 import { clientOptionRules } from "../call-options.ts";
@@ -134,7 +134,7 @@ export class ClientKeySource implements KeySource {
   #entry(kv: KeyValue): Entry {
     if (!this.#keysOnly) return toEntry(kv);
     const { keyText: key, createRevision, modRevision } = kv;
-    return printable({ key, value: noValue, createRevision, modRevision });
+    return inspectable({ key, value: noValue, createRevision, modRevision });
   }
 }
 
@@ -142,5 +142,5 @@ export function toEntry(kv: KeyValue): Entry {
   const { keyText: key, createRevision, modRevision } = kv;
   // Copy the value. It is a view into the response buffer and would otherwise retain the whole
   // response.
-  return printable({ key, value: new Uint8Array(kv.value), createRevision, modRevision });
+  return inspectable({ key, value: new Uint8Array(kv.value), createRevision, modRevision });
 }

@@ -7,7 +7,7 @@
 import { Backoff } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
-import { printable } from "../../base/encoding/printable.ts";
+import { inspectable } from "../../base/encoding/printable.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -186,7 +186,7 @@ export class LiveView implements AsyncDisposable {
       for (const { key } of map.values()) {
         if (seen.has(key)) continue;
         const value = new Uint8Array(0);
-        const entry = printable({ key, value, createRevision: 0, modRevision: revision });
+        const entry = inspectable({ key, value, createRevision: 0, modRevision: revision });
         changes.push({ type: "delete", entry });
       }
     }
