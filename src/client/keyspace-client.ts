@@ -63,8 +63,8 @@ export class KeyspaceClient {
     schema: StandardSchemaV1<Input, Value>,
     options: TypedOptions = {},
   ): TypedKeys<Value, Input> {
-    const { closeSignal } = this.#shared.caller;
-    return new TypedKeys(prefix, schema, options, { client: this.namespace(prefix), closeSignal });
+    const { caller } = this.#shared;
+    return new TypedKeys(prefix, schema, options, { client: this.namespace(prefix), caller });
   }
 
   /**

@@ -63,6 +63,8 @@ export class Caller {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly random: () => number;
+  /** For each set of contended keys, the end of the last waiting update's turn (see update.ts). */
+  readonly updateQueues = new Map<string, Promise<void>>();
   readonly #options: CallerOptions;
   readonly #tokens: TokenSource | undefined;
   readonly #closing = new AbortController();
@@ -181,6 +183,22 @@ export class Caller {
       if (timeoutMs <= 0) throw timedOut("before the write");
       return { ...({ signal, token, repeatable } as CallOptions), timeoutMs };
     };
+  }
+
+  /** Runs the application's code, and stops waiting for it at the signal or the time limit. */
+  async waitFor<Result>(
+    what: string,
+    { signal, timeoutMs }: CallOptions & { readonly timeoutMs: number },
+    run: () => Result,
+  ): Promise<Awaited<Result>> {
+    const work = Promise.all([run()]);
+    try {
+      const done = await waitAtMost(this.clock, timeoutMs, signal ? orAborted(work, signal) : work);
+      if (done) return done[0];
+    } catch (error) {
+      throw signal?.aborted ? cancelled(signal) : error;
+    }
+    throw timedOut(`while waiting for ${what}`);
   }
 
   /**

@@ -109,7 +109,11 @@ export class Kv {
     updater: MultiUpdater<KeyValue, Bytes>,
     options: UpdateOptions = {},
   ): Promise<UpdateResult<readonly (KeyValue | undefined)[]>> {
-    return updateKeys(keys, updater, options, { caller: this.#caller, txn: this.txn() });
+    return updateKeys(keys, updater, options, {
+      caller: this.#caller,
+      txn: this.txn(),
+      prefix: this.#keyspace.prefix,
+    });
   }
 
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {

@@ -10,6 +10,7 @@ import {
 } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { Portal } from "../../portal.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
 import { connectTransport } from "../connection/grpc-transport.ts";
 import { allKeys, Client, deleteKey, type KeyValue, op } from "../index.ts";
 
@@ -56,10 +57,21 @@ describe.each(stores)("on %s", (name) => {
   });
   afterAll(() => client.close().then(() => portal?.close()));
 
-  test("concurrent increments each count once", async () => {
-    const all = await Promise.all(Array.from({ length: 15 }, () => client.update("m", increment)));
-    expect(new Set(all.map(({ current }) => current?.text)).size).toBe(15);
-    expect((await client.get("m"))?.text).toBe("15");
+  test("concurrent increments each count once, and take turns instead of racing", async () => {
+    const counted = vi.fn(increment);
+    const all = await Promise.all(Array.from({ length: 60 }, () => client.update("m", counted)));
+    expect(new Set(all.map(({ current }) => current?.text)).size).toBe(60);
+    expect((await client.get("m"))?.text).toBe("60");
+    expect(counted.mock.calls.length).toBeLessThan(4 * 60);
+  });
+
+  test("a function that waits for a later update does not block it", async () => {
+    let runs = 0;
+    await client.update("n", async (kv) => {
+      if (runs++ < 2) await client.update("n", increment);
+      return increment(kv);
+    });
+    expect(await stored()).toBe("3");
   });
 
   test("writes, deletes and keeps several keys, and retries if a kept key changes", async () => {
@@ -165,6 +177,18 @@ describe.each(stores)("on %s", (name) => {
       unknown,
     );
     expect(await client.get("job")).toBeUndefined();
+  });
+
+  test("an exceeded quota is an unknown outcome, because etcd applies that write", async () => {
+    const { code, message } = EtcdErrors.noSpace;
+    const full = losingClient(async (deliver) => {
+      await deliver();
+      throw new StatusError(code, message);
+    });
+    await expect(full.update("n", increment)).rejects.toMatchObject({
+      ...unknown,
+      cause: { reason: "noSpace" },
+    });
   });
 
   test("a request that was never sent leaves no doubt", async () => {

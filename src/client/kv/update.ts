@@ -13,8 +13,8 @@
 // "outcomeUnknown". A receipt key would settle every case, but it would need a permission of its
 // own and would appear in the application's ranges and watches.
 
-import { orAborted } from "../../base/async/abort.ts";
 import { backoffDelayMs } from "../../base/async/backoff.ts";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { insteadOf, Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { delay, waitAtMost } from "../../io/time/delay.ts";
@@ -22,11 +22,11 @@ import { type Bytes, toBytes, toText } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
 import {
-  cancelled,
+  hasReason,
   invalidArgument,
   OutcomeUnknownError,
   PortalError,
-  timedOut,
+  toPortalError,
 } from "../errors.ts";
 import { compare } from "./compare.ts";
 import { KeyValue } from "./key-value.ts";
@@ -93,11 +93,9 @@ const rules = clientOptionRules<UpdateOptions>(
 );
 
 const conflictBackoff = { initialMs: 2, maxMs: 500, jitter: 1 };
+const maxTurnMs = 1_000;
 
-/**
- * The codes of a server's final refusal, which the caller receives unchanged. etcd may still apply
- * the write that exhausts its quota, but that error is never retried.
- */
+/** The codes of a server's final refusal, which the caller receives unchanged. */
 const refusals: ReadonlySet<number> = new Set([
   Status.INVALID_ARGUMENT,
   Status.NOT_FOUND,
@@ -112,16 +110,26 @@ export async function updateKeys(
   givenKeys: readonly Bytes[],
   updater: MultiUpdater<KeyValue, Bytes>,
   options: UpdateOptions,
-  { caller, txn }: { readonly caller: Caller; readonly txn: Txn },
+  { caller, txn, prefix }: { caller: Caller; txn: Txn; prefix: Uint8Array },
 ): Promise<UpdateResult<Pairs>> {
   const keys = distinctKeys(givenKeys);
   const { maxAttempts = 100, ttlMs, ...call } = withoutNullish(rules.read(options));
   const remaining = caller.shareTimeLimit(call);
   let lease: bigint | undefined;
+  const queue = [prefix, ...keys].join(" ");
+  const queuedAttempt = caller.updateQueues.has(queue) ? 1 : 2;
+  const finished = withResolvers<void>();
+  using _turn = { [Symbol.dispose]: finished.resolve };
   for (let attempt = 1; ; attempt++) {
+    if (attempt === queuedAttempt)
+      await caller.waitFor("other updates", remaining(), () =>
+        takeTurn(caller, queue, finished.promise),
+      );
     const read = await txn.do(...keys.map((key) => op.get(key))).commit(remaining());
     const pairs: Pairs = read.results;
-    const changes = await withinLimits(caller, remaining(), () => updater([...pairs]));
+    const changes = await caller.waitFor("the update's function", remaining(), () =>
+      updater([...pairs]),
+    );
     const steps = stepsOf(keys, pairs, changes);
     if (steps.every(({ change }) => change === undefined))
       return { changed: false, current: pairs, revision: read.revision };
@@ -138,6 +146,20 @@ export async function updateKeys(
     const backoffMs = backoffDelayMs(conflictBackoff, attempt - 1, caller.random);
     await delay(caller.clock, Math.min(backoffMs, remaining().timeoutMs), call.signal);
   }
+}
+
+/**
+ * After a conflict, one client's updates of the same keys take turns, because racing costs a
+ * quadratic number of attempts. A turn expires, so a function that hangs cannot block the others.
+ */
+function takeTurn({ updateQueues, clock }: Caller, queue: string, finished: Promise<void>) {
+  const start = updateQueues.get(queue) ?? Promise.resolve();
+  const end = start.then(async () => {
+    await waitAtMost(clock, maxTurnMs, finished);
+    if (updateQueues.get(queue) === end) updateQueues.delete(queue);
+  });
+  updateQueues.set(queue, end);
+  return start;
 }
 
 /** Resolves to the revision of the write, or to undefined after a certain conflict. */
@@ -167,6 +189,8 @@ async function swap(
           if (!succeeded) copiesInDoubt--;
         },
         (error: StatusError) => {
+          // etcd applies the write that exhausts its quota, and then reports this error.
+          if (hasReason(toPortalError(error), "noSpace")) return;
           if (error.notExecuted || refusals.has(error.code)) copiesInDoubt--;
         },
       );
@@ -186,22 +210,6 @@ function wasOvertaken({ before, change }: Step, now: KeyValue | undefined): bool
   if (!before || now?.createRevision !== before.createRevision) return false;
   const mayBeOurs = typeof change === "object" && Buffer.compare(now.value, change) === 0;
   return now.version === before.version + 1 && !mayBeOurs;
-}
-
-/** Runs the application's function, and stops waiting for it at the signal or the time limit. */
-async function withinLimits<Result>(
-  { clock }: Caller,
-  { signal, timeoutMs }: CallOptions & { readonly timeoutMs: number },
-  run: () => Result,
-): Promise<Awaited<Result>> {
-  const work = Promise.all([run()]);
-  try {
-    const done = await waitAtMost(clock, timeoutMs, signal ? orAborted(work, signal) : work);
-    if (done) return done[0];
-  } catch (error) {
-    throw signal?.aborted ? cancelled(signal) : error;
-  }
-  throw timedOut("while waiting for the update's function");
 }
 
 function distinctKeys(given: readonly Bytes[]): Uint8Array[] {

@@ -57,6 +57,27 @@ test("stores defaults, drops stripped fields and applies a transform once", asyn
   expect(await doubled.get("k")).toBe(4);
 });
 
+test("a put keeps its order among the client's other writes", async () => {
+  await Promise.all([client.typed("", z.number()).put("k", 1), client.delete("k")]);
+  expect(await client.count("k")).toBe(0);
+});
+
+test("writes keep their order behind a check that is slow, fails or hangs", async () => {
+  const check = async (n: number) => {
+    if (n === 1) await client.get("k");
+    return n === 0 ? new Promise(() => undefined) : n > 0;
+  };
+  const view = client.typed("", z.number().refine(check));
+  await Promise.all([view.put("a", 1), view.put("b", 1), view.put("a", 2), view.delete("b")]);
+  expect(await view.list()).toMatchObject([{ key: "a", value: 2 }]);
+  await Promise.all([
+    expect(view.put("a", 0, { timeoutMs: 20 })).rejects.toThrow(/schema|before the write/),
+    expect(view.put("a", -1)).rejects.toMatchObject({ reason: "invalidValue" }),
+    view.put("a", 3),
+  ]);
+  expect(await view.get("a")).toBe(3);
+});
+
 test("refuses to write a value that it could not read", async () => {
   await expect(users.put("bad", { age: -1 })).rejects.toMatchObject(invalid);
   await expect(users.update("bad", () => ({ age: Number.NaN }))).rejects.toMatchObject(invalid);

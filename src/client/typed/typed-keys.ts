@@ -6,12 +6,14 @@
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { emitAsWarning, invokeCallback } from "../../base/async/invoke-callback.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 import { toJson } from "../../base/encoding/strict-json.ts";
-import { checkMessage, checkSchema } from "../../base/options/check-message.ts";
+import { checkSchema, validValue } from "../../base/options/check-message.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status } from "../../base/status.ts";
 import { type Bytes, parseJson } from "../bytes.ts";
-import { clientOptionRules } from "../call-options.ts";
+import { type CallOptions, clientOptionRules } from "../call-options.ts";
+import type { Caller } from "../connection/caller.ts";
 import { InvalidValueError, invalidArgument } from "../errors.ts";
 import { allKeys, type KeyRange, type KeySelector } from "../kv/key-range.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -65,21 +67,23 @@ export class TypedKeys<Value, Input = Value> {
   readonly #schema: StandardSchemaV1<Input, Value>;
   readonly #onInvalid: TypedOptions["onInvalid"];
   readonly #client: KeyAccess;
-  readonly #closeSignal: AbortSignal;
+  readonly #caller: Caller;
+  /** Settles when the writes that wait for an asynchronous check have been sent or have failed. */
+  #unsent: Promise<void> | undefined;
 
   /** @internal `client` must have `prefix` as its namespace. */
   constructor(
     prefix: string,
     schema: StandardSchemaV1<Input, Value>,
     options: TypedOptions,
-    dependencies: { readonly client: KeyAccess; readonly closeSignal: AbortSignal },
+    dependencies: { readonly client: KeyAccess; readonly caller: Caller },
   ) {
     this.#client = dependencies.client;
     checkSchema(`The schema of "${prefix}"`, schema ?? null);
     this.#prefix = prefix;
     this.#schema = schema;
     this.#onInvalid = rules.read(options)?.onInvalid;
-    this.#closeSignal = dependencies.closeSignal;
+    this.#caller = dependencies.caller;
   }
 
   /** Reads one value. Resolves to undefined if the key does not exist. */
@@ -89,11 +93,15 @@ export class TypedKeys<Value, Input = Value> {
 
   /** Checks a value and writes it. */
   async put(key: string, value: Input, options?: PutOptions): Promise<PutResult> {
-    return this.#client.kv.put(key, (await this.#encode(key, value)).text, options);
+    return this.#writeInOrder(this.#encode(key, value), options, ({ text }, call) =>
+      this.#client.kv.put(key, text, call),
+    );
   }
 
   delete(selector: KeySelector, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#client.kv.delete(selector, options);
+    return this.#writeInOrder(selector, options, (keys, call) =>
+      this.#client.kv.delete(keys, call),
+    );
   }
 
   /** Counts all keys of the view, or those in `range`, without checking their values. */
@@ -140,7 +148,7 @@ export class TypedKeys<Value, Input = Value> {
     let onInvalid = this.#onInvalid;
     const map = await openLiveMap("", options, {
       store: new ClientKeySource(this.#client),
-      closeSignal: this.#closeSignal,
+      closeSignal: this.#caller.closeSignal,
       decode: ({ key, value }) => this.#decode(key, value, onInvalid),
     });
     onInvalid ??= emitAsWarning;
@@ -185,6 +193,24 @@ export class TypedKeys<Value, Input = Value> {
     return { ...(await this.#client.kv.updateAll(keys, updateText, options)), current };
   }
 
+  /** Sends a write at once, unless its own check or that of an earlier write is still running. */
+  async #writeInOrder<Checked, Options extends CallOptions, Result>(
+    checked: Checked | Promise<Checked>,
+    options: Options | undefined,
+    send: (checked: Checked, options?: Options) => Promise<Result>,
+  ): Promise<Result> {
+    const earlier = this.#unsent;
+    if (!earlier && !(checked instanceof Promise)) return send(checked, options);
+    const ready = markHandled(Promise.all([checked, earlier]));
+    const remaining = this.#caller.shareTimeLimit(options ?? {});
+    const turn = this.#caller.waitFor("the schema", remaining(), () => ready);
+    const unsent = Promise.allSettled([earlier, turn]).then(() => {
+      if (this.#unsent === unsent) this.#unsent = undefined;
+    });
+    this.#unsent = unsent;
+    return send((await turn)[0], { ...(options as Options), ...remaining() });
+  }
+
   async *#events(watcher: Watcher): AsyncGenerator<TypedEvent<Value>, void> {
     for await (const { type, kv, revision } of watcher) {
       const key = kv.keyText;
@@ -202,7 +228,7 @@ export class TypedKeys<Value, Input = Value> {
 
   async #decode(key: string, bytes: Uint8Array, onInvalid?: TypedOptions["onInvalid"]) {
     try {
-      return { value: await this.#check(parseJson(bytes)) };
+      return { value: checkedValue(await this.#schema["~standard"].validate(parseJson(bytes))) };
     } catch (cause) {
       const error = new InvalidValueError("read", this.#prefix + key, cause);
       if (!onInvalid) throw error;
@@ -215,21 +241,40 @@ export class TypedKeys<Value, Input = Value> {
    * Prefers to store the schema's output, which fixes generated defaults and drops stripped fields.
    * If a transform makes the output read back differently, the input is stored instead.
    */
-  async #encode(key: string, input: Input): Promise<{ text: string; value: Value }> {
-    const given = await this.#roundTrip(input).catch((cause: unknown) => {
+  #encode(key: string, input: Input): Encoded<Value> | Promise<Encoded<Value>> {
+    const refuse = (cause: unknown) => {
       throw new InvalidValueError("write", this.#prefix + key, cause);
-    });
-    const output = await this.#roundTrip(given.value).catch(() => given);
-    return isDeepStrictEqual(output.value, given.value) ? output : given;
+    };
+    return this.#roundTrip(input, refuse, (given) =>
+      this.#roundTrip(
+        given.value,
+        () => given,
+        (output) => (isDeepStrictEqual(output.value, given.value) ? output : given),
+      ),
+    );
   }
 
-  async #roundTrip(value: unknown): Promise<{ text: string; value: Value }> {
-    const text = toJson(value);
-    return { text, value: await this.#check(JSON.parse(text)) };
+  /** Checks the JSON of `value`. It is synchronous if the schema is, so that a put keeps its order. */
+  #roundTrip(
+    value: unknown,
+    onInvalid: (cause: unknown) => Encoded<Value>,
+    onValid: (encoded: Encoded<Value>) => Encoded<Value> | Promise<Encoded<Value>>,
+  ): Encoded<Value> | Promise<Encoded<Value>> {
+    try {
+      const text = toJson(value);
+      const result = this.#schema["~standard"].validate(JSON.parse(text));
+      const finish = (done: Awaited<typeof result>) => onValid({ text, value: checkedValue(done) });
+      return "then" in result
+        ? Promise.resolve(result).then(finish).catch(onInvalid)
+        : finish(result);
+    } catch (cause) {
+      return onInvalid(cause);
+    }
   }
+}
 
-  #check(json: unknown): Promise<Value> {
-    const what = "its JSON does not fit the schema";
-    return checkMessage(this.#schema, json, Status.INVALID_ARGUMENT, what) as Promise<Value>;
-  }
+type Encoded<Value> = { readonly text: string; readonly value: Value };
+
+function checkedValue<Value>(result: StandardSchemaV1.Result<Value>): Value {
+  return validValue(result, Status.INVALID_ARGUMENT, "its JSON does not fit the schema");
 }
