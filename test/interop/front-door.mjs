@@ -199,6 +199,12 @@ async function checkServing(machine, secure, plain) {
     assert.equal(headers.location, `https://shop.example:${secure.port}/a?b={env.HOME}`);
     assert.equal((await get(http, plain("other.example"))).status, 503);
   });
+  await check("a name with a final dot reaches its site, but not without TLS", async () => {
+    const dotted = plain("shop.example.");
+    assert.equal((await get(http, dotted)).status, 308);
+    const options = { ...secure, servername: "shop.example", headers: dotted.headers };
+    assert.equal((await get(https, options)).status, 200);
+  });
   await check("a second worker does not take over a domain", async () => {
     await machine.set("another", "http://shop.example");
     await machine.reports("another", /the worker shop serves this domain/);

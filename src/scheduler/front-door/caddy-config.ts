@@ -55,19 +55,20 @@ export function caddyConfig(
     `https://{http.request.host}${portSuffix(settings, "https")}{http.request.uri}`,
   ];
   const redirect = { handler: "static_response", status_code: 308, headers: { Location } };
-  const server = ({ host, port }: HostPort, forTlsHosts: object) => ({
+  const server = ({ host, port }: HostPort, names: readonly string[], forNames: object) => ({
     listen: [formatAddress(host, port)],
     protocols: ["h1", "h2"],
     read_header_timeout: "60s",
     automatic_https: { disable_redirects: true },
     routes: [
-      ...(tlsHosts.length > 0 ? [{ match: [{ host: tlsHosts }], handle: [forTlsHosts] }] : []),
+      ...(names.length > 0 ? [{ match: [{ host: names }], handle: [forNames] }] : []),
       { handle: [proxy] },
     ],
   });
   const servers = {
-    http: server(http, redirect),
-    https: tlsHosts.length > 0 ? server(https, proxy) : undefined,
+    // The forwarder also serves a name with a final dot, which Caddy treats as another name.
+    http: server(http, [...tlsHosts, ...tlsHosts.map((name) => `${name}.`)], redirect),
+    https: tlsHosts.length > 0 ? server(https, tlsHosts, proxy) : undefined,
   };
   const writer = (path: string) => ({
     output: "file",

@@ -96,7 +96,7 @@ export class DomainListener {
       "x-forwarded-for": client = "",
       "x-forwarded-proto": scheme = "http",
     } = request.headers;
-    const owner = this.#dependencies.ownerOf(host.toLowerCase().replace(/:\d+$/, ""));
+    const owner = this.#dependencies.ownerOf(host.toLowerCase().replace(/\.?(?::\d+)?$/, ""));
     if (!owner) return refuse(response, 503, "No site is running under this name.");
     owner.forward({ request, response, clientAddress: String(client), scheme: String(scheme) });
   };

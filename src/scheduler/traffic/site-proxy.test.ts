@@ -232,3 +232,36 @@ test("survives unusual requests", async () => {
   await text(raw(`GET / HTTP/1.1\r\nHost: a\r\n\r\n${handshake}`)).catch(() => {});
   expect(await ask()).toBe("a");
 });
+
+test("passes on header bytes outside ASCII unchanged, in both directions", async () => {
+  const { add, raw } = await open();
+  await add("a", ({ headers, socket }) => {
+    const name = headers["content-disposition"];
+    socket.write(
+      `HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Disposition: ${name}\r\n\r\n`,
+      "latin1",
+    );
+  });
+  const header = "Content-Disposition: attachment; filename=ü日.pdf\r\n";
+  const socket = raw(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n${header}\r\nx`);
+  const [head] = await once(socket, "data");
+  socket.destroy();
+  expect(String(head)).toContain(header);
+});
+
+// Other systems may discard the unread response when the connection is reset.
+test.runIf(process.platform === "linux")(
+  "relays the response of an instance that closes during an upload",
+  async () => {
+    const { add, raw } = await open();
+    await add("a", ({ socket }) => {
+      client.write("x".repeat(1_000));
+      socket.write("HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n");
+      socket.resetAndDestroy();
+    });
+    const client = raw("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9999\r\n\r\nx").setNoDelay();
+    const [head] = await once(client, "data");
+    client.destroy();
+    expect(String(head)).toContain(" 413 ");
+  },
+);

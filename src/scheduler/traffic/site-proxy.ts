@@ -14,9 +14,10 @@ import {
   type ServerResponse,
   request as startRequest,
 } from "node:http";
-import type { Socket } from "node:net";
+import type { NetConnectOpts, Socket } from "node:net";
 import { pipeline } from "node:stream";
 import type { HostPort } from "../../base/text/address.ts";
+import { UpstreamSocket } from "../../io/net/upstream-socket.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { BackendPool, ConnectOptions, Upstream } from "./backend-pool.ts";
 import { safeMethods } from "./http-exchanges.ts";
@@ -40,8 +41,9 @@ interface Reply {
 const idleMs = 1_000;
 const otherGenerationTimeoutMs = 5_000;
 const droppedFromRequests =
-  /^(?:connection|keep-alive|proxy(?:-connection)?|te|trailer|upgrade|expect|forwarded|x.forwarded(?:\W.*|_.*)?|(?:x.real|x.client|true.client).ip)$/i;
-const droppedFromResponses = /^(?:connection|keep-alive|transfer-encoding|trailer|upgrade)$/i;
+  /^(?:connection|content-length|keep-alive|proxy(?:-connection)?|te|trailer|upgrade|expect|forwarded|x.forwarded(?:\W.*|_.*)?|(?:x.real|x.client|true.client).ip)$/i;
+const droppedFromResponses =
+  /^(?:connection|content-length|keep-alive|transfer-encoding|trailer|upgrade)$/i;
 
 export class SiteProxy {
   readonly #pool: BackendPool;
@@ -53,6 +55,8 @@ export class SiteProxy {
     this.#pool = pool;
     this.#clock = clock;
     this.#sessions = new StickySessions(worker, clock);
+    this.#agent.createConnection = (options) =>
+      new UpstreamSocket().setNoDelay().connect(options as NetConnectOpts);
   }
 
   forward(exchange: Exchange, isSticky: boolean): void {
@@ -180,7 +184,7 @@ function send(request: SiteRequest, upstream: Upstream<ClientRequest>): Promise<
 
 function relay({ request, response }: Exchange, message: IncomingMessage, cookie?: string): void {
   const { statusCode = 502, socket } = message;
-  const headers = without(message.rawHeaders, droppedFromResponses);
+  const headers = headersWithout(message, droppedFromResponses);
   if (statusCode === 101) {
     if (!request.upgrade) throw new Error("the client did not request an upgrade");
     response.writeHead(101, [...headers, ...upgradeHeaders]).flushHeaders();
@@ -201,7 +205,7 @@ function relay({ request, response }: Exchange, message: IncomingMessage, cookie
 const upgradeHeaders = ["Connection", "Upgrade", "Upgrade", "websocket"];
 
 function requestHeaders({ request, clientAddress, scheme }: Exchange): string[] {
-  const headers = without(request.rawHeaders, droppedFromRequests);
+  const headers = headersWithout(request, droppedFromRequests);
   const { host, "content-length": length } = request.headers;
   headers.push("X-Forwarded-For", clientAddress, "X-Real-IP", clientAddress);
   headers.push("X-Forwarded-Proto", scheme);
@@ -213,8 +217,11 @@ function requestHeaders({ request, clientAddress, scheme }: Exchange): string[] 
   return needsLength ? [...headers, "Content-Length", "0"] : headers;
 }
 
-function without(rawHeaders: readonly string[], names: RegExp): string[] {
-  return rawHeaders.filter((_, at) => !names.test(rawHeaders[at - (at % 2)] ?? ""));
+/** Content-Length comes last, because Node re-encodes a Content-Disposition that follows it. */
+function headersWithout({ rawHeaders, headers }: IncomingMessage, names: RegExp): string[] {
+  const kept = rawHeaders.filter((_, at) => !names.test(rawHeaders[at - (at % 2)] ?? ""));
+  const length = headers["content-length"];
+  return length ? [...kept, "Content-Length", length] : kept;
 }
 
 /** A single-page app answers a request for a missing script with its page instead of with 404. */

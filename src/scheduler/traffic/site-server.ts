@@ -56,7 +56,8 @@ export class SiteServer {
     handler: RequestHandler,
     onClose: (connection: ClientConnection) => void,
   ): ClientConnection {
-    const socket = client.handOver(Buffer.alloc(0));
+    // Node reads headers as Latin-1, but `flushHeaders` writes them in the default encoding.
+    const socket = client.handOver(Buffer.alloc(0)).setDefaultEncoding("latin1");
     let isEnding = false;
     const connection = {
       endWhenIdle() {
