@@ -167,7 +167,7 @@ class ChangeWait {
     if (this.#shown.size === 0) markEarlierAsShown(worker, this.#record.generation, this.#shown);
     if (printStateChanges(print, worker, this.#shown)) this.#lastChangeMs = nowMs;
     for (const { state } of this.#cluster.workers.get(this.name)?.slots.values() ?? []) {
-      if (!state?.isBuilding || this.#building.has(state.agent)) continue;
+      if (!state?.isBuilding || state.isInstalling || this.#building.has(state.agent)) continue;
       this.#building.add(state.agent);
       const logs = `\`portal worker logs ${this.name}/${buildSlot} -f\` shows the output`;
       print(`  ${state.message} on ${state.agent}; ${logs}`);

@@ -18,3 +18,18 @@ test("a failed installation is not reported with the output of the old release",
   expect(state.refusal).toEqual({ generation: 2, message: "it is damaged" });
   expect(state.lastLines).toBeUndefined();
 });
+
+test.each([
+  [true, { message: "installing release 000000000000", isInstalling: true }],
+  [false, { message: "building release 000000000000" }],
+])("reports a build only if it runs (cached: %s)", async (isCached, expected) => {
+  const spec = { artifact: { sha256: "0".repeat(64) }, buildCommand: "make" };
+  const order = { generation: 1, spec } as OrderRecord;
+  const pending = () => new Promise<void>(() => {});
+  const handle: Partial<ReleaseHandle> = {
+    install: async (build) => (isCached ? pending() : build?.("", new AbortController().signal)),
+  };
+  const release = new SlotRelease(order, { open: () => handle as ReleaseHandle }, () => {});
+  release.require(order, pending);
+  expect(release.report(order, {} as Instance, true)).toEqual({ ...expected, isBuilding: true });
+});

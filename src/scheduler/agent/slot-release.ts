@@ -14,7 +14,7 @@ import type { WorkerSpec } from "../model/worker-spec.ts";
 import { BuildError } from "./build-release.ts";
 
 export interface ReleaseStatus {
-  readonly state: "ready" | "installing" | "failed";
+  readonly state: "ready" | "installing" | "building" | "failed";
   /** Explains why the release is not ready. */
   readonly message: string;
   /** The last output of a failed build. */
@@ -31,7 +31,7 @@ const ready: ReleaseStatus = { state: "ready", message: "" };
 
 export class SlotRelease {
   readonly #releases: Pick<Releases, "open"> | undefined;
-  readonly #onSettled: () => void;
+  readonly #onChange: () => void;
   /** The release of the latest order. */
   #wanted: Held | undefined;
   /** The release of the process that was started last, or that an earlier agent may have left. */
@@ -41,14 +41,14 @@ export class SlotRelease {
   constructor(
     order: OrderRecord,
     releases: Pick<Releases, "open"> | undefined,
-    onSettled: () => void,
+    onChange: () => void,
   ) {
     this.#releases = releases;
-    this.#onSettled = onSettled;
+    this.#onChange = onChange;
     this.#running = this.#open(order);
   }
 
-  /** Starts the installation if necessary. `onSettled` is called when it has succeeded or failed. */
+  /** Starts the installation if necessary. `onChange` is called whenever its status changes. */
   require(order: OrderRecord, build?: BuildStep): ReleaseStatus {
     const { generation, spec } = order;
     if (this.#wanted?.generation !== generation) {
@@ -60,21 +60,23 @@ export class SlotRelease {
     if (!spec.artifact) return ready;
     assert(held !== undefined, "an agent without releases has an order with an artifact");
     if (held.status) return held.status;
-    const settle = (status: ReleaseStatus) => {
+    const setStatus = (status: ReleaseStatus) => {
       held.status = status;
-      this.#onSettled();
+      this.#onChange();
     };
-    held.handle.install(build).then(
-      () => settle(ready),
+    const id = releaseId(spec.artifact);
+    held.status = { state: "installing", message: `installing release ${id}` };
+    const reportedBuild: BuildStep = async (path, signal) => {
+      setStatus({ state: "building", message: `building release ${id}` });
+      await build?.(path, signal);
+    };
+    held.handle.install(build && reportedBuild).then(
+      () => setStatus(ready),
       (error) => {
         const lastLines = error.cause instanceof BuildError ? error.cause.lastLines : undefined;
-        settle({ state: "failed", message: errorText(error), lastLines });
+        setStatus({ state: "failed", message: errorText(error), lastLines });
       },
     );
-    held.status = {
-      state: "installing",
-      message: `${build ? "building" : "installing"} release ${releaseId(spec.artifact)}`,
-    };
     return held.status;
   }
 
@@ -100,8 +102,10 @@ export class SlotRelease {
     const status = this.#wanted?.generation === generation ? this.#wanted.status : undefined;
     if (status === undefined || status.state === "ready") return {};
     const { state, message, lastLines } = status;
+    if (state === "building") return { message, isBuilding: true };
     if (state === "installing") {
-      if (spec.buildCommand) return { message, isBuilding: true };
+      // The slot may be waiting for another slot's build of the same release.
+      if (spec.buildCommand) return { message, isBuilding: true, isInstalling: true };
       return { message, ...(!spec.artifact?.url && { isInstalling: true }) };
     }
     // The instance's last lines come from the old release, and do not explain this failure.

@@ -320,7 +320,7 @@ export const stateRecordSchema = z.object({
   isBlocked: z.boolean().optional(),
   /** True while the agent installs a release that has a build command. */
   isBuilding: z.boolean().optional(),
-  /** True while the agent installs any other release from the store. */
+  /** True while the agent installs any other release from the store, or has not begun the build. */
   isInstalling: z.boolean().optional(),
   /** The first digits of the checksum of the artifact that the instance runs. */
   release: z.string().optional(),
