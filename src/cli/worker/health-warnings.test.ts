@@ -14,6 +14,7 @@ test.each<[string, Partial<TestSpec>]>([
   ["port is open", { checks: {} }],
   ["redirect", { checks: { ready: { probe: { http: "/" } } } }],
   ["fixed address", { checks: { ready: { probe: { http: "http://127.0.0.1/" } } } }],
+  ["--site or --domain", { count: 2 }],
   ["--roll-back-window", { update: {} }],
 ])("warns with the words %j", (text, change) => {
   expect(healthWarnings(specOf({ ...safe, ...change }))).toEqual([expect.stringContaining(text)]);
@@ -21,5 +22,6 @@ test.each<[string, Partial<TestSpec>]>([
 
 test("does not warn about a job or a service with a strict check", () => {
   expect(healthWarnings(specOf(safe))).toEqual([]);
+  expect(healthWarnings(specOf({ ...safe, count: 2, site: {} }))).toEqual([]);
   expect(healthWarnings(specOf({ name: "once", kind: "job" }))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// Finds the settings with which broken code can pass for a successful deploy.
+// Finds the settings with which a broken service can pass for a successful deploy.
 
 import { portNames, probeVariables, trafficPort } from "../../scheduler/model/ports.ts";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
@@ -11,7 +11,7 @@ export function healthWarnings(spec: WorkerSpec, previous?: WorkerSpec): string[
   if (spec.kind !== "service" || spec.schedule) return [];
   const isSameCode = previous && previous.artifact?.sha256 === spec.artifact?.sha256;
   const known = isSameCode ? healthWarnings(previous) : [];
-  return [checkWarning(spec), spec.artifact && windowWarning(spec)]
+  return [checkWarning(spec), ...(spec.artifact ? [windowWarning(spec), siteWarning(spec)] : [])]
     .filter((warning) => warning !== undefined)
     .filter((warning) => !known.includes(warning));
 }
@@ -33,6 +33,11 @@ function checkWarning(spec: WorkerSpec): string | undefined {
     return `the check of ${name} also passes on a redirect, such as one to HTTPS. Use --check PATH with --check-status 200.`;
   }
   return undefined;
+}
+
+function siteWarning({ name, count, expose, site }: WorkerSpec): string | undefined {
+  if (!expose || site || count < 2) return undefined;
+  return `a client of ${name} may reach several instances and versions. For HTTP, add --site or --domain NAME.`;
 }
 
 function windowWarning({ name, update }: WorkerSpec): string | undefined {

@@ -17,7 +17,7 @@ import { parseDurationMs, parseSize } from "../text/parse-number.ts";
 import { reportChanges, type WaitFlags } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { readEnvFiles } from "./spec-file.ts";
-import { runOf, type SpecFlags, settingsOfFlags, withSiteDefaults } from "./spec-flags.ts";
+import { runOf, type SpecFlags, settingsOfFlags } from "./spec-flags.ts";
 
 export interface SetFlags extends SpecFlags, WaitFlags {
   readonly secretFile?: readonly string[];
@@ -109,9 +109,9 @@ export async function parseSpecChange(
         ...editsOf({ threadCount: flags.threads, placement: apart && { apartFrom } }),
         ...edits,
       ];
-      const request = all
-        .flatMap(withOneSource)
-        .reduce<Fields>(edited, withSiteDefaults(spec, flags));
+      const becomesSite = !spec.site && (flags.site || edits.some(([path]) => path[0] === "site"));
+      const site = becomesSite && { site: {}, update: { ...spec.update, order: undefined } };
+      const request = all.flatMap(withOneSource).reduce<Fields>(edited, { ...spec, ...site });
       return {
         // The count is missing only after `--unset count`, which restores the default.
         spec: withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name)),

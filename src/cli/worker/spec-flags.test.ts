@@ -25,12 +25,11 @@ test.each(["0", "65536", "http", "80:80:80"])("rejects --port %s", (text) => {
   expect(() => requestOf("--port", text)).toThrow("is not a port from 1 to 65535");
 });
 
-test("--domain accepts names as a browser shows them, and implies safe updates", () => {
+test("--domain accepts names as a browser shows them", () => {
   expect(
     requestOf("--domain", "https://Bücher.example./", "--domain", "http://a.test"),
   ).toMatchObject({
     site: { domains: ["xn--bcher-kva.example", "http://a.test"] },
-    update: { order: "start-first", rollBackWindowMs: 600_000 },
   });
   expect(requestOf("--site", "--port", "80").site).toEqual({});
 });

@@ -219,23 +219,8 @@ export function requestOfFlags(
   const here = isLocal && { cwd: "." };
   // Behind a stable address, the old instances can keep serving until the new ones are healthy.
   const order = flags.port && { update: "start-first" as const };
-  const site = (flags.site || flags.domain) && siteFlags;
-  const settings = settingsOfFlags(name, { ...here, ...order, ...site, ...flags }, env);
-  return { name, run: runOf(words, flags), ...(site && { site: {} }), ...settings };
-}
-
-/** The flags that --domain and --site imply when a worker becomes a site. */
-const siteFlags = { update: "start-first", rollBackWindow: 600_000 } as const;
-
-/** Applies the implied flags to an existing specification, if `flags` make it a site. */
-export function withSiteDefaults(spec: WorkerSpec, flags: SpecFlags): WorkerSpec {
-  if (spec.site || !(flags.site || flags.domain)) return spec;
-  const { rollBackWindowMs = siteFlags.rollBackWindow } = spec.update;
-  return {
-    ...spec,
-    site: {},
-    update: { ...spec.update, order: siteFlags.update, rollBackWindowMs },
-  };
+  const settings = settingsOfFlags(name, { ...here, ...order, ...flags }, env);
+  return { name, run: runOf(words, flags), ...(flags.site && { site: {} }), ...settings };
 }
 
 /** Returns only the fields of the specification that the flags set. */

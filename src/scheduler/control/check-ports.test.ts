@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the agent replaces these placeholders.
 
 import { expect, test } from "vitest";
+import { updateSchema } from "../model/worker-spec.ts";
 import { PlanWorld } from "../planner/testing/plan-world.ts";
 import { createRequestSchema } from "../transfer/api.ts";
 import { check } from "./check.ts";
@@ -48,4 +49,12 @@ test("refuses the stable address of another worker, unless that one is stopped",
   await stopWorker(author, "web", true);
   await createWorker(author, other);
   await expect(stopWorker(author, "web", false)).rejects.toThrow('stable address of "other"');
+});
+
+test("only a site defaults to start-first and a roll-back window", () => {
+  const site = { expose, site: {} };
+  expect(parse(site).update).toMatchObject({ order: "start-first", rollBackWindowMs: 600_000 });
+  const update = { order: "stop-first", rollBackWindowMs: 0 };
+  expect(parse({ ...site, update }).update).toMatchObject(update);
+  expect(parse({ expose }).update).toStrictEqual(updateSchema.parse({}));
 });

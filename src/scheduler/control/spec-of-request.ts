@@ -22,12 +22,23 @@ export function specOfRequest(request: CheckedRequest, name?: string): Requested
   if (found === undefined)
     throw invalidField("name", "is missing (it may also be called taskName)");
   if (other !== undefined) throw invalidField("name", `is both "${found}" and "${other}"`);
-  const spec = { ...rest, name: found, run: withThreads(rest.run, threadCount) };
+  const spec = {
+    ...rest,
+    name: found,
+    run: withThreads(rest.run, threadCount),
+    update: updateOf(request),
+  };
   checkConsistency(spec);
   const problem = findPortProblem(spec);
   if (problem) throw invalidField(problem.field, problem.message);
   checkDirectory(spec);
   return spec;
+}
+
+/** By default, a site keeps serving during an update, and is rolled back if it crashes soon after. */
+function updateOf({ site, update }: CheckedRequest): WorkerSpec["update"] {
+  const { order = site ? "start-first" : "stop-first", ...rest } = update;
+  return { order, ...rest, ...(site && { rollBackWindowMs: rest.rollBackWindowMs ?? 600_000 }) };
 }
 
 function withThreads(run: WorkerSpec["run"], threadCount: number | undefined): WorkerSpec["run"] {

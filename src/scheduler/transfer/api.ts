@@ -21,13 +21,17 @@ import {
   phaseSchema,
   stateRecordSchema,
 } from "../model/records.ts";
-import { workerSpecSchema } from "../model/worker-spec.ts";
+import { updateSchema, workerSpecSchema } from "../model/worker-spec.ts";
 
 const time = z.number().int();
 const generation = z.number().int().min(1);
 /** The last lines that a process printed before it failed. */
 const lastLines = z.array(z.string()).optional();
 const count = workerSpecSchema.shape.count.unwrap();
+const updateOrder = updateSchema.shape.order
+  .unwrap()
+  .optional()
+  .describe("The default is start-first for a site, and stop-first otherwise.");
 const threadCount = z.number().int().min(1).max(1024);
 
 /** The body of every response with a status of 400 or higher. */
@@ -70,6 +74,7 @@ export const createRequestSchema = workerSpecSchema
     count: count
       .optional()
       .describe("If omitted, an existing worker keeps its count and a new one gets 1."),
+    update: updateSchema.extend({ order: updateOrder }).prefault({}),
     taskName: nameSchema.optional(),
     threadCount: threadCount.optional(),
   })
