@@ -28,6 +28,10 @@ export interface RunsAs {
 /** The prefix of the users that app-users.ts creates. */
 export const appUserPrefix = "portal-app-";
 
+export function isAppUser(user = ""): boolean {
+  return user.startsWith(appUserPrefix);
+}
+
 /**
  * Prints the user's UID, GID, groups and home directory, and the path of setpriv. `id` and the
  * shell's ~user consult all of the system's user databases. BusyBox's setpriv is skipped because it
@@ -58,7 +62,7 @@ export async function findUser(user: string): Promise<RunsAs> {
     );
   }
   const environment = { HOME: home.startsWith("/") ? home : "/", USER: user, LOGNAME: user };
-  const confined = user.startsWith(appUserPrefix) && { isConfined: true };
+  const confined = isAppUser(user) && { isConfined: true };
   const found = { uid: Number(uid), gid: Number(gid), environment, ...confined };
   if (groups === gid) return found;
   if (setpriv.startsWith("/"))

@@ -371,6 +371,23 @@ describe("a restarted agent", () => {
     expect(world.processes.started[0]?.signals).toEqual(["SIGTERM", "SIGCONT"]);
   });
 
+  test.each([
+    ["service", undefined, "portal-app-demo", false],
+    ["service", "portal-app-demo", undefined, false],
+    ["service", "portal-app-demo", "portal-app-demo", true],
+    ["job", undefined, "portal-app-demo", true],
+  ] as const)("adopts a %s of the user %s for %s: %s", async (kind, before, user, isAdopted) => {
+    const world = new InstanceWorld();
+    const first = await world.create({ kind, user: before });
+    first.instance.start();
+    await world.advance(100);
+    first.leave();
+    const next = await world.create({ kind, user });
+    expect(await world.during(next.instance.adopt())).toBe(isAdopted);
+    expect(world.processes.living).toHaveLength(isAdopted ? 1 : 0);
+    next.leave();
+  });
+
   test("does not signal a recorded pid after a reboot", async () => {
     const world = new InstanceWorld();
     const first = await world.create();

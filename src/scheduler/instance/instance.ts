@@ -7,6 +7,7 @@ import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status } from "../../base/status.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
+import { isAppUser } from "../../io/process/run-as.ts";
 import { type Ports, portNames, portVariables } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { ClusterReload, programOf, reloadedRecord } from "./cluster-reload.ts";
@@ -133,7 +134,9 @@ export class ProcessInstance implements Instance {
     const isReloadable =
       mayReload && record.fencingToken === fencingToken && hasKeyOf(record, spec);
     const isReloading = isAlive && isReloadable && (!isOurs || record.isReloading === true);
-    if (isReloading || (isOurs && (isAlive || hasExitStatus))) {
+    // Changing --isolate-apps gives a worker another user and release, but a job must not run twice.
+    const mayStay = spec.kind === "job" || Boolean(record.isIsolated) === isAppUser(spec.user);
+    if (isReloading || (isOurs && ((isAlive && mayStay) || hasExitStatus))) {
       if (record.ports) await this.#dependencies.ports.reclaim(record.ports);
       this.#restartsAsked = record.restartsAsked;
       const renewed = isReloading && { restarts: 0, stop: spec.stop };

@@ -5,6 +5,7 @@ import { errorText } from "../../base/error-text.ts";
 import { platform } from "../../io/platform/platform.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
+import { isAppUser } from "../../io/process/run-as.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { cutOffPolicy } from "../model/cut-off-policy.ts";
 import { expandPorts, type Ports, portVariables } from "../model/ports.ts";
@@ -82,6 +83,7 @@ export async function launch(
       mark: held.mark,
       isWrapper: held.isWrapper,
       ...(hasPrimary(spec) && { hasPrimary: true }),
+      ...(isAppUser(spec.user) && { isIsolated: true }),
       ...(reloadKey && { reloadKey }),
       stop: spec.stop,
       logPositions,

@@ -36,6 +36,8 @@ export interface RunRecord {
   readonly isWrapper?: boolean;
   /** Whether the program runs under a primary process. See primary.ts. */
   readonly hasPrimary?: boolean;
+  /** Whether the program runs as its app's own user. */
+  readonly isIsolated?: boolean;
   /** Present if the primary can reload its cluster. See `reloadKeyOf`. */
   readonly reloadKey?: string;
   /** True while the cluster may have processes of other generations than `generation`. */
@@ -106,6 +108,7 @@ function pick(record: RunRecord): RunRecord {
     ...(mark !== undefined && { mark }),
     ...(isWrapper && { isWrapper }),
     ...(record.hasPrimary && { hasPrimary: true }),
+    ...(record.isIsolated && { isIsolated: true }),
     ...(record.reloadKey && { reloadKey: record.reloadKey }),
     ...(record.isReloading && { isReloading: true }),
     ...(stop && { stop }),
