@@ -8,7 +8,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 
 /** The order of precedence is --endpoints, PORTAL_TOKEN, PORTAL_ENDPOINTS and the saved login. */
 export async function findTokenClient(run: CommandRun): Promise<TokenClient | undefined> {
-  const { endpointsSource, endpointsError } = run.globals;
+  const { endpointsSource, endpointsError, user, token, caFile, certFile } = run.globals;
   const { PORTAL_TOKEN: variable } = run.cli.io.env;
   if (endpointsSource === "flag") return undefined;
   // An application may have its own PORTAL_TOKEN, which is not meant for Portal.
@@ -16,10 +16,16 @@ export async function findTokenClient(run: CommandRun): Promise<TokenClient | un
   if (endpointsSource || endpointsError) return undefined;
   if (variable !== undefined) {
     run.cli.note("Warning: PORTAL_TOKEN is ignored, because it does not start with portal://");
+    // The variable may be a damaged token for another server than that of the saved login.
+    return undefined;
   }
   const path = loginPath(run);
   const saved = path && (await readFile(path, "utf8").catch(() => undefined));
   if (!saved) return undefined;
+  if (user || token || caFile || certFile) {
+    run.cli.note("The saved login is ignored, because the command has credentials for a store.");
+    return undefined;
+  }
   const client = await tokenClientOf(saved, path);
   run.cli.note(`Using the login for ${client.address}.`);
   return client;

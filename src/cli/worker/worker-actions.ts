@@ -54,16 +54,12 @@ export async function create(
     );
   }
   rejectProgramFlags(run.cli.argv, command);
-  const isLocal = run.globals.endpoints.every(isThisMachine);
-  const request = requestOfFlags(name, command, flags, run.cli.io.env, isLocal);
-  if (flags.envFile) {
-    const { readEnvFiles } = await import("./spec-file.ts");
-    request.environment = {
-      ...(await readEnvFiles(flags.envFile, run.cli)),
-      ...request.environment,
-    };
-  }
+  const fromFiles =
+    flags.envFile && (await (await import("./spec-file.ts")).readEnvFiles(flags.envFile, run.cli));
   await withAuthor(run, async (author) => {
+    const isLocal = !author.store.token && run.globals.endpoints.every(isThisMachine);
+    const request = requestOfFlags(name, command, flags, run.cli.io.env, isLocal);
+    if (fromFiles) request.environment = { ...fromFiles, ...request.environment };
     const spec = specOfRequest(check(createRequestSchema, request, "The worker"));
     const changed = await createWorker(author, spec);
     const done = changed.isNew ? "created" : "unchanged";

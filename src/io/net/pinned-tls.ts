@@ -16,14 +16,15 @@ export function pinOf(certificate: X509Certificate): string {
 
 export async function connectPinned({ host, port }: HostPort, pin: string): Promise<TLSSocket> {
   const signal = AbortSignal.timeout(connectTimeoutMs);
-  const socket = connect({ socket: await dial({ host, port }, signal), rejectUnauthorized: false });
+  let socket: TLSSocket | undefined;
   try {
+    socket = connect({ socket: await dial({ host, port }, signal), rejectUnauthorized: false });
     await once(socket, "secureConnect", { signal });
     const certificate = socket.getPeerX509Certificate();
     if (certificate && pinOf(certificate) === pin) return socket.setNoDelay();
     throw new PinMismatchError("the server has a different certificate");
   } catch (error) {
-    socket.destroy();
-    throw error;
+    socket?.destroy();
+    throw signal.aborted ? new Error(`no response for ${connectTimeoutMs / 1000} s`) : error;
   }
 }

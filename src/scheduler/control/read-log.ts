@@ -53,7 +53,8 @@ export async function* readLog(
       yield chunk;
     }
   } catch (error) {
-    if (hasAnswered || !tail || !(error instanceof ControlError)) throw error;
+    // A followed log has no timeout, so its failure does not mean that the agent is unreachable.
+    if (hasAnswered || follow || !tail || !(error instanceof ControlError)) throw error;
     yield textOfTail(tail, { ...options, lines });
   }
 }

@@ -266,7 +266,7 @@ export async function findWorker(
   const record = recordOf(workerRecordSchema, entry);
   if (record) return { record, revision: entry.modRevision };
   throw new ControlError("internal", `The value of ${key} is not a valid worker record`, {
-    hint: `inspect it with \`portal get ${key}\`, and delete it with \`portal del ${key}\``,
+    hint: `if a newer Portal wrote it, upgrade this program; otherwise inspect it with \`portal get ${key}\`, and delete it with \`portal del ${key}\``,
   });
 }
 

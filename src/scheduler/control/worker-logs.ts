@@ -138,6 +138,8 @@ class EntryReader {
         }
       } catch (error) {
         if (isOnlyLog || !(error instanceof ControlError)) throw error;
+        // A lost Transfer or a revoked token ends every log, and the caller would wait forever.
+        if (follow && this.#store.token) throw error;
         if (options.follow) yield [this.#entry(log, { at, text: `(${error.message})\n` })];
         else this.#failures.set(log, error);
       }

@@ -95,7 +95,7 @@ export async function verifySecret(store: Store, secret: string): Promise<TokenR
 
 export function parseToken(text: string): DeployToken | undefined {
   const [, secret, server = "", pin] =
-    /^portal:\/\/([\w-]{43})@([^/]+)\/([\w-]{43})$/.exec(text.trim()) ?? [];
+    /^["']?portal:\/\/([\w-]{43})@([^/]+)\/([\w-]{43})["']?$/.exec(text.trim()) ?? [];
   const address = parseRemoteAddress(server);
   return secret && pin && typeof address !== "string" ? { secret, address, pin } : undefined;
 }

@@ -3,23 +3,29 @@
 
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
+import { Status } from "../../base/status.ts";
 import { runCommandLine } from "../../cli/cli.ts";
+import type { CommandRun } from "../../cli/commands/command-run.ts";
 import { openDeployServer } from "../../cli/server/deploy-server.ts";
 import { testIo } from "../../cli/testing/test-io.ts";
-import { tokenClientOf } from "../../cli/worker/saved-login.ts";
-import { Client } from "../../client/index.ts";
+import { findTokenClient, tokenClientOf } from "../../cli/worker/saved-login.ts";
+import { Client, PortalError } from "../../client/index.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
 import { readArtifact } from "../artifacts/stored-artifacts.ts";
+import type { LogSource } from "../control/log-sources.ts";
 import { queryAgent } from "../control/query-agent.ts";
 import { findWorker } from "../control/worker-changes.ts";
+import { readWorkerLogs } from "../control/worker-logs.ts";
 import { type Artifact, storedName } from "../model/artifact.ts";
 import { keys, prefixes, tokenKeys } from "../model/keys.ts";
 import type { LogRequest, WorkerRecord } from "../model/records.ts";
@@ -261,6 +267,20 @@ test("an operator's own command never gets the variables that a token has set", 
   expect(err).toContain("pass --remote");
 });
 
+test("`create` does not send the laptop's working directory", async () => {
+  await succeed("worker create shop.plain -- true");
+  expect((await recordOf("shop.plain")).spec.directory).toBeUndefined();
+});
+
+test("a record that a newer Portal may have written is not presented as garbage", async () => {
+  const record = await recordOf("shop");
+  const key = keys.worker("shop.newer");
+  await store.commit([], [putJson(key, { ...record, spec: { ...record.spec, newField: 1 } })]);
+  const { err } = await run("worker stop shop.newer");
+  await store.commit([], [{ delete: key }]);
+  expect(err).toContain("upgrade this program");
+});
+
 test("a token runs a schedule, but only with a time that can name a slot", async () => {
   await succeed(`worker deploy shop.tick ${code} --no-wait --schedule @yearly -- true`);
   await succeed("worker run shop.tick");
@@ -340,6 +360,53 @@ test("a login is saved privately, and endpoints take precedence over it", async 
   expect(await succeed(`worker list --endpoints ${PORTAL_ENDPOINTS}`)).toContain("blog");
   await succeed("logout", env);
   expect(() => statSync(path)).toThrow();
+});
+
+test("a token may keep the quotes of cmd.exe or an environment file", async () => {
+  for (const quote of `"'`)
+    await succeed("worker list", { PORTAL_TOKEN: `${quote}${token}${quote}\r\n` });
+});
+
+test.each([
+  [{ PORTAL_TOKEN: "" }, {}],
+  [{ PORTAL_TOKEN: "truncated" }, {}],
+  [{}, { user: "root" }],
+  [{}, { caFile: "ca.pem" }],
+])("the saved login does not replace the settings %j %j", async (variables, globals) => {
+  const env = { HOME: join(home, "other"), ...variables };
+  await succeed(`login ${token}`, env);
+  const command = { globals, cli: { io: { env }, note: () => {} } };
+  expect(await findTokenClient(command as unknown as CommandRun)).toBeUndefined();
+});
+
+test("following several logs fails when Transfer is gone", async () => {
+  const server = await openServer();
+  const lost = await signIn(token.replace(/@.*\//, `@${new URL(server.url).host}/`));
+  await server.close();
+  const sources = ["0", "1"].map(
+    (slot) => ({ worker: "shop", slot, agent: "a", tail: { at: 1 } }) as LogSource,
+  );
+  const options = { follow: true, lines: 1, signal: AbortSignal.timeout(20_000) };
+  await expect(text(readWorkerLogs(lost, sources, options))).rejects.toThrow("Cannot reach");
+});
+
+test("a Transfer that accepts connections but hangs is reported as a timeout", async () => {
+  const deadline = new AbortController();
+  using timeout = vi.spyOn(AbortSignal, "timeout");
+  timeout.mockReturnValue(deadline.signal);
+  const server = createServer((socket) => socket.on("data", () => deadline.abort()));
+  cleanups.unshift(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  await expect(signIn(token.replace(/:\d+\//, `:${port}/`))).rejects.toThrow(
+    "no response for 10 s",
+  );
+});
+
+test("an error of the store is attributed to the server", async () => {
+  using read = vi.spyOn(store, "readKeys");
+  read.mockRejectedValue(new PortalError(Status.UNAVAILABLE, "cannot connect to 127.0.0.1:2379"));
+  expect((await run("worker list")).err).toMatch(/Transfer cannot use its store.*on the server/s);
 });
 
 test("every Transfer has the pinned certificate, and another certificate is refused", async () => {

@@ -8,6 +8,7 @@ import { finished } from "node:stream";
 import { gunzipSync } from "node:zlib";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { unreachable } from "../../base/assert.ts";
+import { PortalError } from "../../client/index.ts";
 import { repeat } from "../../io/time/repeat.ts";
 import { check } from "../control/check.ts";
 import { ControlError } from "../control/control-error.ts";
@@ -41,6 +42,10 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
   const errorLine = (error: unknown) => {
     const { body, isBug } = errorReply(error);
     if (isBug) log.error("a call with a deploy token failed", { error });
+    if (error instanceof PortalError) {
+      body.message = `Transfer cannot use its store: ${body.message}`;
+      body.hint = "repeat the command, or run `portal cluster health` on the server";
+    }
     return `${encodeMessage({ error: body })}\n`;
   };
   server.setErrorHandler((error, _, reply) =>
