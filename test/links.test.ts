@@ -4,6 +4,7 @@ import { dirname, join, relative, sep } from "node:path";
 import { expect, test } from "vitest";
 
 const root = dirname(import.meta.dirname);
+const anchorsByPath = new Map<string, Set<string>>();
 
 test("no link between the documents is dead", () => {
   const links = documentsIn(".").flatMap((from) =>
@@ -32,8 +33,21 @@ function resolves(from: string, to: string): boolean {
   const path = file ? join(dirname(from), file) : from;
   if (!existsSync(join(root, path))) return false;
   if (anchor === undefined || !path.endsWith(".md")) return true;
-  const headings = proseOf(path).match(/(?<=^#+ ).*/gm) ?? [];
-  return headings.some((heading) => anchorOf(heading) === anchor);
+  return anchorsIn(path).has(anchor);
+}
+
+/** GitHub numbers the anchors of repeated headings. */
+function anchorsIn(path: string): Set<string> {
+  let anchors = anchorsByPath.get(path);
+  if (anchors) return anchors;
+  anchors = new Set();
+  for (const heading of proseOf(path).match(/(?<=^#+ ).*/gm) ?? []) {
+    let anchor = anchorOf(heading);
+    for (let count = 1; anchors.has(anchor); count++) anchor = `${anchorOf(heading)}-${count}`;
+    anchors.add(anchor);
+  }
+  anchorsByPath.set(path, anchors);
+  return anchors;
 }
 
 /** Returns the anchor that GitHub generates for a heading. */
