@@ -126,6 +126,7 @@ test("a configured Caddy is left running, and missing programs are named", async
   expect((await plan()).warnings.join()).toMatch(/install caddy.*install nodejs.*caddy.service/);
   await setUp();
   expect(host.running.has("portal-front-door")).toBe(false);
+  expect(variables("agent").DAEMON_ARGS).toContain("--front-door-socket");
   host.programs.add("caddy");
   await setUp();
   expect([...host.running.keys()]).toEqual(expect.arrayContaining(["caddy", "portal-front-door"]));

@@ -98,7 +98,8 @@ export async function planSetup(
   const context = { ...options, ...dependencies, ...settings };
   const { member, agent } = settings.files;
   const hasCaddy = (await findProgram(host, "caddy")) !== undefined;
-  if (hasCaddy) agent.setFlags({ "front-door-socket": frontDoorSocket });
+  // Without this flag, the agent would start a Caddy of its own as root, once one is installed.
+  agent.setFlags({ "front-door-socket": frontDoorSocket });
   const names = member ? Object.keys(purposes) : [frontDoor, "portal-agent"];
   const units = await Promise.all(
     names.filter((name) => hasCaddy || name !== frontDoor).map((name) => readUnit(host, name)),
