@@ -96,12 +96,15 @@ export class Failover {
    * Rejects with UNAVAILABLE if the call is cancelled in order to be repeated.
    */
   async track<Result>(work: () => Promise<Result>, options: TrackOptions): Promise<Result> {
+    // Calls can nest, because a watch stream that resumes starts a read while it opens.
+    const outer = this.#lastStarted;
+    this.#lastStarted = undefined;
     const result = work();
     const waitMs = options.patienceMs ?? (options.isPassive ? quietMs : Number.POSITIVE_INFINITY);
     const dueAtMs = this.#dependencies.clock.now() + waitMs;
     const handle = this.#lastStarted;
     const call: TrackedCall = { options, handle, term: this.#term, dueAtMs, isAbandoned: false };
-    this.#lastStarted = undefined;
+    this.#lastStarted = outer;
     this.#calls.add(call);
     this.#wakeAt(dueAtMs);
     try {

@@ -1,0 +1,41 @@
+import { once } from "node:events";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Status, StatusError } from "../../base/status.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import type { Channel } from "../../rpc/grpc/client/channel.ts";
+import { Failover } from "./failover.ts";
+
+test("a move cancels a stream that made a call while opening, as a resumed watch does", async () => {
+  const serving = new Set<Channel>();
+  const failover = new Failover(["a", "b"], {
+    clock: systemClock,
+    openChannel([target]) {
+      const channel = {
+        state: "READY",
+        start: () => ({ cancel: vi.fn() }),
+        statistics: () => ({ subchannels: [] }),
+        close: async () => undefined,
+      } as unknown as Channel;
+      if (target === "b") serving.add(channel);
+      return channel;
+    },
+    async probe(channel) {
+      if (!serving.has(channel)) throw new StatusError(Status.UNAVAILABLE, "no leader");
+    },
+  });
+  onTestFinished(() => failover.close());
+  const cancels: unknown[] = [];
+  const start = (onOpen?: () => void) => {
+    const work = () => {
+      cancels.push(Reflect.apply(failover.start, failover, []).cancel);
+      onOpen?.();
+      return new Promise(() => undefined);
+    };
+    void failover.track(work, { shouldResend: () => true });
+  };
+  start(start);
+  failover.check();
+  await once(failover.nextMove, "abort");
+  expect(cancels).toHaveLength(2);
+  for (const cancel of cancels) expect(cancel).toHaveBeenCalledOnce();
+});
