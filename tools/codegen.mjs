@@ -117,11 +117,17 @@ function adjustDecoders(path) {
 /**
  * Makes requests share one empty array as the default of their bytes fields, because allocating one
  * per field costs more than decoding the field. Responses keep their own arrays, because users
- * receive them and may transfer their memory.
+ * receive them and may transfer their memory. A KeyValue gets its own only if a field stays empty.
  */
 function sharingEmptyBytes(source) {
-  const shared = source.replace(/^function createBase(?:\w+Request|Compare)\(.*?^}/gms, (base) =>
-    base.replaceAll("new Uint8Array(0)", "noBytes"),
-  );
+  const own = (field) => `if (message.${field} === noBytes) message.${field} = new Uint8Array(0);`;
+  const shared = source
+    .replace(/^function createBase(?:\w+Request|Compare|KeyValue)\(.*?^}/gms, (base) =>
+      base.replaceAll("new Uint8Array(0)", "noBytes"),
+    )
+    .replace(
+      /protobufPackage = "mvccpb".*?= createBaseKeyValue\(\);.*?(?=return message;)/s,
+      `$&${own("key")} ${own("value")} `,
+    );
   return shared === source ? source : `${shared}\nconst noBytes = new Uint8Array(0);\n`;
 }
