@@ -24,7 +24,7 @@ export async function readUnit(host: Host, name: string) {
     parseSystemdEnvFile(output);
   return {
     name,
-    isActive: ActiveState === "active",
+    isActive: ActiveState === "active" || ActiveState === "reloading",
     isEnabled: UnitFileState === "enabled",
     isMasked: UnitFileState?.startsWith("masked") === true,
     /** True if the operator has written or masked the unit. */

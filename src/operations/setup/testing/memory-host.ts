@@ -58,7 +58,9 @@ export class MemoryHost implements Host {
 
   #show(name: string): string {
     const own = `/etc/systemd/system/${name}.service`;
-    return `ActiveState=${this.running.has(name) ? "active" : "inactive"}
+    // The agent may be loading a configuration into Caddy at any time.
+    const state = name === "portal-front-door" ? "reloading" : "active";
+    return `ActiveState=${this.running.has(name) ? state : "inactive"}
       UnitFileState=${this.enabled.has(name) ? "enabled" : "disabled"}
       FragmentPath=${this.files.has(own) ? own : ""}`;
   }
