@@ -1,12 +1,11 @@
 // Takes the Debian package through its life under real systemd: install, crash, upgrade, removal and
 // purge. It is then installed beside Debian's etcd, and replaces that under etcd's own unit.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { downloadPackages, needPackages } from "../../tools/debian-packages.mjs";
 import { root } from "../../tools/support.mjs";
-import { packaged } from "./packaged.mjs";
+import { buildDeb } from "./packaged.mjs";
 import { bootMachine } from "./systemd-machine.mjs";
 
 const etcdPackages = join(root, "node_modules/.cache/portal/etcd-debs");
@@ -25,8 +24,8 @@ export async function run({ checks, folder }) {
   download();
   const shared = join(folder, "shared");
   cpSync(etcdPackages, shared, { recursive: true });
-  const [first, second] = ["1", "2"].map((revision) => build(shared, revision));
-  const machine = await bootMachine(folder, shared);
+  const [first, second] = ["1", "2"].map((revision) => buildDeb(shared, revision));
+  const machine = await bootMachine(folder, { "/shared": shared });
   const check = (name, body) =>
     checks.check(
       `debian: ${name}`,
@@ -46,13 +45,6 @@ export async function run({ checks, folder }) {
   } finally {
     await machine.close();
   }
-}
-
-/** Builds the package, and returns the command that installs it in the container. */
-function build(out, revision) {
-  const flags = ["--from", packaged(), "--out", out, "--revision", revision, "--compress", "none"];
-  const path = execFileSync(process.execPath, [join(root, "deploy/debian/build.mjs"), ...flags]);
-  return `dpkg --no-triggers --install /shared/${basename(String(path).trim())}`;
 }
 
 const get = "portal get greeting --print-value-only";

@@ -11,5 +11,6 @@ await runParts("deploy", {
   kubeadm: () => import("./kubeadm.mjs"),
   "control-planes": () => import("./control-planes.mjs"),
   debian: () => import("./debian.mjs"),
+  site: () => import("./site.mjs"),
   s3: () => import("./s3.mjs"),
 });

@@ -8,10 +8,11 @@ import {
   mkdirSync,
   openSync,
   readFileSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const units = "/usr/lib/systemd/system";
@@ -29,9 +30,16 @@ const targets = {
   "shutdown.target": "",
 };
 
-/** Boots the container. The directory `shared` appears in it as /shared, read-only. */
+/** A container would otherwise share the real machine's boot ID, and keep it across a reboot. */
+const boot = `cd /proc/sys/kernel/random; cat uuid > /run/boot-id; mount --bind /run/boot-id boot_id
+  cd /; exec /usr/lib/systemd/systemd --unit=multi-user.target`;
+
+/**
+ * Boots the container, with the files that an earlier one has left in `folder`. Its host name is that
+ * directory's name. `shared` maps paths in the container to directories that appear there read-only.
+ */
 export async function bootMachine(folder, shared) {
-  const id = `portal-systemd-${process.pid}`;
+  const id = `portal-systemd-${process.pid}-${basename(folder)}`;
   const runc = ["--root", join(folder, "state")];
   const log = join(folder, "console.log");
   writeFileSync(join(folder, "config.json"), JSON.stringify(specOf(folder, shared, id)));
@@ -49,14 +57,14 @@ export async function bootMachine(folder, shared) {
     const words = [...runc, "exec", id, "/bin/sh", "-ec", `exec 2>&1\n${script}`];
     const { status, stdout, stderr } = spawnSync("runc", words, {
       encoding: "utf8",
-      timeout: 120_000,
+      timeout: 600_000,
     });
     if (status !== 0) throw new Error(`\`${script}\` ended with ${status}: ${stdout}${stderr}`);
     return stdout.trim();
   };
   /** Repeats a script until it succeeds. */
   const until = async (script) => {
-    for (const deadline = performance.now() + 50_000; ; await sleep(200)) {
+    for (const deadline = performance.now() + 150_000; ; await sleep(200)) {
       if (child.exitCode !== null) throw new Error(`systemd exited: ${readFileSync(log, "utf8")}`);
       try {
         return sh(script);
@@ -73,7 +81,8 @@ export async function bootMachine(folder, shared) {
   await until("systemctl is-active multi-user.target");
   // Images that are built for containers forbid packages to start services.
   sh("rm -f /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d/*");
-  return { sh, until, close };
+  const { pid } = JSON.parse(execFileSync("runc", [...runc, "state", id]));
+  return { sh, until, close, pid };
 }
 
 function specOf(folder, shared, id) {
@@ -100,13 +109,16 @@ function specOf(folder, shared, id) {
   const empty = (path) => bind(path, made(`empty${path}`));
   const special = (destination, type, ...options) => ({ destination, type, source: type, options });
 
-  for (const name of ["bin", "sbin", "lib", "lib64"])
+  for (const name of ["bin", "sbin", "lib", "lib64"]) {
+    rmSync(join(made("rootfs"), name), { force: true });
     symlinkSync(`usr/${name}`, join(made("rootfs"), name));
+  }
   for (const name of ["log", "cache"]) made(`rootfs/var/${name}`);
   for (const [name, lines] of Object.entries(targets))
     writeFileSync(join(made("units"), name), `[Unit]\nDefaultDependencies=no\n${lines}\n`);
   for (const name of ["systemd-journald.service", "systemd-journald.socket"])
     copyFileSync(join(units, name), join(folder, "units", name));
+  writeFileSync(join(made("upper/etc"), "hostname"), basename(folder));
   const hardFileLimit = Number(execFileSync("sh", ["-c", "ulimit -Hn"]));
 
   return {
@@ -114,7 +126,7 @@ function specOf(folder, shared, id) {
     root: { path: "rootfs" },
     process: {
       user: { uid: 0, gid: 0 },
-      args: ["/usr/lib/systemd/systemd", "--unit=multi-user.target"],
+      args: ["/bin/sh", "-ec", boot],
       env: [
         "PATH=/usr/sbin:/usr/bin",
         "container=runc",
@@ -138,7 +150,7 @@ function specOf(folder, shared, id) {
       ...["/usr", "/etc", "/var/lib/dpkg"].map(overlay),
       ...["/etc/systemd", "/usr/lib/systemd/system-generators"].map(empty),
       bind(units, join(folder, "units")),
-      bind("/shared", shared, "ro"),
+      ...Object.entries(shared).map(([path, source]) => bind(path, source, "ro")),
     ],
     linux: {
       cgroupsPath: id,

@@ -1,0 +1,52 @@
+// Fetches what the site test needs in advance, because its machines have no network.
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { cpSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { downloadPackages, needPackages } from "../../../tools/debian-packages.mjs";
+import { root } from "../../../tools/support.mjs";
+
+export const apps = join(root, "test/deploy/site");
+const manifests = ["shop/package.json", "blog/package.json", "api/requirements.txt"];
+
+/** Returns a directory with Caddy's package and each app's dependencies. */
+export function download() {
+  needPackages({
+    runc: "runc",
+    systemd: "/usr/lib/systemd/systemd",
+    pebble: "pebble",
+    curl: "/usr/bin/curl",
+    openssl: "/usr/bin/openssl",
+    iproute2: "ip",
+    "g++": "g++",
+    make: "make",
+    "python3-pip": "/usr/bin/pip3",
+    "python3-venv": "/var/lib/dpkg/info/python3-venv.list",
+    // Caddy's package depends on these.
+    "libnss3-tools": "certutil",
+    "media-types": "/etc/mime.types",
+  });
+  const hash = createHash("sha256").update(process.versions.modules);
+  for (const path of manifests) hash.update(readFileSync(join(apps, path)));
+  const cache = join(root, `node_modules/.cache/portal/site-${hash.digest("hex").slice(0, 12)}`);
+  if (existsSync(cache)) return cache;
+
+  const partial = `${cache}.partial`;
+  rmSync(partial, { recursive: true, force: true });
+  for (const path of manifests) cpSync(join(apps, path), join(partial, path));
+  const env = {
+    ...process.env,
+    // SQLite is compiled against this Node's headers, without optimization to save minutes.
+    npm_config_build_from_source: "true",
+    npm_config_nodedir: dirname(dirname(process.execPath)),
+    CFLAGS: "-O0",
+    CXXFLAGS: "-O0",
+  };
+  const run = (app, line) =>
+    execFileSync("sh", ["-c", line], { cwd: join(partial, app), env, stdio: "pipe" });
+  for (const app of ["shop", "blog"]) run(app, "npm install --no-audit --no-fund");
+  run("api", "/usr/bin/pip3 download --dest wheels -r requirements.txt");
+  downloadPackages(["caddy"], partial);
+  renameSync(partial, cache);
+  return cache;
+}
