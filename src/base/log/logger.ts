@@ -2,6 +2,7 @@
 // fields. This file only formats lines. The caller supplies the output and the clock.
 
 import { escapeControls } from "../text/escape-controls.ts";
+
 export const logLevels = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"] as const;
 
 export type LogLevel = (typeof logLevels)[number];

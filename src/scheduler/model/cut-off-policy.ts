@@ -1,4 +1,4 @@
-// What happens to a worker's processes when their agent cannot renew its lease.
+// Decides what happens to a worker's processes when their agent cannot renew its lease.
 
 import type { WorkerSpec } from "./worker-spec.ts";
 
