@@ -25,3 +25,8 @@ test("does not warn about a job or a service with a strict check", () => {
   expect(healthWarnings(specOf({ ...safe, count: 2, site: {} }))).toEqual([]);
   expect(healthWarnings(specOf({ name: "once", kind: "job" }))).toEqual([]);
 });
+
+test("does not suggest a site for a service whose check is not HTTP", () => {
+  const checks = { ready: { probe: { command: ["true"] } } };
+  expect(healthWarnings(specOf({ ...safe, count: 2, checks }))).toEqual([]);
+});

@@ -35,8 +35,9 @@ function checkWarning(spec: WorkerSpec): string | undefined {
   return undefined;
 }
 
-function siteWarning({ name, count, expose, site }: WorkerSpec): string | undefined {
-  if (!expose || site || count < 2) return undefined;
+function siteWarning({ name, count, expose, site, checks }: WorkerSpec): string | undefined {
+  const mayBeHttp = !checks.ready || "http" in checks.ready.probe;
+  if (!expose || site || count < 2 || !mayBeHttp) return undefined;
   return `a client of ${name} may reach several instances and versions. For HTTP, add --site or --domain NAME.`;
 }
 
