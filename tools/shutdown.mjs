@@ -9,19 +9,22 @@ const hadLiveParent = startedBy > 0 && exists(startedBy);
 export async function onShutdown(end) {
   // npm exits on a signal without forwarding it, so watch for the parent process to disappear.
   const parentWatch = setInterval(() => {
-    if (isParentAlive()) return;
-    clearInterval(parentWatch);
-    end("SIGTERM");
+    if (!isParentAlive()) stop("SIGTERM");
   }, 500).unref();
+  // A signal to the process group also ends npm, whose exit must not count as a second signal.
+  const stop = (signal) => {
+    clearInterval(parentWatch);
+    end(signal);
+  };
   for (const signal of ["SIGINT", "SIGTERM", "SIGQUIT", "SIGBREAK"])
-    process.on(signal, () => end(signal));
+    process.on(signal, () => stop(signal));
   const { ignoresHangups, closeDeadTerminalsOnExit } = await import(
     "../dist/src/io/runtime/hangup.js"
   );
   closeDeadTerminalsOnExit();
   const outlivesTerminal = ignoresHangups(process.env);
   // SIGHUP terminates npm even under nohup, so stop watching the parent in that case.
-  process.on("SIGHUP", () => (outlivesTerminal ? clearInterval(parentWatch) : end("SIGTERM")));
+  process.on("SIGHUP", () => (outlivesTerminal ? clearInterval(parentWatch) : stop("SIGTERM")));
 }
 
 /** Unix gives an orphan a new parent. Windows keeps reporting the PID of the one that has exited. */
