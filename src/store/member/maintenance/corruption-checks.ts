@@ -4,6 +4,8 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
+import type { Clock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import type { HashSource, KeyValueHash } from "../../mvcc/history-hash.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
@@ -19,12 +21,15 @@ import {
 } from "./corruption-rules.ts";
 import { hashKvIncrementally } from "./incremental-hash.ts";
 
+const firstRetryMs = 100;
+
 export interface CorruptionChecksDependencies {
   readonly replica: Replica;
+  readonly clock: Clock;
   readonly peerClient?: PeerClient | undefined;
   readonly requestTimeoutMs: number;
   readonly log: Logger;
-  /** Aborts the hashing of this member's store. */
+  /** Aborts the hashing of this member's store, and the wait for a peer's hash. */
   readonly signal: AbortSignal;
   raiseCorrupt(id: bigint): void;
 }
@@ -134,10 +139,33 @@ export class CorruptionChecks {
     let checked = 0;
     for (const hash of hashes) {
       checked++;
-      const peers = await this.#peerHashes(hash.revision);
+      const peers = await this.#peerCompactionHashes(hash);
       if (peers.length > 0 && this.#compare(hash, peers)) break;
     }
     log.info("finished compaction hash check", { "number-of-hashes-checked": checked });
+  }
+
+  /**
+   * Fetches the peers' hashes of one compaction. A peer that is still compacting has none yet. If its
+   * hash could show which member is corrupt, it is asked again until the request timeout has passed.
+   */
+  async #peerCompactionHashes(own: KeyValueHash): Promise<PeerHash[]> {
+    const { replica, clock, signal, requestTimeoutMs } = this.#dependencies;
+    const deadlineMs = clock.now() + requestTimeoutMs;
+    let peers = await this.#peerHashes(own.revision);
+    for (let waitMs = firstRetryMs; clock.now() < deadlineMs; waitMs *= 2) {
+      const { verdict, skipped } = compareCompactionHashes(replica.memberId, own, peers);
+      if (verdict.kind !== "different" || verdict.hasQuorum || skipped.length === 0) break;
+      await delay(clock, Math.min(waitMs, deadlineMs - clock.now()), signal);
+      signal.throwIfAborted();
+      const missing = new Set(skipped.map(({ id }) => id));
+      peers = await Promise.all(
+        peers.map((peer) =>
+          missing.has(peer.id) ? this.#fetchHash(peer.id, peer.urls, own.revision) : peer,
+        ),
+      );
+    }
+    return peers;
   }
 
   /**

@@ -409,7 +409,11 @@ test("the initial corruption check neither passes nor prevents the start", async
   const log = { ...silentLogger, info: vi.fn(), warn: vi.fn() };
   const { signal } = new AbortController();
   const dependencies = { log, signal, requestTimeoutMs: 1000, raiseCorrupt: () => {} };
-  await new CorruptionChecks({ ...dependencies, replica: world.replica }).initial();
+  await new CorruptionChecks({
+    ...dependencies,
+    replica: world.replica,
+    clock: world.clock,
+  }).initial();
   expect(String(log.info.mock.calls)).not.toContain("passed");
   expect(world.repairStatus.damages).toHaveLength(1);
 });
