@@ -7,6 +7,7 @@ import { Cli, CommandRun } from "../commands/command-run.ts";
 import { testIo } from "../testing/test-io.ts";
 import { plainTable } from "./plain-table.ts";
 import { createPrinter } from "./printer.ts";
+import { doneView } from "./view.ts";
 
 const raw = "a\r\x1b[2K\x1b[8m\x07\x7f\x9b\u202e\u2066é";
 const escaped = String.raw`a\x0d\x1b[2K\x1b[8m\x07\u007f\u009b\u202e\u2066é`;
@@ -47,6 +48,12 @@ test.each([false, true])("JSON is escaped only on a terminal (%s)", async (isTTY
 test("a cell cannot add a row or shift a column", () => {
   const rows = [["\x1b[31m\n\t", "b"]];
   expect(plainTable(["A", "B"], rows, terminal())).toBe("A             B\n\\x1b[31m\\n\\t  b\n");
+});
+
+test("a name cannot add a line to a confirmation", () => {
+  const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
+  const view = doneView(header, "Role a\nRole root deleted");
+  expect(view.simple({ hex: false, ...terminal() })).toBe("Role a\\nRole root deleted\n");
 });
 
 test("a table with borders stays aligned", async () => {

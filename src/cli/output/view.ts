@@ -1,6 +1,7 @@
 // A view describes one result in every output format, and does no I/O. Without colours, the
 // formats `simple`, `json` and `fields` match etcdctl's output byte for byte.
 
+import { escapeLine } from "../../base/text/escape-controls.ts";
 import type { ResponseHeader } from "../../client/kv/results.ts";
 import type { Colors } from "../cli-io.ts";
 import { type GoJson, type GoStruct, omitEmpty } from "./go-json.ts";
@@ -94,7 +95,7 @@ export function responseJson(header: ResponseHeader | undefined, fields: GoStruc
 /** A successful change. `sentence` is the confirmation for the human-readable formats. */
 export function doneView(header: ResponseHeader, sentence: string): View {
   return {
-    simple: () => `${sentence}\n`,
+    simple: () => `${escapeLine(sentence)}\n`,
     json: () => responseJson(header),
     fields: (style) => headerFields(header, style),
   };
