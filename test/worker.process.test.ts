@@ -46,7 +46,6 @@ async function start(spec: Omit<WorkerSpecInput, "name">) {
   const messages: WorkerMessage[] = [];
   const channel = await openChannel({
     name: own,
-    isForOthers: false,
     onMessage: (message) => {
       messages.push(message);
       instance.receive(message);

@@ -46,3 +46,18 @@ export async function allowReading(path: string): Promise<void> {
 export async function restrictToOwner(path: string): Promise<void> {
   await chmod(path, 0o600).catch(() => undefined);
 }
+
+/**
+ * Runs the synchronous `create` so that only the owner may write to the files that it creates.
+ * Connecting to a socket counts as writing. The usual umasks are left as they are, because the umask
+ * also applies to the work of other threads.
+ */
+export function withoutSharedWrites(create: () => void): void {
+  const umask = process.umask(0o022);
+  process.umask(umask | 0o022);
+  try {
+    create();
+  } finally {
+    process.umask(umask);
+  }
+}

@@ -5,6 +5,7 @@
 import net from "node:net";
 import type { Duplex } from "node:stream";
 import type tls from "node:tls";
+import { withoutSharedWrites } from "../disk/directory-access.ts";
 import { addressToBind } from "../dns/host-names.ts";
 import { nodeTls } from "../node-modules.ts";
 import { followClusterWorker } from "./cluster-worker.ts";
@@ -105,6 +106,16 @@ export interface NetworkListenOptions extends NetworkAddress {
   readonly keepAliveMs?: number | undefined;
 }
 
+/** @internal */
+export interface PrivateListenOptions extends NetworkListenOptions {
+  /**
+   * Keeps other users from connecting to a Unix socket from the moment at which it is created,
+   * whatever the umask. A later chmod would not end their connections. Requires `exclusive` and the
+   * main thread.
+   */
+  readonly isPrivate?: boolean;
+}
+
 export interface NetworkConnectOptions extends NetworkAddress {
   readonly tls?: tls.ConnectionOptions | undefined;
   /** Cancels the connection attempt when it aborts. */
@@ -145,7 +156,7 @@ const tlsHandshakeTimeoutMs = 10_000;
 
 /** The real network. */
 export const systemNetwork: Network = {
-  async listen(options, onConnection, fd) {
+  async listen(options: PrivateListenOptions, onConnection, fd) {
     const target = await listenTarget(options);
     const acceptor =
       options.tls === undefined
@@ -155,13 +166,16 @@ export const systemNetwork: Network = {
     keepDescriptorReserve(server, "clients", options.tlsRules?.onRejected);
     return new Promise((resolve, reject) => {
       server.once("error", reject);
-      server.listen(fd === undefined ? target : { fd }, target.backlog, () => {
-        server.off("error", reject);
-        // An accept error, such as running out of file descriptors, must not crash the process.
-        server.on("error", () => {});
-        if (target.exclusive) followClusterWorker(server);
-        resolve(new SocketListener(acceptor, options.path));
-      });
+      const bind = () =>
+        server.listen(fd === undefined ? target : { fd }, target.backlog, () => {
+          server.off("error", reject);
+          // An accept error, such as running out of file descriptors, must not crash the process.
+          server.on("error", () => {});
+          if (target.exclusive) followClusterWorker(server);
+          resolve(new SocketListener(acceptor, options.path));
+        });
+      if (options.isPrivate) withoutSharedWrites(bind);
+      else bind();
     });
   },
 

@@ -16,14 +16,17 @@ export interface SocketFolder {
   ensure(): Promise<void>;
   /** Keeps other users from using a socket. */
   restrict(socket: string): Promise<void>;
-  /** Removes a temporary directory if it is empty. Never rejects. */
+  /**
+   * Removes a temporary directory if it is empty. Another user may then create it, so call this only
+   * if no client will reconnect. Never rejects.
+   */
   close(): Promise<void>;
 }
 
 export interface SocketFolderOptions {
   /** An existing directory, which is used if its path is short enough. */
   readonly wanted: string;
-  /** Makes the name of any other directory unguessable. */
+  /** Keeps other users from creating any other directory before its first use. */
   readonly secret: string;
   readonly nameBytes: number;
 }

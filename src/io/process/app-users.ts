@@ -39,19 +39,23 @@ export class AppUsers {
       if (this.#prepared.has(user)) return;
       await findUser(user).catch(() => addUser(user, home));
       await mkdir(home, { recursive: true, mode: 0o700 });
-      await giveToUser(home, user);
+      if (!(await giveToUser(home, user)))
+        throw preconditionError(`the user ${user} has the same id as the agent: delete that user`);
       await Promise.all([this.#dataFolder, homes].map(allowTraversal));
       this.#prepared.add(user);
     });
   }
 }
 
-/** Changes the owner of `path`, whose parent directory only root may modify. */
-export async function giveToUser(path: string, user: string): Promise<void> {
+/**
+ * Changes the owner of `path`, whose parent directory only this process may modify. Does nothing
+ * and returns false if `user` is the user of this process.
+ */
+export async function giveToUser(path: string, user: string): Promise<boolean> {
   const { uid, gid } = await findUser(user);
-  if (uid === undefined || gid === undefined)
-    throw preconditionError(`the user ${user} has the same id as the agent: delete that user`);
+  if (uid === undefined || gid === undefined) return false;
   await chown(path, uid, gid);
+  return true;
 }
 
 async function addUser(user: string, home: string): Promise<void> {

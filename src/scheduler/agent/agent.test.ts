@@ -410,7 +410,7 @@ test("reports an instance that is being replaced under its old generation", asyn
   expect(state()).toMatchObject({ generation: 2 });
 });
 
-test("reopens the socket with wider permissions when a worker changes to another user", async () => {
+test("reopens the socket when a worker changes to another user", async () => {
   const world = new AgentWorld();
   await world.start();
   world.order(service);
@@ -418,7 +418,7 @@ test("reopens the socket with wider permissions when a worker changes to another
   const spec = workerSpecSchema.parse({ ...service, user: "ann" });
   world.change("demo", "0", { generation: 2, spec });
   await world.clock.until(() => world.json(keys.state("one", "demo", "0"))?.generation === 2);
-  expect(world.channels).toEqual(["owner", "anybody"]);
+  expect(world.channels).toEqual(["agent", "ann"]);
 });
 
 test("logs the instances that delay its shutdown", async () => {

@@ -145,6 +145,10 @@ export class Agent {
     this.ended = this.#run();
   }
 
+  get leavesWorkers(): boolean {
+    return this.#shutdownMode === "leave-workers";
+  }
+
   /**
    * Shuts the agent down. `stop-workers` stops all workers and then deregisters. `leave-workers`
    * lets them run until the lease expires, so that an agent restarted on the same directory can
@@ -191,7 +195,7 @@ export class Agent {
       await Promise.all([
         this.#keyWatches.close(),
         this.#tails.close(),
-        this.#dependencies.traffic.close(this.#shutdownMode === "leave-workers"),
+        this.#dependencies.traffic.close(this.leavesWorkers),
         this.#usage.save(),
         this.#dependencies.planner?.stop(),
       ]);
@@ -282,7 +286,7 @@ export class Agent {
     while (this.#shutdownMode === undefined && !lease.lost.aborted && !this.#isDeregistered) {
       await this.#wakeup.wait();
     }
-    if (this.#shutdownMode === "leave-workers") await this.#leaveWorkers(lease, watchdog);
+    if (this.leavesWorkers) await this.#leaveWorkers(lease, watchdog);
     else if (this.#shutdownMode === "stop-workers") await this.#deregister(lease);
     else if (watchdog.isExtended) lease.release();
     else await this.#onLeaseLost(lease);

@@ -1,5 +1,5 @@
 // Entry point of the forwarder process, which the agent starts. The options are in the environment,
-// because other users can read a command line and the socket's name is secret.
+// because other users can read a command line and the site socket's name is secret.
 
 import { Forwarder } from "../traffic/forwarder.ts";
 

@@ -4,16 +4,14 @@
 import { createHash, randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
-import { closeAndThrow } from "../../base/async/close-all.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { type SocketFolder, socketFolder } from "../../io/net/socket-folder.ts";
 import { outboundAddress } from "../../io/net/udp.ts";
 import { platform } from "../../io/platform/platform.ts";
-import { AppUsers, giveToUser } from "../../io/process/app-users.ts";
+import { AppUsers } from "../../io/process/app-users.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -34,7 +32,8 @@ import { AgentDirectory } from "./agent-directory.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
 import { localMemberFinder } from "./local-member.ts";
 import { OrphanReaper } from "./orphan-reaper.ts";
-import { channelsIn, type OpenChannel, socketNameLength } from "./worker-channel.ts";
+import { ownedChannels } from "./owned-channels.ts";
+import { socketNameLength } from "./worker-channel.ts";
 
 export interface OpenAgentOptions extends AgentOptions {
   /** Data directory, created if missing. Only one agent can use it at a time. */
@@ -102,13 +101,15 @@ export async function openAgent(
       localMember: localMemberFinder(options.endpoints, store),
       orphans,
       appUsers: options.isolatesApps ? new AppUsers(dataFolder) : undefined,
-      openChannel: openChannels(options, folder, sockets),
+      openChannel: ownedChannels(folder, sockets, clock),
       createInstance: createInstances(
         { environment: sharedEnvironment(options), portRange: options.portRange },
         { ...common, network: systemNetwork },
       ),
     });
-    const unlock = () => void Promise.all([sockets.close(), lock.release()]);
+    // Workers that keep running reconnect to their sockets and obey whatever listens there. Another
+    // user could create a temporary directory again once it has been removed.
+    const unlock = () => void Promise.all([agent.leavesWorkers || sockets.close(), lock.release()]);
     agent.ended.then(unlock, unlock);
     return agent;
   } catch (error) {
@@ -121,32 +122,6 @@ function sharedEnvironment(options: OpenAgentOptions): OpenAgentOptions["environ
   if (!options.isolatesApps) return options.environment;
   const variables = Object.entries(options.environment);
   return Object.fromEntries(variables.filter(([name]) => /^(?:PATH|TZ|LANG|LC_\w+)$/.test(name)));
-}
-
-function openChannels(
-  { isolatesApps }: OpenAgentOptions,
-  { path, secret }: AgentDirectory,
-  sockets: SocketFolder,
-): OpenChannel {
-  const open = channelsIn(
-    { folder: sockets.path, secret },
-    { network: systemNetwork, disk: systemDisk },
-  );
-  return async (channel) => {
-    await sockets.ensure();
-    // Workers that run as other users must be able to traverse the directories above their sockets.
-    if (channel.isForOthers) await Promise.all([path, sockets.path].map(allowTraversal));
-    // Every user can read the names of sockets in /proc/net/unix, so an app must own its socket.
-    const owner = isolatesApps ? channel.user : undefined;
-    const isForOthers = channel.isForOthers && owner === undefined;
-    const opened = await open({ ...channel, isForOthers });
-    if (!isForOthers) await sockets.restrict(opened.path);
-    if (owner !== undefined)
-      await giveToUser(opened.path, owner).catch((error) =>
-        closeAndThrow(error, () => opened.close()),
-      );
-    return opened;
-  };
 }
 
 function openReleases(

@@ -30,8 +30,8 @@ export class SlotChannel {
   }
 
   /**
-   * Opens the socket and returns its path. Reopens it if a new generation runs as another user and
-   * needs other permissions.
+   * Opens the socket and returns its path. Reopens it if a new generation runs as another user,
+   * which also ends the connections of the previous user.
    */
   async open(user: string | undefined): Promise<string> {
     if (this.#channel !== undefined && this.#user !== user) {
@@ -39,8 +39,7 @@ export class SlotChannel {
       this.#channel = undefined;
     }
     this.#user = user;
-    const isForOthers = user !== undefined;
-    const options = { name: this.#name, isForOthers, user, onMessage: this.#onMessage };
+    const options = { name: this.#name, user, onMessage: this.#onMessage };
     this.#channel ??= await this.#dependencies.openChannel(options);
     return this.#channel.path;
   }

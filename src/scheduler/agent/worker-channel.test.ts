@@ -18,7 +18,6 @@ test("ignores invalid messages, and closes overlong lines and excess connections
   const open = channelsIn({ folder: "/c", secret: "s" }, { network, disk: new MemoryDisk(1) });
   const channel = await open({
     name: "web/0/7",
-    isForOthers: false,
     onMessage: (message) => received.push(message),
   });
   const connect = () => {
@@ -39,7 +38,6 @@ test("ignores invalid messages, and closes overlong lines and excess connections
   const others = Array.from({ length: 65 }, connect);
   await expect.poll(() => others.at(-1)?.onEnd).toHaveBeenCalled();
   expect(others[0]?.onEnd).not.toHaveBeenCalled();
-  // The socket's name is a hash, so it cannot be guessed.
   expect(channel.path).toMatch(/^\/c\/[\w-]{22}$/);
   await channel.close();
 });

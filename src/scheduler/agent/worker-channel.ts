@@ -1,21 +1,29 @@
 // The Unix socket, or the named pipe on Windows, on which an instance's processes talk to the agent, with one JSON object per line
-// in both directions. Any client of the socket is trusted to be the instance, so each instance has
-// its own socket with an unguessable name.
+// in both directions. Any client of the socket is trusted to be the instance, and a reload sends it
+// the worker's secrets. Every user can read the socket's name in /proc/net/unix, so only its owner
+// and mode protect it. It belongs to the instance's user, and no other user may ever write to it.
+//
+// Every user may open a named pipe, although only for reading. A reload therefore goes only to the
+// clients of a pipe that have written to it.
 
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { z } from "zod";
 import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import type { Disk } from "../../io/disk/disk.ts";
-import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
+import type {
+  Connection,
+  Network,
+  NetworkListener,
+  PrivateListenOptions,
+} from "../../io/net/network.ts";
 import { platform } from "../../io/platform/platform.ts";
 import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
 
 export interface ChannelOptions {
   /** Determines the socket's path, which stays the same when the agent restarts. */
   readonly name: string;
-  /** Whether the processes run as a different user than the agent. */
-  readonly isForOthers: boolean;
+  /** The user that the processes run as. Default: the agent's user. */
   readonly user?: string | undefined;
   readonly onMessage: (message: WorkerMessage) => void;
 }
@@ -34,6 +42,8 @@ export type OpenChannel = (options: ChannelOptions) => Promise<WorkerChannel>;
 export interface ChannelDependencies {
   readonly network: Network;
   readonly disk: Disk;
+  /** Default: whether the platform has named pipes. */
+  readonly isReadableByAll?: boolean;
 }
 
 const messageSchema = z.union([
@@ -58,8 +68,8 @@ const maxConnections = 64;
 const maxUnreadBytes = 1024 * 1024;
 
 /**
- * Returns a function that opens sockets in `folder`, which comes from `socketFolder`. `secret` makes
- * their names unguessable.
+ * Returns a function that opens sockets in `folder`, which comes from `socketFolder`. They belong to
+ * the agent's user. `secret` keeps other users from creating a named pipe before the agent does.
  */
 export function channelsIn(
   options: { readonly folder: string; readonly secret: string },
@@ -71,7 +81,7 @@ export function channelsIn(
   };
   return async (channel) => {
     const path = pathOf(channel.name);
-    const open = new SocketChannel(path, channel, dependencies.disk);
+    const open = new SocketChannel(path, channel, dependencies);
     await open.listen(dependencies.network);
     return open;
   };
@@ -81,22 +91,23 @@ class SocketChannel implements WorkerChannel {
   readonly path: string;
   readonly #options: ChannelOptions;
   readonly #disk: Disk;
+  readonly #isReadableByAll: boolean;
   readonly #peers = new Set<ChannelConnection>();
   #listener: NetworkListener | undefined;
   #configuration: AgentMessage | undefined;
 
-  constructor(path: string, options: ChannelOptions, disk: Disk) {
+  constructor(path: string, options: ChannelOptions, dependencies: ChannelDependencies) {
     this.path = path;
     this.#options = options;
-    this.#disk = disk;
+    this.#disk = dependencies.disk;
+    this.#isReadableByAll = dependencies.isReadableByAll ?? platform.pipePrefix !== undefined;
   }
 
   async listen(network: Network): Promise<void> {
     // Remove any socket that a killed agent left behind.
     await this.#removeFile();
-    const { path } = this;
-    const isOpenToAll = this.#options.isForOthers;
-    this.#listener = await network.listen({ path, isOpenToAll, exclusive: true }, (connection) => {
+    const address: PrivateListenOptions = { path: this.path, isPrivate: true, exclusive: true };
+    this.#listener = await network.listen(address, (connection) => {
       if (this.#peers.size >= maxConnections) return connection.destroy();
       const peer = new ChannelConnection(connection, {
         onMessage: this.#options.onMessage,
@@ -108,7 +119,8 @@ class SocketChannel implements WorkerChannel {
   }
 
   send(message: AgentMessage | ReloadRequest): void {
-    for (const peer of this.#peers) peer.send(message);
+    const needsProof = this.#isReadableByAll && message.type === "reload";
+    for (const peer of this.#peers) if (peer.hasWritten || !needsProof) peer.send(message);
   }
 
   configure(values: Readonly<Record<string, string>>): void {
@@ -132,6 +144,7 @@ class SocketChannel implements WorkerChannel {
  * reading. The worker may reconnect.
  */
 class ChannelConnection {
+  hasWritten = false;
   readonly #connection: Connection;
   readonly #onMessage: (message: WorkerMessage) => void;
   #rest = Buffer.alloc(0);
@@ -179,6 +192,7 @@ class ChannelConnection {
   }
 
   #read(chunk: Buffer): void {
+    this.hasWritten = true;
     let bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     for (let end = bytes.indexOf(10); end >= 0; end = bytes.indexOf(10)) {
       const message = parseMessage(bytes.toString("utf8", 0, end));

@@ -375,6 +375,8 @@ describe("a restarted agent", () => {
     ["service", undefined, "portal-app-demo", false],
     ["service", "portal-app-demo", undefined, false],
     ["service", "portal-app-demo", "portal-app-demo", true],
+    ["service", "ann", "ann", true],
+    ["service", "ann", "bob", false],
     ["job", undefined, "portal-app-demo", true],
   ] as const)("adopts a %s of the user %s for %s: %s", async (kind, before, user, isAdopted) => {
     const world = new InstanceWorld();

@@ -134,8 +134,10 @@ export class ProcessInstance implements Instance {
     const isReloadable =
       mayReload && record.fencingToken === fencingToken && hasKeyOf(record, spec);
     const isReloading = isAlive && isReloadable && (!isOurs || record.isReloading === true);
-    // Changing --isolate-apps gives a worker another user and release, but a job must not run twice.
-    const mayStay = spec.kind === "job" || Boolean(record.isIsolated) === isAppUser(spec.user);
+    // The agent's flags can give a worker another user, with its own release and socket. A job
+    // still stays, because it must not run twice.
+    const isOfUser = Boolean(record.isIsolated) === isAppUser(spec.user);
+    const mayStay = spec.kind === "job" || (isOfUser && (record.user ?? spec.user) === spec.user);
     if (isReloading || (isOurs && ((isAlive && mayStay) || hasExitStatus))) {
       if (record.ports) await this.#dependencies.ports.reclaim(record.ports);
       this.#restartsAsked = record.restartsAsked;

@@ -84,6 +84,7 @@ export async function launch(
       isWrapper: held.isWrapper,
       ...(hasPrimary(spec) && { hasPrimary: true }),
       ...(isAppUser(spec.user) && { isIsolated: true }),
+      ...(spec.user && { user: spec.user }),
       ...(reloadKey && { reloadKey }),
       stop: spec.stop,
       logPositions,

@@ -38,6 +38,8 @@ export interface RunRecord {
   readonly hasPrimary?: boolean;
   /** Whether the program runs as its app's own user. */
   readonly isIsolated?: boolean;
+  /** Present if the program was started as a named user. */
+  readonly user?: string;
   /** Present if the primary can reload its cluster. See `reloadKeyOf`. */
   readonly reloadKey?: string;
   /** True while the cluster may have processes of other generations than `generation`. */
@@ -109,6 +111,7 @@ function pick(record: RunRecord): RunRecord {
     ...(isWrapper && { isWrapper }),
     ...(record.hasPrimary && { hasPrimary: true }),
     ...(record.isIsolated && { isIsolated: true }),
+    ...(record.user && { user: record.user }),
     ...(record.reloadKey && { reloadKey: record.reloadKey }),
     ...(record.isReloading && { isReloading: true }),
     ...(stop && { stop }),

@@ -107,6 +107,8 @@ export class SocketLink implements AgentLink {
     const decoder = new StringDecoder();
     socket.on("data", (chunk: Buffer) => this.#read(decoder.write(chunk)));
     socket.resume();
+    // On Windows, the agent sends reloads only to clients that have shown that they may write.
+    if (this.#onReload) socket.write("\n");
     if (this.#isReady) this.#write({ type: "ready" });
     if (this.#progress !== undefined) this.#write(this.#progress);
   }

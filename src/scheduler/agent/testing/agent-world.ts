@@ -35,7 +35,7 @@ export class AgentWorld {
   /** Change this to simulate a reboot. */
   bootId = "boot";
   /** The permissions of each socket that was opened, in order. */
-  readonly channels: ("anybody" | "owner")[] = [];
+  readonly channels: string[] = [];
   localMember: LocalMemberFinder | undefined;
   #deadline: WorkDeadline | undefined;
   #guardTimer: Timer | undefined;
@@ -95,8 +95,8 @@ export class AgentWorld {
         machine: { read: () => idleMachine },
         createInstance: this.processes.createInstance,
         orphans: this.processes.orphans,
-        openChannel: async ({ name, isForOthers }) => {
-          this.channels.push(isForOthers ? "anybody" : "owner");
+        openChannel: async ({ name, user }) => {
+          this.channels.push(user ?? "agent");
           return { path: `/channels/${name}`, send() {}, configure() {}, async close() {} };
         },
       },
