@@ -32,7 +32,7 @@ test.runIf(process.platform === "linux")("takes a flock inside the directory", a
   await mkdir(inner);
   for (const place of [undefined, inner]) {
     const take = () =>
-      place ? takeFlock(place, "folder") : takeFlock(join(folder, lockFileName), "file");
+      place ? takeFlock(place, "existing") : takeFlock(join(folder, lockFileName), "file");
     const lock = await lockDirectory(folder, place);
     expect((await take()).isHeld).toBe(false);
     // A socket here would break programs that copy directories.

@@ -3,21 +3,23 @@
 // belongs to the directory's inode, not to its path, and child processes do not inherit it. It does
 // not reach other machines, so a network file system must be used from one machine only.
 //
-// Linux uses two locks. A listening socket in the abstract namespace, named after the directory's
-// device and inode, excludes processes in the same network namespace, including every earlier
-// release. A lock inside the directory excludes other containers. That lock is a flock (flock.ts),
-// or a socket where flock is unavailable (socket-lock.ts).
+// Linux uses two locks. The main one is inside the directory, where its permissions apply and other
+// containers see it. It is a flock (flock.ts), or a socket where flock is unavailable
+// (socket-lock.ts). The other is a listening socket in the abstract namespace, named after the
+// directory's device and inode, which is the only lock that release 0.1.0 knows. Any user can bind
+// that name, so it counts only if its holder is root, this user or the directory's owner.
 //
 // Other systems lock a file as they open it (open-lock.ts).
 
+import { closeSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { Status, StatusError } from "../../base/status.ts";
 import { platform } from "../platform/platform.ts";
 import { isLocked } from "./file-locks.ts";
-import { takeFlock } from "./flock.ts";
-import { lockByOpening } from "./open-lock.ts";
-import { holdSocketName, isHeldBySocket, lockBySocket } from "./socket-lock.ts";
+import { type Flock, takeFlock } from "./flock.ts";
+import { lockByOpening, openLocked } from "./open-lock.ts";
+import { holdSocketName, isHeldBySocket, isNameHeldBy, lockBySocket } from "./socket-lock.ts";
 
 export interface DirectoryLock {
   release(): Promise<void>;
@@ -51,21 +53,33 @@ export async function lockDirectory(folder: string, inner?: string): Promise<Dir
   return { release: () => (released ??= lock.release()) };
 }
 
+/**
+ * Tries to take an exclusive flock on an existing file. Windows has no lock that would leave the
+ * file readable, so it takes none.
+ */
+export async function lockFile(path: string): Promise<Flock> {
+  if (platform.directoryLock === "flock") return takeFlock(path, "existing");
+  const opened = platform.hasSharingRules ? "unavailable" : openLocked(path);
+  if (typeof opened === "number") return { isHeld: true, release: () => closeSync(opened) };
+  return { isHeld: opened === "busy" ? false : undefined, release: () => {} };
+}
+
 async function lockOnLinux(
   folder: string,
   file: string,
   inner: string | undefined,
 ): Promise<DirectoryLock | undefined> {
-  const { dev, ino } = await stat(folder);
-  const name = await holdSocketName(`\0portal-data-${dev}-${ino}`);
-  if (name === undefined) return undefined;
+  const { dev, ino, uid } = await stat(folder);
+  const address = `portal-data-${dev}-${ino}`;
+  const name = await holdSocketName(`\0${address}`);
+  if (!name && (await isNameHeldBy(address, [0, uid, process.geteuid?.()]))) return undefined;
   let held: DirectoryLock | undefined;
   try {
     held = await lockForContainers(folder, file, inner);
   } finally {
-    if (held === undefined) await name.release();
+    if (held === undefined) await name?.release();
   }
-  return held && { release: () => held.release().finally(() => name.release()) };
+  return held && { release: () => held.release().finally(() => name?.release()) };
 }
 
 /**
@@ -78,7 +92,7 @@ async function lockForContainers(
   file: string,
   inner: string | undefined,
 ): Promise<DirectoryLock | undefined> {
-  const flock = await takeFlock(inner ?? file, inner === undefined ? "file" : "folder");
+  const flock = await takeFlock(inner ?? file, inner === undefined ? "file" : "existing");
   if (flock.isHeld === false) return undefined;
   const held = flock.isHeld
     ? { release: async () => flock.release() }

@@ -16,10 +16,10 @@ export interface Flock {
 }
 
 /**
- * Tries to lock `path` without waiting. A directory must exist already, but a file is created if
- * necessary.
+ * Tries to lock `path` without waiting. A "file" is created if necessary, and an "existing" file or
+ * directory is only opened for reading.
  */
-export async function takeFlock(path: string, kind: "folder" | "file"): Promise<Flock> {
+export async function takeFlock(path: string, kind: "existing" | "file"): Promise<Flock> {
   const descriptor = openToLock(path, kind);
   if (descriptor === undefined) return { isHeld: undefined, release: () => {} };
   let isHeld = await lock(descriptor).catch(() => undefined);
@@ -33,7 +33,7 @@ export async function takeFlock(path: string, kind: "folder" | "file"): Promise<
  * Some file systems grant every lock, and a `flock` that uses fcntl loses its lock when it exits.
  * Both report success.
  */
-async function canLockAgain(path: string, kind: "folder" | "file"): Promise<boolean> {
+async function canLockAgain(path: string, kind: "existing" | "file"): Promise<boolean> {
   const descriptor = openToLock(path, kind);
   if (descriptor === undefined) return false;
   const isHeld = await lock(descriptor).catch(() => undefined);
@@ -42,9 +42,9 @@ async function canLockAgain(path: string, kind: "folder" | "file"): Promise<bool
 }
 
 /** Returns a raw descriptor, because a FileHandle would be closed when it is garbage-collected. */
-function openToLock(path: string, kind: "folder" | "file"): number | undefined {
+function openToLock(path: string, kind: "existing" | "file"): number | undefined {
   try {
-    return kind === "folder" ? openSync(path, "r") : openSync(path, "a", 0o600);
+    return kind === "existing" ? openSync(path, "r") : openSync(path, "a", 0o600);
   } catch {
     return undefined; // The disk is read-only, or full.
   }

@@ -42,7 +42,7 @@ export interface OpenLockSystem {
 
 const thisSystem: OpenLockSystem = {
   platform,
-  open: (path, flags) => fs.openSync(path, flags, 0o644),
+  open: (path, flags) => fs.openSync(path, flags, 0o600),
 };
 
 const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
@@ -131,7 +131,7 @@ async function lockFile(file: string, system: OpenLockSystem): Promise<Opened> {
   }
 }
 
-function openLocked(path: string, access: number, system: OpenLockSystem): Opened {
+export function openLocked(path: string, access = O_RDONLY, system = thisSystem): Opened {
   const flags = system.platform.lockOnOpenFlags;
   if (flags === undefined) return "unavailable";
   const open = (): Opened => {
@@ -177,7 +177,7 @@ async function holdSocket(folder: string, isWindows: boolean): Promise<HeldSocke
 function openUnlocked(file: string): number | undefined {
   for (const access of [O_RDWR | O_CREAT, O_RDONLY]) {
     try {
-      return fs.openSync(file, access, 0o644);
+      return fs.openSync(file, access, 0o600);
     } catch {
       // The disk is read-only or full. A member starts on a full disk, so that space can be freed.
     }

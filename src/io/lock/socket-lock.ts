@@ -9,7 +9,17 @@
 
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdtemp, open, readdir, rename, rm, symlink } from "node:fs/promises";
+import {
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  readlink,
+  rename,
+  rm,
+  stat,
+  symlink,
+} from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { resolve as absolute, join } from "node:path";
@@ -97,6 +107,23 @@ export function holdSocketName(address: string): Promise<HeldSocket | undefined>
       resolve({ isListening: true, release }),
     );
   });
+}
+
+/**
+ * Returns true if a process of one of `users` listens on a name in Linux's abstract namespace. It
+ * finds only processes whose descriptors this process may inspect.
+ */
+export async function isNameHeldBy(name: string, users: readonly unknown[]): Promise<boolean> {
+  const sockets = await readFile("/proc/net/unix", "latin1").catch(() => "");
+  const inode = new RegExp(` (\\d+) @${name}@*$`, "m").exec(sockets)?.[1];
+  for (const pid of inode ? (await readdir("/proc")).filter(Number) : []) {
+    if (!users.includes((await stat(`/proc/${pid}`).catch(() => ({ uid: -1 }))).uid)) continue;
+    for (const fd of await readdir(`/proc/${pid}/fd`).catch(() => [])) {
+      const target = await readlink(`/proc/${pid}/fd/${fd}`).catch(() => "");
+      if (target === `socket:[${inode}]`) return true;
+    }
+  }
+  return false;
 }
 
 async function tryToHold(folder: string, short: string): Promise<HeldSocket | undefined> {

@@ -27,6 +27,7 @@ import type { MemberDependencies, MemberOptions } from "../member/open-member.ts
 import { openRepairingMember, type RepairingMember } from "../member/repair/repairing-member.ts";
 import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
+import { DatabaseFileLock } from "./database-file-lock.ts";
 import { GatedServices } from "./gated-services.ts";
 import { readTokenKeys } from "./member-auth.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
@@ -98,7 +99,8 @@ export async function startServer(
   const diskMonitor = new DiskMonitor({ slowMs }, { clock, logger: log });
   options.onDiskMonitor?.(diskMonitor);
   const plainDisk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
-  const disk = monitoredDisk(plainDisk, diskMonitor);
+  const fileLock = new DatabaseFileLock(config.dataDir, monitoredDisk(plainDisk, diskMonitor));
+  const { disk } = fileLock;
   const gated = new GatedServices(config, diskMonitor);
   const { gate } = gated;
   const listeners = new ClientListeners(config, gated, tls, log);
@@ -110,6 +112,7 @@ export async function startServer(
   // that is bound to fail must not begin one.
   const beforeOpening = async () => {
     if (!options.memory) await refuseOlderMember(config.dataDir);
+    if (!options.memory) await fileLock.acquire(log.named("api/server"), options.signal);
     clientUrls = await listeners.open();
     nativeUrls = await listeners.openNative();
   };
@@ -144,6 +147,7 @@ export async function startServer(
     await Promise.all([host.stop(), listeners.close(drainMs)]);
     await closeAll(
       () => running?.close(),
+      () => fileLock.release(),
       () => network?.close(),
     );
   };

@@ -181,7 +181,7 @@ test.runIf(process.platform === "linux")(
     for (const path of [join(memberFolder, "snap/db"), segment]) {
       await rename(path, join(dataDir, "aside"));
       await link(join(dataDir, "other-lock"), path);
-      await expect(adopt()).rejects.toThrow("an etcd is using it");
+      await expect(Portal.start({ dataDir })).rejects.toThrow("an etcd is using it");
       await rename(join(dataDir, "aside"), path);
     }
     other.stdin.end();

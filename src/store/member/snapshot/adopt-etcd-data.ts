@@ -67,12 +67,8 @@ export async function adoptEtcdData(
   ) {
     return undefined;
   }
-  if (await isUsedByEtcd(memberFolder, lastSegment)) {
-    throw new StatusError(
-      Status.FAILED_PRECONDITION,
-      `Cannot open ${memberFolder}: an etcd is using it, perhaps in another container. Stop it, or choose another --data-dir.`,
-    );
-  }
+  // The caller has dealt with a lock on the database, and may now hold one itself.
+  if (lastSegment && (await isLocked(lastSegment))) throw usedByEtcdError(memberFolder);
   const log = logger?.named("node/snapshot/adopt-etcd-data");
   const own = databasePath(memberFolder);
   const etcdIndex = await withPathInErrors(path, indexOfEtcd(disk, path)).catch(async (error) => {
@@ -127,6 +123,13 @@ export async function adoptEtcdData(
       if (lastSegment !== undefined) await disk.remove(voteRecordPath(dirname(lastSegment)));
     },
   };
+}
+
+export function usedByEtcdError(memberFolder: string): StatusError {
+  return new StatusError(
+    Status.FAILED_PRECONDITION,
+    `Cannot open ${memberFolder}: an etcd is using it, perhaps in another container. Stop it, or choose another --data-dir.`,
+  );
 }
 
 /**
