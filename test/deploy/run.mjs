@@ -12,5 +12,6 @@ await runParts("deploy", {
   "control-planes": () => import("./control-planes.mjs"),
   debian: () => import("./debian.mjs"),
   site: () => import("./site.mjs"),
+  released: () => import("./released.mjs"),
   s3: () => import("./s3.mjs"),
 });

@@ -1,5 +1,5 @@
-// Records the public API, example programs, data directories and backups of the checked-out version
-// in the next numbered directory. Run it for each release:
+// Records the public API, example programs, data directories, backups and a production server of
+// the checked-out commit in the next numbered directory. Run it as root on Debian for each release:
 //
 //     node tools/build.mjs && node test/released/record.mjs
 import { execFile, execFileSync } from "node:child_process";
@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { MockS3 } from "../../dist/src/operations/backup/s3/testing/mock-s3.js";
+import { recordServer } from "../deploy/released-server.mjs";
 import { portalScript, startPortal } from "../support/servers.mjs";
 import { Client, prefix } from "./built-package.mjs";
 import { deployWorker } from "./deployed-worker.mjs";
@@ -39,6 +40,8 @@ try {
   await recordData("users", addUsers);
   await recordData("deployed", deployWorker);
   await recordBackups();
+  const commit = execFileSync("git", ["rev-parse", "HEAD"], { encoding: "utf8" }).trim();
+  await recordServer(join(folder, "server"), commit);
   console.log(`recorded in ${folder}`);
 } catch (error) {
   rmSync(folder, { recursive: true });

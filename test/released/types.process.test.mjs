@@ -24,6 +24,11 @@ const onlyJavaScript = [
   "3/programs/events-guide.mjs(17,19)",
   "3/programs/groupcache-guide.mjs(36,45)",
   "3/programs/micro-guide.mjs(24,36)",
+  "4/programs/client-guide.mjs(21,45)",
+  "4/programs/cluster.mjs(54,15)",
+  "4/programs/events-guide.mjs(17,19)",
+  "4/programs/groupcache-guide.mjs(36,45)",
+  "4/programs/micro-guide.mjs(24,36)",
 ];
 
 test("all entry points follow the rules for public types", { timeout: patienceMs }, async () => {

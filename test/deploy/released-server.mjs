@@ -1,0 +1,138 @@
+// Records a server that a release's `portal setup` has prepared, and boots it again under real
+// systemd. The recording holds the server's files, and the project and login of its laptop. The
+// release's programs are not recorded, but built from their commit.
+//
+// The passwords, keys and the token in a recording were generated for its container, and grant
+// access to nothing else.
+import { execFileSync } from "node:child_process";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { downloadPackages, needPackages } from "../../tools/debian-packages.mjs";
+import { root } from "../../tools/support.mjs";
+import { bootMachine } from "./systemd-machine.mjs";
+
+/** Prints the site's version, its secret and its kept files. A POST adds a line to those files. */
+export const visit = "curl -sSf --max-time 30 -H Host:shop.example.com http://127.0.0.1";
+
+const app = `const fs = require("node:fs");
+require("node:http").createServer((request, response) => {
+  if (request.method === "POST") fs.appendFileSync("data/notes", request.url.slice(1) + "\\n");
+  const kept = ["data/migrations", "data/notes"].map((file) => fs.readFileSync(file, "utf8"));
+  response.end(["version-1", process.env.API_KEY, ...kept].join(" ").replace(/\\s+/g, " "));
+}).listen(process.env.PORT, "127.0.0.1");`;
+const migration = "touch data/notes; echo migrated >> data/migrations";
+const services = "portal-agent portal-transfer portal-backup portal-front-door portal";
+const paths = "etc/portal etc/systemd var/lib/portal* laptop";
+
+/** Returns a directory with the Debian packages of Caddy and of the release at `commit`. */
+export function releasedPackages(commit) {
+  needPackages({
+    runc: "runc",
+    systemd: "/usr/lib/systemd/systemd",
+    curl: "/usr/bin/curl",
+    "xz-utils": "/usr/bin/xz",
+    // Caddy's package depends on these.
+    "libnss3-tools": "certutil",
+    "media-types": "/etc/mime.types",
+  });
+  const cache = join(root, `node_modules/.cache/portal/release-${commit}`);
+  if (existsSync(cache)) return cache;
+  const partial = `${cache}.partial`;
+  rmSync(partial, { recursive: true, force: true });
+  mkdirSync(partial, { recursive: true });
+  const sources = mkdtempSync(join(tmpdir(), "portal-release-"));
+  const run = (program, ...words) => execFileSync(program, words, { cwd: sources, stdio: "pipe" });
+  try {
+    run("git", "-C", root, "archive", "--output", join(sources, "sources.tar"), commit);
+    run("tar", "--extract", "--file", "sources.tar");
+    run(process.execPath, "deploy/debian/build.mjs", "--out", partial, "--compress", "none");
+  } finally {
+    rmSync(sources, { recursive: true, force: true });
+  }
+  downloadPackages(["caddy"], partial);
+  renameSync(partial, cache);
+  return cache;
+}
+
+/** Returns the commit of the release whose server is recorded in `recording`. */
+export function commitOf(recording) {
+  return readFileSync(join(recording, "commit"), "utf8").trim();
+}
+
+/** Sets up a server with the release at `commit`, deploys a site twice, and records it. */
+export async function recordServer(recording, commit) {
+  const folder = mkdtempSync(join(tmpdir(), "portal-server-"));
+  const server = await bootServer(folder, { "/release": releasedPackages(commit) });
+  const { sh, until, laptop } = server;
+  try {
+    await installRelease(server);
+    sh(`portal setup --public-address localhost; mkdir -p /laptop/shop; cd /laptop/shop
+      echo API_KEY=first > .env; echo '${migration}' > migrate.sh
+      printf '%s\\n' '${app}' > server.js; chown -R dev: /laptop`);
+    laptop(`echo ${sh("portal token create shop 2>/dev/null")} | portal login
+      portal worker deploy shop . --domain http://shop.example.com --count 2 --keep data \
+        --secret-file .env --release "sh migrate.sh" -- node server.js`);
+    await until(`${visit}/recorded -X POST`);
+    laptop(`sed -i s/version-1/version-2/ server.js; echo API_KEY=second > .env
+      portal worker deploy shop . --secret-file .env`);
+    mkdirSync(recording);
+    writeFileSync(join(recording, "commit"), `${commit}\n`);
+    writeFileSync(join(recording, "page.txt"), `${sh(visit)}\n`);
+    writeFileSync(join(recording, "users.txt"), `${sh("grep ^portal- /etc/passwd")}\n`);
+    // The programs create their sockets and compile caches again.
+    sh(`systemctl stop ${services}
+      cd /; tar --create --xz --sparse --exclude .cache --file /files.tar.xz ${paths}`);
+    copyFileSync(join(folder, "server/rootfs/files.tar.xz"), join(recording, "files.tar.xz"));
+  } finally {
+    await server.close();
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Installs the release on a new machine in `folder`, and puts the recorded files in place. The next
+ * `bootServer` starts the recorded server. `shared` must map /release to the release's packages,
+ * and /recording to the recording.
+ */
+export async function restoreServer(folder, shared) {
+  const server = await bootServer(folder, shared);
+  try {
+    await installRelease(server);
+    // The users get new IDs, which tar finds by their names.
+    server.sh(`systemctl stop portal; systemctl disable --now caddy; rm -r /var/lib/portal
+      while IFS=: read -r name _ _ _ comment home shell; do
+        useradd --system --user-group --comment "$comment" --home-dir "$home" --shell "$shell" "$name"
+      done < /recording/users.txt
+      tar --extract --file /recording/files.tar.xz --directory /`);
+  } finally {
+    await server.close();
+  }
+}
+
+/** Boots the machine in `folder`. `laptop` runs a script with the release's own command line. */
+export async function bootServer(folder, shared) {
+  const node = { "/opt/node": dirname(dirname(process.execPath)) };
+  mkdirSync(join(folder, "server"), { recursive: true });
+  const machine = await bootMachine(join(folder, "server"), { ...shared, ...node });
+  const laptop = (script) =>
+    machine.sh(`cd /laptop/shop; export HOME=/laptop PATH=/opt/release/usr/bin:$PATH
+      setpriv --reuid dev --regid dev --clear-groups sh -ec '${script}'`);
+  return { ...machine, laptop };
+}
+
+async function installRelease({ sh, until }) {
+  sh(`echo 127.0.0.1 localhost > /etc/hosts; ln -sf /opt/node/bin/node /usr/local/bin
+    useradd --home-dir /laptop dev; dpkg --extract /release/portal_*.deb /opt/release
+    dpkg --no-triggers --force-confnew --install /release/*.deb`);
+  await until("portal endpoint health");
+}
