@@ -1,10 +1,14 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { silentLogger } from "../../base/log/logger.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { RunFiles } from "../instance/run-files.ts";
 import { keys } from "../model/keys.ts";
 import { stateRecordSchema } from "../model/records.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 import { isUnstarted } from "../planner/replica-set.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
 import { resolveVariables } from "./environment.ts";
+import { KeyWatches } from "./key-watches.ts";
 import { AgentWorld } from "./testing/agent-world.ts";
 
 const service = { name: "web", run: { command: ["sleep", 5] } };
@@ -121,3 +125,21 @@ test.each(["running", "finished", "of another order"] as const)(
     expect(isUnstarted(stateRecordSchema.parse(state()))).toBe(kind === "of another order");
   },
 );
+
+test("many variables cannot multiply a large value, at the start or in a later change", async () => {
+  const large = Buffer.alloc(100_000, "x");
+  const configuration = Object.fromEntries(
+    Array.from({ length: 30 }, (_, at) => [`V${at}`, "word"]),
+  );
+  await expect(resolve({ configuration }, large)).rejects.toThrow("exceed 2097152 bytes in total");
+
+  const store = new MemoryStore(systemClock);
+  const watches = new KeyWatches({ store: store.client(), clock: systemClock, log: silentLogger });
+  const [onMany, onOne] = [vi.fn(), vi.fn()];
+  watches.follow(configuration, {}, onMany);
+  watches.follow({ ONE: "word" }, {}, onOne);
+  store.commit([], [{ put: "word", value: large }]);
+  await expect.poll(() => onOne).toHaveBeenCalled();
+  await watches.close();
+  expect(onMany.mock.calls.length).toBe(0);
+});

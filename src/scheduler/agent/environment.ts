@@ -20,6 +20,13 @@ export interface EnvironmentOptions {
 /** Linux limits one "NAME=value" string to 128 KiB. This leaves room for the name. */
 const maxValueBytes = 131_072 - 256;
 
+/**
+ * Limits the values that one instance gets from keys. Many variables can name the same key, so a
+ * small specification could otherwise exhaust the agent's memory. By default, Linux starts no
+ * program with a larger environment.
+ */
+export const maxTotalBytes = 2 * 1024 * 1024;
+
 const keysPerRead = 100;
 
 /**
@@ -63,8 +70,13 @@ export async function resolveVariables(
   const fromKeys = { ...spec.configuration, ...spec.secrets };
   const values = await readKeys(Object.values(fromKeys), store);
   const resolved: Record<string, string> = {};
+  let totalBytes = 0;
   for (const [variable, key] of Object.entries(fromKeys)) {
     resolved[variable] = toText(variable, key, values.get(key));
+    totalBytes += values.get(key)?.length ?? 0;
+    if (totalBytes <= maxTotalBytes) continue;
+    const problem = `its secrets and configuration exceed ${maxTotalBytes} bytes in total`;
+    throw new EnvironmentError(`Cannot start: ${problem}. Keep large values in files`, problem);
   }
   return { ...spec.environment, ...resolved };
 }

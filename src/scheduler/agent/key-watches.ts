@@ -3,7 +3,7 @@
 
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { StoreDependencies } from "../store/store.ts";
-import { findValueProblem } from "./environment.ts";
+import { findValueProblem, maxTotalBytes } from "./environment.ts";
 
 interface Watched {
   readonly view: LiveView;
@@ -29,7 +29,7 @@ export class KeyWatches {
   /**
    * Watches the keys in `variables`, which maps variable names to keys. `current` holds the initial
    * values. Calls `onChange` with all values when any of them changes. A deleted key keeps its last
-   * value. Returns a function that unsubscribes.
+   * value, and so do all keys while their values exceed `maxTotalBytes`. Returns a function that unsubscribes.
    */
   follow(
     variables: Readonly<Record<string, string>>,
@@ -40,7 +40,12 @@ export class KeyWatches {
     let known: Values = Object.fromEntries(wanted.map(([name]) => [name, current[name] ?? ""]));
     const refresh = (): void => {
       const next: Record<string, string> = { ...known };
-      for (const [name, key] of wanted) next[name] = this.#valueOf(key) ?? next[name] ?? "";
+      let totalLength = 0;
+      for (const [name, key] of wanted) {
+        next[name] = this.#valueOf(key) ?? next[name] ?? "";
+        totalLength += next[name].length;
+        if (totalLength > maxTotalBytes) return;
+      }
       if (wanted.every(([name]) => next[name] === known[name])) return;
       known = next;
       onChange(next);

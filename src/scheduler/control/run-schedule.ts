@@ -5,7 +5,7 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { jsonOf, readClusterState } from "../planner/cluster-state.ts";
 import { runOf } from "../planner/replica-set.ts";
-import { activeRuns, describeUnstarted, maxRuns, slotsOfRun } from "../planner/schedules.ts";
+import { activeRuns, describeUnstarted, maxRunsOf, slotsOfRun } from "../planner/schedules.ts";
 import { putJson, unchangedKey } from "../store/store.ts";
 import type { RunView } from "../transfer/api.ts";
 import { ControlError } from "./control-error.ts";
@@ -35,7 +35,7 @@ export async function runSchedule(author: Author, name: string): Promise<Request
     if (spec.count === 0) throw refuse("its count is 0", `run \`portal worker scale ${name} 1\``);
     const { overlap } = spec.schedule;
     const active = overlap === "replace" ? [] : activeRuns(worker, spec.count);
-    if (active.length >= (overlap === "allow" ? maxRuns : 1)) {
+    if (active.length >= maxRunsOf(spec)) {
       const id = instanceId(name, `at-${active[0]}`);
       const unstarted = describeUnstarted(worker, active[0]);
       throw unstarted
@@ -69,7 +69,7 @@ export async function runSchedule(author: Author, name: string): Promise<Request
     await events.write([{ kind: "change", worker: name, slot, message }]);
     return {
       view: { slot, dueAt: run * 1000, state: "waiting", message: `requested by ${by}` },
-      goal: jobGoal(name, slotsOfRun(run, spec.count), revision),
+      goal: jobGoal(name, [...slotsOfRun(run, spec.count)], revision),
     };
   }
   throw tooManyConflicts(name);

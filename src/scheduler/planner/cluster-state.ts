@@ -127,6 +127,8 @@ export class ClusterState {
   readonly data = new Map<string, DataRecord>();
   /** Listener records by worker and agent. `seenMs` is when their addresses last changed. */
   readonly listeners = new Map<string, Map<string, Observed<ListenerRecord>>>();
+  /** The results of `dependenciesOf` by worker. A change of any worker's record clears them. */
+  readonly dependencies = new Map<string, ReadonlyMap<string, string>>();
   /**
    * Revision records that plans have requested, by key. An undefined value means that the key does
    * not exist.
@@ -243,6 +245,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.workers,
     (cluster, entry, { names: [name = ""], nowMs }) => {
       cluster.forgetRevisions(name);
+      cluster.dependencies.clear();
       const observed = observe(workerRecordSchema, entry, nowMs);
       const record = observed && isPlannable(name, observed) ? observed : undefined;
       const known = entry && !observed && parseKnownPart(workerRecordSchema, entry);

@@ -27,7 +27,7 @@ export interface UnmetDependency {
 const pending = (text: string): UnmetDependency => ({ text, hasFailed: false });
 const failed = (text: string): UnmetDependency => ({ text, hasFailed: true });
 
-/** Limits the walk through the dependencies of one worker. */
+/** Limits the walk through the dependencies of one worker, and the number of cached walks. */
 const maxDependencies = 1_000;
 
 /**
@@ -154,7 +154,10 @@ function needsDependencies(worker: WorkerState): boolean {
 }
 
 /** Maps each direct and indirect dependency, nearest first, to the worker that lists it. */
-export function dependenciesOf(cluster: ClusterState, name: string): Map<string, string> {
+export function dependenciesOf(cluster: ClusterState, name: string): ReadonlyMap<string, string> {
+  // Without the cache, the search for cycles would walk the graph once for each of its edges.
+  const known = cluster.dependencies.get(name);
+  if (known) return known;
   const found = new Map([[name, name]]);
   // Iterating over a Map also visits the entries that are added meanwhile.
   for (const dependent of found.keys()) {
@@ -164,6 +167,8 @@ export function dependenciesOf(cluster: ClusterState, name: string): Map<string,
     }
   }
   found.delete(name);
+  if (cluster.dependencies.size >= maxDependencies) cluster.dependencies.clear();
+  cluster.dependencies.set(name, found);
   return found;
 }
 

@@ -9,12 +9,12 @@ import { jsonOf, type Result } from "./cluster-state.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { currentResults, type ReplicaSet } from "./replica-set.ts";
-import { desiredCount, replace, slotNumber } from "./services.ts";
+import { desiredCount, numberedSlots, replace, slotNumber } from "./services.ts";
 
 /** Number of old results to keep, in addition to those that prevent a slot from running again. */
 const resultsKept = 10;
 
-export function planJob(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
+export function planJob(builder: PlanBuilder, replicaSet: ReplicaSet): Iterable<PendingPlacement> {
   const { worker, record, isWaiting } = replicaSet;
   const wanted = desiredCount(replicaSet);
   const done = currentResults(worker, record);
@@ -30,24 +30,25 @@ export function planJob(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPl
       builder.stop(allocation, `generation ${record.generation} replaces it`);
     }
   }
-  const placements: PendingPlacement[] = [];
-  for (let number = 0; number < wanted; number++) {
-    const slot = String(number);
-    const result = done.get(slot);
-    if (result && !result.succeeded) {
-      const again = `\`portal worker restart ${worker.name}\` runs it again`;
-      builder.addSlotReason(
-        worker.name,
-        slot,
-        `has failed${result.message && `: ${result.message}`}; ${again}`,
-      );
-    }
-    const allocation = worker.slots.get(slot);
-    if (result || allocation?.claim || allocation?.order) continue;
-    const resultKey = keys.result(worker.name, slot, record.generation);
-    placements.push({ replicaSet, slot, resultKey });
+  const failed = [...done.values()].filter((one) => !one.succeeded && slotNumber(one) < wanted);
+  for (const { slot, message } of failed.sort((a, b) => slotNumber(a) - slotNumber(b))) {
+    const again = `\`portal worker restart ${worker.name}\` runs it again`;
+    builder.addSlotReason(worker.name, slot, `has failed${message && `: ${message}`}; ${again}`);
   }
-  return isWaiting ? [] : placements;
+  return isWaiting ? [] : unplacedSlots(replicaSet, numberedSlots(0, wanted), done);
+}
+
+/** Yields those of a job's `slots` that are neither `done` nor placed. */
+export function* unplacedSlots(
+  { worker, record }: ReplicaSet,
+  slots: Iterable<string>,
+  done?: ReadonlyMap<string, unknown>,
+): Generator<PendingPlacement> {
+  for (const slot of slots) {
+    const allocation = worker.slots.get(slot);
+    if (done?.has(slot) || allocation?.claim || allocation?.order) continue;
+    yield { slot, resultKey: keys.result(worker.name, slot, record.generation) };
+  }
 }
 
 /** Deletes the oldest results that are no longer needed. */

@@ -2,6 +2,7 @@
 // Reservations last for one plan. The next plan rebuilds them from the committed orders.
 
 import { type DataRecord, describeMissingData } from "../model/kept-data.ts";
+import { appOf } from "../model/names.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { AgentState, Allocation } from "./cluster-state.ts";
 import type { ResourceRequest } from "./order-facts.ts";
@@ -30,6 +31,13 @@ export interface Reservation extends ResourceRequest {
   isStopping: boolean;
 }
 
+/**
+ * An agent gets no further instance of an isolated worker while it has this many of the worker's
+ * app. One process serves all apps on a machine, so a deploy token must not be able to overload it.
+ * Stopping instances count too, which also bounds a token that keeps deleting and creating workers.
+ */
+export const maxAppInstances = 250;
+
 export class Machine {
   readonly agent: AgentState;
   readonly isDrained: boolean;
@@ -46,6 +54,7 @@ export class Machine {
    */
   readonly workers = new Map<string, number>();
   readonly excluded = new Map<string, number>();
+  readonly #apps = new Map<string, number>();
 
   constructor(agent: AgentState, isDrained: boolean) {
     this.agent = agent;
@@ -58,6 +67,7 @@ export class Machine {
     this.memoryBytes += sign * resources.memoryBytes;
     this.instances += sign;
     add(this.workers, resources.worker, sign);
+    add(this.#apps, appOf(resources.worker), sign);
     for (const other of resources.apartFrom) add(this.excluded, other, sign);
   }
 
@@ -82,6 +92,12 @@ export class Machine {
       isEnough(resources.cpu, freeCpu) &&
       isEnough(resources.memoryBytes, memoryBytes - this.memoryBytes + extraMemoryBytes)
     );
+  }
+
+  /** Whether `maxAppInstances` forbids a new instance. An existing one may still be updated. */
+  isFullFor({ worker, features }: PlacementRequest): boolean {
+    if (!features?.includes("isolation")) return false;
+    return (this.#apps.get(appOf(worker)) ?? 0) >= maxAppInstances;
   }
 
   /** Whether the request satisfies `apartFrom` in both directions. */
@@ -174,12 +190,13 @@ export class Machines {
       );
     }
     if (this.#machines.size === 0) return "no agent is registered";
-    const counts = { drained: 0, labels: 0, features: 0, antiAffinity: 0, capacity: 0 };
+    const counts = { drained: 0, labels: 0, features: 0, antiAffinity: 0, full: 0, capacity: 0 };
     for (const machine of home ? [home] : this.#machines.values()) {
       if (machine.isDrained || machine.agent.name === request.except) counts.drained++;
       else if (!machine.hasLabels(request.labels)) counts.labels++;
       else if (!machine.supports(request)) counts.features++;
       else if (!machine.satisfiesAntiAffinity(request)) counts.antiAffinity++;
+      else if (machine.isFullFor(request)) counts.full++;
       else counts.capacity++;
     }
     const labels = Object.entries(request.labels).map(([name, value]) => `${name}=${value}`);
@@ -193,6 +210,11 @@ export class Machines {
           : `a newer Portal for ${request.features?.join(", ")}`,
       ),
       part(counts.antiAffinity, ["has", "have"], "a conflict with placement.apartFrom"),
+      part(
+        counts.full,
+        ["has", "have"],
+        `reached the limit of ${maxAppInstances} instances per app`,
+      ),
       part(counts.capacity, ["lacks", "lack"], `free capacity for ${describeResources(request)}`),
       part(counts.drained, ["is", "are"], "drained"),
     ].filter((text) => text !== "");
@@ -206,6 +228,7 @@ export class Machines {
     for (const machine of this.#machines.values()) {
       if (!machine.hasCapacity(request) || !this.isEligible(machine, request) || !filter(machine))
         continue;
+      if (machine.isFullFor(request)) continue;
       if (best === undefined || isBetter(machine, best, request)) best = machine;
     }
     return best;

@@ -13,8 +13,18 @@ import { resourceRequestOf } from "./order-facts.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import type { ReplicaSet } from "./replica-set.ts";
 
-export interface PendingPlacement {
+/**
+ * The slots of one worker that need an instance. They are produced on demand, because a worker may
+ * want thousands while its first one already does not fit.
+ */
+export interface PendingPlacements {
   readonly replicaSet: ReplicaSet;
+  readonly slots: Iterable<PendingPlacement>;
+  /** Number of `slots`. Only a service needs it, for the review of its deployment. */
+  readonly count?: number;
+}
+
+export interface PendingPlacement {
   readonly slot: string;
   /** An agent on which this slot has failed. */
   readonly avoid?: string | undefined;
@@ -32,52 +42,45 @@ const maxPlacements = 1_000;
  */
 const maxPreemptions = 100;
 
-/** Calls `beforePlacing` with the priority of each placement. */
+/** Calls `beforePlacing` with the priority of each worker. */
 export function placePending(
   builder: PlanBuilder,
-  placements: PendingPlacement[],
+  workers: PendingPlacements[],
   beforePlacing: (priority: number) => void,
 ): void {
-  placements.sort((a, b) => b.replicaSet.spec.priority - a.replicaSet.spec.priority);
-  const specs = new Map<ReplicaSet, string>();
-  const outdatedCounts = new Map<ReplicaSet, Map<string, number>>();
+  workers.sort((a, b) => b.replicaSet.spec.priority - a.replicaSet.spec.priority);
   let placementCount = 0;
   let preemptions = 0;
-  for (const placement of placements) {
-    const { replicaSet } = placement;
+  for (const { replicaSet, slots, count = 0 } of workers) {
     beforePlacing(replicaSet.spec.priority);
-    if (replicaSet.unplaced > 0) {
-      replicaSet.unplaced++; // An identical instance already failed to fit, so skip the search.
-      continue;
-    }
-    if (placementCount >= maxPlacements) {
-      replicaSet.pending++;
-      builder.replanAtMs = builder.now.ms;
-      continue;
-    }
-    const outdated = outdatedCounts.get(replicaSet) ?? countOutdated(replicaSet);
-    outdatedCounts.set(replicaSet, outdated);
-    const request = { ...placementRequestOf(replicaSet, placement.avoid), outdated };
-    const machine = builder.machines.find(request);
-    if (machine) {
-      machine.reserve(request);
-      replicaSet.pending++;
-      placementCount++;
-      const spec = specs.get(replicaSet) ?? JSON.stringify(replicaSet.spec);
-      specs.set(replicaSet, spec);
-      place(builder, placement, machine, spec);
-    } else if (preemptions < maxPreemptions && preempt(builder, request)) {
-      preemptions++;
-      replicaSet.pending++;
-    } else {
-      replicaSet.unplaced++;
-      const why = builder.machines.explainNoFit(request);
-      builder.addSlotReason(
-        replicaSet.worker.name,
-        placement.slot,
-        `cannot be placed: ${why}`,
-        why,
-      );
+    let spec: string | undefined;
+    let outdated: Map<string, number> | undefined;
+    let left = count;
+    replicaSet.pending += count;
+    for (const placement of slots) {
+      if (placementCount >= maxPlacements) {
+        builder.replanAtMs = builder.now.ms;
+        break;
+      }
+      outdated ??= countOutdated(replicaSet);
+      const request = { ...placementRequestOf(replicaSet, placement.avoid), outdated };
+      const machine = builder.machines.find(request);
+      if (machine) {
+        machine.reserve(request);
+        placementCount++;
+        spec ??= JSON.stringify(replicaSet.spec);
+        place(builder, replicaSet, placement, machine, spec);
+      } else if (preemptions < maxPreemptions && preempt(builder, request)) {
+        preemptions++;
+      } else {
+        // The remaining instances are identical, so they do not fit either.
+        replicaSet.pending -= left;
+        replicaSet.unplaced += left;
+        const why = builder.machines.explainNoFit(request);
+        builder.addSlotReason(request.worker, placement.slot, `cannot be placed: ${why}`, why);
+        break;
+      }
+      left--;
     }
   }
 }
@@ -114,12 +117,11 @@ export function placementRequestOf(
 
 function place(
   builder: PlanBuilder,
-  placement: PendingPlacement,
+  { worker, record }: ReplicaSet,
+  { slot, resultKey }: PendingPlacement,
   machine: Machine,
   spec: string,
 ): void {
-  const { replicaSet, slot, resultKey } = placement;
-  const { worker, record } = replicaSet;
   const agent = machine.agent.name;
   const claim = keys.claim(worker.name, slot);
   const conditions: Condition[] = [
@@ -158,7 +160,7 @@ function place(
 export function preempt(builder: PlanBuilder, request: PlacementRequest, spared?: string): boolean {
   let best: { readonly machine: Machine; readonly victims: readonly Reservation[] } | undefined;
   for (const machine of builder.machines.all) {
-    if (!builder.machines.isEligible(machine, request)) continue;
+    if (!builder.machines.isEligible(machine, request) || machine.isFullFor(request)) continue;
     const victims = victimsOn(machine, request, spared);
     if (victims && (best === undefined || costOf(victims) < costOf(best.victims))) {
       best = { machine, victims };

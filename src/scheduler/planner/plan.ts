@@ -11,7 +11,7 @@ import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
 import { alertFailedResults, planJob } from "./jobs.ts";
 import { pruneAccessRecords } from "./lost-agents.ts";
-import { type PendingPlacement, placePending } from "./pending-placements.ts";
+import { type PendingPlacements, placePending } from "./pending-placements.ts";
 import { type Action, type Now, PlanBuilder, type SlotReason } from "./plan-builder.ts";
 import { planReleaseCommand } from "./release-command.ts";
 import {
@@ -53,7 +53,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
     worker,
     living: collectInstances(builder, worker),
   }));
-  const placements: PendingPlacement[] = [];
+  const placements: PendingPlacements[] = [];
   const services: { replicaSet: ReplicaSet; planned: ReplicaSet }[] = [];
   for (const { worker, living } of collected) {
     const record = worker.record?.value;
@@ -68,7 +68,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
       planReleaseCommand(builder, replicaSet);
       const planned = isService(replicaSet) ? replicaSetToPlan(builder, replicaSet) : replicaSet;
       if (!planned) continue;
-      for (const placement of planWorker(builder, planned)) placements.push(placement);
+      placements.push(planWorker(builder, planned));
       if (isService(replicaSet)) services.push({ replicaSet, planned });
     }
   }
@@ -92,11 +92,12 @@ function isService({ spec }: ReplicaSet): boolean {
   return spec.kind === "service" && spec.schedule === undefined;
 }
 
-function planWorker(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
+function planWorker(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacements {
   const { schedule, kind } = replicaSet.spec;
   alertFailedResults(builder, replicaSet);
-  if (schedule) return planSchedule(builder, replicaSet, schedule);
-  return kind === "job" ? planJob(builder, replicaSet) : planService(builder, replicaSet);
+  if (schedule) return { replicaSet, slots: planSchedule(builder, replicaSet, schedule) };
+  if (kind === "job") return { replicaSet, slots: planJob(builder, replicaSet) };
+  return planService(builder, replicaSet);
 }
 
 const maxLines = 20;

@@ -10,7 +10,7 @@ import type { WorkerSpec } from "../model/worker-spec.ts";
 import { putJson, unchangedKey } from "../store/store.ts";
 import { type Allocation, agentOf, type WorkerState } from "./cluster-state.ts";
 import { blockingDependency } from "./dependencies.ts";
-import { pruneResults } from "./jobs.ts";
+import { pruneResults, unplacedSlots } from "./jobs.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { isUnstarted, type ReplicaSet, runOf } from "./replica-set.ts";
@@ -19,6 +19,8 @@ type Schedule = NonNullable<WorkerSpec["schedule"]>;
 
 /** Maximum number of concurrent runs with `overlap: allow`. */
 export const maxRuns = 100;
+/** Maximum number of instances in those runs. It equals the largest `count`. */
+const maxRunInstances = 10_000;
 /** Longest time between checks of the wall clock, which may jump. */
 const clockCheckMs = 10_000;
 /** A record that is further in the future than this was written by a machine with a wrong clock. */
@@ -40,7 +42,7 @@ export function planSchedule(
   builder: PlanBuilder,
   replicaSet: ReplicaSet,
   schedule: Schedule,
-): PendingPlacement[] {
+): Iterable<PendingPlacement> {
   const { worker, record } = replicaSet;
   const runs = new Set(worker.schedule?.value.runs);
   const isOfRun = ({ slot }: { readonly slot: string }) => runs.has(runOf(slot));
@@ -70,15 +72,34 @@ function isBlocked({ state }: Allocation): boolean {
   return state?.isBlocked === true && isUnstarted(state);
 }
 
+/** Returns how many runs of a worker may have instances at a time. */
+export function maxRunsOf({ schedule, count }: Pick<WorkerSpec, "schedule" | "count">): number {
+  if (schedule?.overlap !== "allow") return 1;
+  return Math.min(maxRuns, Math.floor(maxRunInstances / count));
+}
+
 /** Lists the due times of the runs that were started and still lack a result for some slot. */
 export function activeRuns(worker: WorkerState, count: number): number[] {
   const done = new Set([...worker.results.values()].map(({ slot }) => slot));
-  const runs = worker.schedule?.value.runs ?? [];
-  return runs.filter((run) => !slotsOfRun(run, count).every((slot) => done.has(slot)));
+  return (worker.schedule?.value.runs ?? []).filter((run) => {
+    for (const slot of slotsOfRun(run, count)) if (!done.has(slot)) return true;
+    return false;
+  });
 }
 
-export function slotsOfRun(run: number, count: number): string[] {
-  return Array.from({ length: count }, (_, i) => `at-${run}${i === 0 ? "" : `-${i}`}`);
+/**
+ * Yields the slots of the active runs that have no result yet. The record can hold more runs than
+ * `maxRunsOf` allows, after a change of the worker or from an earlier release. Those wait their turn.
+ */
+export function* unfinishedSlots(worker: WorkerState, spec: WorkerSpec): Generator<string> {
+  const done = new Set([...worker.results.values()].map(({ slot }) => slot));
+  for (const run of new Set(activeRuns(worker, spec.count).slice(0, maxRunsOf(spec)))) {
+    for (const slot of slotsOfRun(run, spec.count)) if (!done.has(slot)) yield slot;
+  }
+}
+
+export function* slotsOfRun(run: number, count: number): Generator<string> {
+  for (let i = 0; i < count; i++) yield `at-${run}${i === 0 ? "" : `-${i}`}`;
 }
 
 /** Starts or skips the run that is due, and removes finished runs from the record. */
@@ -104,7 +125,8 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     builder.addReason(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
     return;
   }
-  const runs = activeRuns(worker, record.spec.count);
+  const { count } = record.spec;
+  const runs = activeRuns(worker, count);
   const hasFinished = runs.length < stored.value.runs.length;
   const horizonMs = isWaiting ? wallMs - dependencyGraceMs - 1 : wallMs;
   builder.wakeAt(ms + Math.min(clockCheckMs, Math.max(1, times.nextMs - horizonMs)));
@@ -117,7 +139,7 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     write(builder, replicaSet, { generation, decidedUntil, runs, misses }, message);
   } else if (times.nextMs <= horizonMs) {
     const due = lastDue(times, horizonMs);
-    const { next, cause, what } = admitRun({ worker, due, runs, nowSeconds, schedule });
+    const { next, cause, what } = admitRun({ worker, due, runs, nowSeconds, schedule, count });
     const earlier = hasFinished ? 0 : (before?.count ?? 0);
     const isCounted = earlier > 0 && before?.until === due;
     const misses = cause && { count: earlier + (isCounted ? 0 : 1), cause };
@@ -157,6 +179,7 @@ function admitRun(now: {
   readonly runs: readonly number[];
   readonly nowSeconds: number;
   readonly schedule: Schedule;
+  readonly count: number;
 }): Admission {
   const { worker, due, runs, nowSeconds, schedule } = now;
   // A user has requested a run in the same second.
@@ -175,7 +198,7 @@ function admitRun(now: {
     case "replace":
       return { next: [due], cause: "replaced", what: "replaces the previous run" };
     case "allow":
-      if (runs.length < maxRuns) return { next: [...runs, due] };
+      if (runs.length < maxRunsOf(now)) return { next: [...runs, due] };
       return {
         next: runs,
         cause: "overlap",
@@ -226,23 +249,12 @@ function iso(ms: number): string {
 function pendingPlacementsOf(
   replicaSet: ReplicaSet,
   runs: ReadonlySet<number>,
-): PendingPlacement[] {
-  const { worker, record, spec } = replicaSet;
+): Iterable<PendingPlacement> {
+  const { worker, spec } = replicaSet;
   // With `overlap: replace`, the previous run must stop before the new one starts.
   const isReplacing = spec.schedule?.overlap === "replace";
   const others = [...worker.slots.values()].some(({ slot }) => !runs.has(runOf(slot)));
-  if (isReplacing && others) return [];
-  const done = new Set([...worker.results.values()].map(({ slot }) => slot));
-  const placements: PendingPlacement[] = [];
-  for (const run of runs) {
-    for (const slot of slotsOfRun(run, spec.count)) {
-      const allocation = worker.slots.get(slot);
-      if (done.has(slot) || allocation?.claim || allocation?.order) continue;
-      const resultKey = keys.result(worker.name, slot, record.generation);
-      placements.push({ replicaSet, slot, resultKey });
-    }
-  }
-  return placements;
+  return isReplacing && others ? [] : unplacedSlots(replicaSet, unfinishedSlots(worker, spec));
 }
 
 function write(

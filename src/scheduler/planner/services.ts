@@ -5,7 +5,7 @@
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { keys } from "../model/keys.ts";
-import { instanceId } from "../model/names.ts";
+import { instanceId, releaseSlot } from "../model/names.ts";
 import { stableAddress } from "../model/ports.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
 import { putJson } from "../store/store.ts";
@@ -14,7 +14,12 @@ import { type Allocation, agentOf, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
 import { cancelImpossibleMoves } from "./moves.ts";
 import { resourceRequestOf } from "./order-facts.ts";
-import { type PendingPlacement, placementRequestOf, preempt } from "./pending-placements.ts";
+import {
+  type PendingPlacement,
+  type PendingPlacements,
+  placementRequestOf,
+  preempt,
+} from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { describeAllocation, isHealthy, isReady, type ReplicaSet } from "./replica-set.ts";
 
@@ -30,22 +35,26 @@ export function slotNumber({ slot }: { readonly slot: string }): number {
   return Number(slot);
 }
 
+export function* numberedSlots(from: number, count: number): Generator<string> {
+  for (let number = from; number < from + count; number++) yield String(number);
+}
+
 export function desiredCount({ record, spec }: ReplicaSet): number {
   return record.stopped ? 0 : spec.count;
 }
 
 /** Stops failed and surplus instances, and returns the slots that need placement. */
-export function planService(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
+export function planService(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacements {
   stopFailed(builder, replicaSet);
   cancelImpossibleMoves(builder, replicaSet);
   stopSurplus(builder, replicaSet);
   recordExits(builder, replicaSet.worker, replicaSet.exits);
-  if (replicaSet.isWaiting) return [];
+  if (replicaSet.isWaiting) return { replicaSet, slots: [] };
   const { fresh, stale, exits, spec } = replicaSet;
   let missing = desiredCount(replicaSet) - fresh.length - stale.length - exits.length;
   if (spec.update.order === "start-first" && stale.length > 0)
     missing += allowedSurge(builder, replicaSet);
-  return missing > 0 ? freeSlots(builder, replicaSet, missing) : [];
+  return missing > 0 ? freeSlots(builder, replicaSet, missing) : { replicaSet, slots: [] };
 }
 
 /** Lists the instances of the newest generation that have failed and stay down. */
@@ -78,13 +87,18 @@ function freeSlots(
   builder: PlanBuilder,
   replicaSet: ReplicaSet,
   missing: number,
-): PendingPlacement[] {
+): PendingPlacements {
   const { fresh, stale, exits, worker } = replicaSet;
   const taken = new Set([...fresh, ...stale, ...exits].map(({ slot }) => slot));
   const wanted = desiredCount(replicaSet);
   const placements: PendingPlacement[] = [];
-  for (let number = 0; missing > 0; number++) {
+  // Slots beyond the last one that has a record are all free, so they need not be visited.
+  const unvisited = new Set([...worker.slots.keys(), ...worker.setbacks.keys()]);
+  unvisited.delete(releaseSlot);
+  let number = 0;
+  for (; missing > 0 && unvisited.size > 0; number++) {
     const slot = String(number);
+    unvisited.delete(slot);
     if (taken.has(slot)) continue;
     const isOccupied = worker.slots.get(slot)?.claim ?? worker.slots.get(slot)?.order;
     // A surge instance can use any free slot. A regular slot waits until its previous instance has
@@ -103,10 +117,14 @@ function freeSlots(
       const why = `it failed on agent ${agent}${message && ` (${message})`}`;
       builder.addSlotReason(worker.name, slot, `will be rescheduled within ${seconds} s: ${why}`);
     } else {
-      placements.push({ replicaSet, slot, avoid: setback?.value.agent });
+      placements.push({ slot, avoid: setback?.value.agent });
     }
   }
-  return placements;
+  function* slots() {
+    yield* placements;
+    for (const slot of numberedSlots(number, missing)) yield { slot };
+  }
+  return { replicaSet, slots: slots(), count: placements.length + missing };
 }
 
 function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {

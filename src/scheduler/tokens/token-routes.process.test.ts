@@ -288,6 +288,29 @@ test("a token runs a schedule, but only with a time that can name a slot", async
   await expect(remote.commit([], [far])).rejects.toMatchObject(forbidden);
 });
 
+test("the limits of an app hold for scaling and concurrent writes, but not for an operator", async () => {
+  const env = { PORTAL_TOKEN: await operate("token create big") };
+  const big = await signIn(env.PORTAL_TOKEN);
+  await succeed("worker create big -- true", env);
+  const { err } = await run("worker scale big 1001", env);
+  expect(err).toMatch(/1001 instances, but the limit .* is 1000.*lower `count`/s);
+  const record = await recordOf("big");
+  const put = (spec: object, more = {}) => {
+    const next = { ...record, spec: { ...record.spec, ...spec }, ...more };
+    return big.commit([], [putJson(keys.worker(next.spec.name), next)]);
+  };
+  const writes = ["big.a", "big.b", "big.c", "big.d"].map((name) => put({ name, count: 600 }));
+  const results = await Promise.allSettled(writes);
+  expect(results.filter(({ status }) => status === "fulfilled")).toHaveLength(1);
+  await expect(put({}, { restores: Array(52).fill(1) })).rejects.toMatchObject(forbidden);
+  await store.commit([], [putJson(keys.worker("big"), { ...record, generation: 50 })]);
+  await put({}, { generation: 51 });
+  expect(await textUnder(store, keys.revision("big", 1))).toBe("");
+  await succeed("worker restart big", env);
+  await operate("worker scale big 2000");
+  await succeed("worker scale big 1999", env);
+});
+
 test("a token's worker needs an isolating agent, and `why` takes other apps into account", async () => {
   const agent = { name: "plain", identity: "", host: "", version: "", platform: "", labels: {} };
   const numbers =

@@ -8,12 +8,14 @@ import { finished } from "node:stream";
 import { gunzipSync } from "node:zlib";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { unreachable } from "../../base/assert.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { PortalError } from "../../client/index.ts";
 import { repeat } from "../../io/time/repeat.ts";
 import { check } from "../control/check.ts";
 import { ControlError } from "../control/control-error.ts";
 import { queryAgent } from "../control/query-agent.ts";
 import { EventWriter } from "../events/event-writer.ts";
+import { prefixes } from "../model/keys.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { errorReply } from "../transfer/error-reply.ts";
 import { readWhy } from "../view/why-view.ts";
@@ -37,6 +39,7 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
   const { store, clock, log } = dependencies;
   const events = new EventWriter(randomUUID().slice(0, 8), dependencies);
   const inFlight = new Map<FastifyRequest, TokenCaller>();
+  const queues = new Map<string | null, SerialQueue>();
   const verify = ({ headers }: FastifyRequest) =>
     verifySecret(store, headers.authorization?.replace(/^Bearer /, "") ?? "");
   const errorLine = (error: unknown) => {
@@ -58,7 +61,9 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
     const by = `token ${id}`;
     if ([...inFlight.values()].filter((other) => other.by === by).length >= maxCallsPerToken)
       throw new ControlError("too-many", `The token has ${maxCallsPerToken} calls in flight`);
-    inFlight.set(request, { store, scope: new TokenScope(app), by });
+    const workerWrites = queues.get(app) ?? new SerialQueue();
+    queues.set(app, workerWrites);
+    inFlight.set(request, { store, scope: new TokenScope(app), by, workerWrites });
     finished(reply.raw, () => inFlight.delete(request));
   });
   server.post(callPath, async (request, reply) => {
@@ -117,8 +122,16 @@ async function* serve(
         if (visible.length > 0) yield visible;
       }
       return;
-    case "commit":
-      return yield await commitAs(caller, call.conditions, call.changes);
+    case "commit": {
+      const commit = () => {
+        signal.throwIfAborted();
+        return commitAs(caller, call.conditions, call.changes);
+      };
+      const isOfWorker = call.changes.some(
+        (it) => "put" in it && it.put.startsWith(prefixes.workers),
+      );
+      return yield await (isOfWorker ? caller.workerWrites.run(commit) : commit());
+    }
     case "event": {
       const { worker, slot, message } = call;
       if (!scope.hasWorker(worker)) throw scope.refusal(`write events of ${worker}`);

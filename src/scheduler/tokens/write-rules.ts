@@ -7,9 +7,9 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
+import type { SerialQueue } from "../../base/async/serial-queue.ts";
 import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import { pinArtifact, requireSpace } from "../artifacts/stored-artifacts.ts";
-import { readSpecs } from "../control/apply-workers.ts";
 import { check } from "../control/check.ts";
 import { ControlError } from "../control/control-error.ts";
 import { isImportedSecret } from "../control/import-secrets.ts";
@@ -19,6 +19,7 @@ import { storedName } from "../model/artifact.ts";
 import { keys, prefixes, tokenKeys } from "../model/keys.ts";
 import { appOf, slotSchema } from "../model/names.ts";
 import {
+  generationsKept,
   orderRecordSchema,
   revisionRecordSchema,
   scheduleRecordSchema,
@@ -38,6 +39,7 @@ import {
   type Store,
   unchangedKey,
 } from "../store/store.ts";
+import { requireAppLimits } from "./app-limits.ts";
 import { findRefusedField } from "./spec-rules.ts";
 import { type TokenScope, workerOfKey } from "./token-scope.ts";
 
@@ -46,6 +48,8 @@ export interface TokenCaller {
   readonly scope: TokenScope;
   /** The name that the history records, regardless of the name that the client sends. */
   readonly by: string;
+  /** Orders the app's writes of workers, which would otherwise all pass its limits at once. */
+  readonly workerWrites: SerialQueue;
 }
 
 const deletable = [prefixes.workers, prefixes.revisions, prefixes.results, prefixes.setbacks];
@@ -90,6 +94,8 @@ class CheckedTransaction {
   async add(change: Change): Promise<void> {
     const { scope } = this.#caller;
     const key = keyOf(change);
+    // `#putWorker` may have pruned the history already.
+    if ("delete" in change && this.changes.some((it) => isDeepStrictEqual(it, change))) return;
     let allowed: Change | false = false;
     if (key === keys.uploadFence) {
       allowed = { put: key, value: "" };
@@ -142,6 +148,8 @@ class CheckedTransaction {
   async #putWorker(key: string, record: WorkerRecord): Promise<Change | false> {
     const { spec, generation } = record;
     if (this.#worker || key !== keys.worker(spec.name)) return false;
+    // The planner searches this list for each instance. `restoredBy` never makes a longer one.
+    if ((record.restores?.length ?? 0) > generationsKept + 1) return false;
     const before = await this.#read(key, workerRecordSchema);
     const isNewSpec = !before || needsGeneration(spec, before.spec);
     const steps = isNewSpec ? [1] : [0, 1];
@@ -156,7 +164,9 @@ class CheckedTransaction {
       await this.#read(tokenKeys.addressFence);
       this.changes.push({ put: tokenKeys.addressFence, value: "" });
     }
-    const specs = [...(await readSpecs(this.#caller.store)).values()];
+    const { entries } = await this.#caller.store.read([prefixes.workers]);
+    const records = recordsUnder(entries, "", workerRecordSchema);
+    const specs = records.map((other) => other.spec);
     const isOwn = ({ name }: WorkerSpec) => appOf(name) === appOf(spec.name);
     const taken = specs.filter((other) => !isOwn(other)).flatMap(addressesOf);
     const conflict = claimed.find((address) => taken.includes(address));
@@ -167,6 +177,13 @@ class CheckedTransaction {
     const hasSharedCode = isNewSpec
       ? await this.#admit(spec, specs.filter(isOwn))
       : before.hasSharedCode;
+    requireAppLimits(
+      record,
+      records.filter((other) => isOwn(other.spec)),
+    );
+    // The history stays bounded even if the client does not prune it.
+    if (generation > generationsKept)
+      this.changes.push({ delete: keys.revision(spec.name, generation - generationsKept) });
     this.#worker = { ...record, hasSharedCode, changedBy: this.#caller.by };
     return putWorker(this.#worker);
   }

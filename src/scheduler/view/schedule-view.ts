@@ -5,18 +5,11 @@ import type { WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
-import { activeRuns, describeMisses, slotsOfRun } from "../planner/schedules.ts";
+import { describeMisses } from "../planner/schedules.ts";
 import type { WorkerStatus, WorkerView } from "../transfer/api.ts";
 
 /** A run that has not been decided for this long is overdue. It allows for clocks that differ. */
 const overdueMs = 60_000;
-
-/** Lists the slots of the active runs that have no result yet. */
-export function unfinishedSlots(worker: WorkerState, { spec }: WorkerRecord): string[] {
-  const done = new Set([...worker.results.values()].map(({ slot }) => slot));
-  const slots = activeRuns(worker, spec.count).flatMap((run) => slotsOfRun(run, spec.count));
-  return slots.filter((slot) => !done.has(slot));
-}
 
 /** Describes why runs are not taking place. A single overlap is not a problem yet. */
 export function scheduleProblems(

@@ -14,6 +14,8 @@ import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
 import { ignoredWorker, type Plan, plan } from "../planner/plan.ts";
 import { currentResults, lastWordsIn } from "../planner/replica-set.ts";
+import { unfinishedSlots } from "../planner/schedules.ts";
+import { numberedSlots } from "../planner/services.ts";
 import { parseRecord } from "../store/record.ts";
 import type {
   DeploymentView,
@@ -25,7 +27,7 @@ import type {
 } from "../transfer/api.ts";
 import { bySlot, exitedInstance, instanceView, waitingInstance } from "./instance-view.ts";
 import { runViews } from "./run-view.ts";
-import { dueAt, scheduleProblems, scheduleStatus, unfinishedSlots } from "./schedule-view.ts";
+import { dueAt, scheduleProblems, scheduleStatus } from "./schedule-view.ts";
 
 /** Maximum number of unplaced instances that are listed. `wanted` still counts all of them. */
 const maxWaitingShown = 100;
@@ -86,20 +88,21 @@ function viewOf(
   const record = written.value;
   const { spec, generation, stopped, changedAt, changedBy } = record;
   const deployment = worker.deployment && deploymentView(worker.deployment.value, record);
-  const wanted = wantedSlots(worker, record);
-  for (const exit of wanted.length > 0 ? exitsOf(worker, record) : []) {
+  const ended = currentResults(worker, record);
+  const wanted = stopped ? 0 : Math.max(0, spec.count - ended.size);
+  for (const exit of wanted > 0 ? exitsOf(worker, record) : []) {
     if (slots.get(exit.slot)?.state) continue;
     bySlotName.set(exit.slot, exitedInstance(name, exit));
   }
   const instances = [...bySlotName.values()];
-  const empty = wanted.filter((slot) => !bySlotName.has(slot));
   // After a start-first update, a service's instances can be in any slots.
-  const missing =
-    spec.kind === "job" || spec.schedule
-      ? empty
-      : empty.slice(0, Math.max(0, wanted.length - instances.length));
+  const isJob = spec.kind === "job" || spec.schedule;
+  const maxInstances = Math.min(instances.length + maxWaitingShown, isJob ? Infinity : wanted);
+  const wantedSlots = spec.schedule ? unfinishedSlots(worker, spec) : numberedSlots(0, spec.count);
   const stuck = new Set<string>();
-  for (const slot of missing.slice(0, maxWaitingShown)) {
+  for (const slot of stopped ? [] : wantedSlots) {
+    if (instances.length >= maxInstances) break;
+    if (bySlotName.has(slot) || ended.has(slot)) continue;
     const { message, isStuck } = waitReason(cluster, name, slot, getPlan);
     const instance = waitingInstance(name, slot, message);
     if (isStuck) stuck.add(instance.id);
@@ -116,7 +119,7 @@ function viewOf(
     stopped,
     changedAt,
     changedBy,
-    wanted: spec.schedule ? instances.length : wanted.length,
+    wanted: spec.schedule ? instances.length : wanted,
     running: instances.filter(({ pid }) => pid !== undefined).length,
     ready: instances.filter(({ ready }) => ready).length,
     ...outdatedOf(record, instances),
@@ -126,7 +129,7 @@ function viewOf(
     ...((spec.expose || addresses.length > 0) && { addresses }),
     ...problemsOf(cluster, worker, record, { instances, stuck, now }),
     ...(spec.schedule && !stopped && spec.count > 0 && { nextRunAt: dueAt(spec.schedule, now) }),
-    ...((spec.kind === "job" || spec.schedule) && {
+    ...(isJob && {
       runs: runViews(instances, worker.results.values()).slice(0, maxRunsShown),
     }),
   };
@@ -170,17 +173,6 @@ function lastWordsOfRuns({
   const ended = runs.filter((run) => run.endedAt !== undefined && run.generation === generation);
   const failed = ended.find(({ dueAt, lastLines }) => lastLines && dueAt === ended[0]?.dueAt);
   return failed?.lastLines && { instance: instanceId(name, failed.slot), lines: failed.lastLines };
-}
-
-/** Lists the slots that should have an instance, excluding a job's finished slots. */
-function wantedSlots(worker: WorkerState, record: WorkerRecord): string[] {
-  const { spec, stopped } = record;
-  if (stopped) return [];
-  if (spec.schedule) return unfinishedSlots(worker, record);
-  const ended = currentResults(worker, record);
-  return Array.from({ length: spec.count }, (_, slot) => String(slot)).filter(
-    (slot) => !ended.has(slot),
-  );
 }
 
 function statusOf(
