@@ -3,6 +3,7 @@
 
 import { type Logger, silentLogger } from "./base/log/logger.ts";
 import { hint, Kind, OptionRules } from "./base/options/option-rules.ts";
+import { hostOf, splitScheme } from "./base/text/address.ts";
 import { Client } from "./client/client.ts";
 import { keepNodeRunning } from "./io/time/real-timers.ts";
 import { ConfigError } from "./store/config/config-error.ts";
@@ -19,7 +20,8 @@ export interface PortalOptions {
   readonly memory?: boolean;
   /**
    * Address (host:port) to listen on for clients. The default, "127.0.0.1:0", picks a free port,
-   * which `endpoints` reports.
+   * which `endpoints` reports, and refuses requests from web pages. With another address, set the
+   * flags `cors` and `host-whitelist` for that protection.
    */
   readonly listen?: string;
   /** Name of the member. The default is "default". */
@@ -110,6 +112,7 @@ export class Portal implements AsyncDisposable {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);
       else if (text !== undefined && text !== null) texts.set(flag, String(text));
     }
+    if (!choosesAccess(options)) refuseWebPages(texts);
     for (const [flag, text] of texts) checkFlagValue(flags[flag], text, `--${flag}`, 2);
     const { config } = buildServerConfig("portal", texts);
     const server = await startServer(config, options.log ?? silentLogger, {
@@ -131,4 +134,20 @@ export class Portal implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** Returns true if the caller has chosen where the member listens, or which pages may call it. */
+function choosesAccess({ listen, flags }: PortalOptions): boolean {
+  const given = flags?.cors ?? flags?.["listen-client-urls"] ?? flags?.["listen-client-http-urls"];
+  return (listen ?? given ?? undefined) !== undefined;
+}
+
+/** Replaces etcd's defaults, which let any web page in a local browser read and write the keys. */
+function refuseWebPages(texts: Map<FlagName, string>): void {
+  // An empty list would allow every origin. No page can have this one, because its port is 0.
+  texts.set("cors", "http://127.0.0.1:0");
+  if (texts.has("host-whitelist")) return;
+  const advertised = texts.get("advertise-client-urls")?.split(",") ?? [];
+  const names = advertised.map((url) => hostOf(splitScheme(url.trim()).rest));
+  texts.set("host-whitelist", ["localhost", "127.0.0.1", ...names].join());
 }

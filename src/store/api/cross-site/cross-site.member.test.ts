@@ -23,7 +23,12 @@ import { crossSiteRules } from "./cross-site-rules.ts";
 
 type Headers = Record<string, string>;
 
-const portal = await Portal.start({ memory: true, flags: { "listen-native-urls": "127.0.0.1:0" } });
+/** With `listen`, an embedded member has the defaults of `portal server`. */
+const likeServer = { memory: true, listen: "127.0.0.1:0" };
+const portal = await Portal.start({
+  ...likeServer,
+  flags: { "listen-native-urls": "127.0.0.1:0" },
+});
 afterAll(() => portal.close());
 const { client } = portal;
 
@@ -32,7 +37,7 @@ const rebound = { origin: "http://other.example:2379", host: "other.example:2379
 const pages: Headers[] = [foreign, { origin: "null" }, rebound];
 
 async function start(flags: PortalOptions["flags"] = {}): Promise<Portal> {
-  const member = await Portal.start({ memory: true, flags });
+  const member = await Portal.start({ ...likeServer, flags });
   onTestFinished(() => member.close());
   return member;
 }
