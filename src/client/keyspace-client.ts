@@ -2,6 +2,7 @@
 // one namespace. The namespace's prefix is added to and stripped from keys transparently.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { withoutIndex } from "../base/options/ttl.ts";
 import { type Bytes, toText } from "./bytes.ts";
 import type { KeySelector } from "./kv/key-range.ts";
 import type { KeyValue } from "./kv/key-value.ts";
@@ -99,7 +100,8 @@ export class KeyspaceClient {
 
   /** Writes a key. With `ttlMs`, the key expires. */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
-    return this.kv.put(key, value, options);
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    return this.kv.put(key, value, withoutIndex(options, arguments[3]));
   }
 
   /**

@@ -110,7 +110,7 @@ const groupRules = new OptionRules<GroupOptions>(
     loadTimeoutMs: Kind.timeout,
     loadsMax: Kind.number,
   },
-  { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
+  { ttl: insteadOf("ttlMs") },
 );
 
 /**

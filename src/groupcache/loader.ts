@@ -2,7 +2,7 @@
 
 import { orAborted } from "../base/async/abort.ts";
 import { type GivenBytes, toBytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
-import { Kind, OptionRules } from "../base/options/option-rules.ts";
+import { insteadOf, Kind, OptionRules } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 
@@ -41,10 +41,11 @@ export interface LoadedValue {
  * Checks for extra properties. A database row with a column named "value" looks like a wrapped
  * result, and its other columns would be dropped silently.
  */
-const loadedRules = new OptionRules("the result of load (serialize objects with toJson)", {
-  value: Kind.any,
-  ttlMs: Kind.any,
-});
+const loadedRules = new OptionRules(
+  "the result of load (serialize objects with toJson)",
+  { value: Kind.any, ttlMs: Kind.any },
+  { ttl: insteadOf("ttlMs") },
+);
 
 export class Loader {
   readonly #options: LoaderOptions;

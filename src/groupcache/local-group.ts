@@ -13,7 +13,7 @@ import { toJson } from "../base/encoding/strict-json.ts";
 import { type GivenBytes, typeName } from "../base/encoding/to-bytes.ts";
 import type { Logger } from "../base/log/logger.ts";
 import { insteadOf, Kind, OptionRules } from "../base/options/option-rules.ts";
-import { ttlOptions } from "../base/options/ttl.ts";
+import { withoutIndex } from "../base/options/ttl.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 import { Change, type FetchResponse } from "../wire/generated/groupcache.ts";
@@ -71,7 +71,7 @@ const getRules = new OptionRules<GetOptions>("get", { signal: Kind.signal });
 const setRules = new OptionRules<SetOptions>(
   "set",
   { ttlMs: Kind.any },
-  { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
+  { ttl: insteadOf("ttlMs") },
 );
 
 export class LocalGroup implements Group {
@@ -188,7 +188,8 @@ export class LocalGroup implements Group {
     const errorPrefix = `Cannot set ${describeKey(this.name, key)}`;
     const bytes = copyValue(value, errorPrefix);
     const ttlMs =
-      checkTtl(setRules.read(ttlOptions(options ?? {})).ttlMs, errorPrefix) ??
+      // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+      checkTtl(setRules.read(withoutIndex(options ?? {}, arguments[3])).ttlMs, errorPrefix) ??
       this.#options.ttlMs ??
       Number.POSITIVE_INFINITY;
     if (this.#fits(bytes) && !this.#store.canKeep(key, bytes)) this.#recordOversized(bytes);

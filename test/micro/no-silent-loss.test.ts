@@ -26,7 +26,6 @@ import { CachedRegistry } from "../../src/micro/registry/cached-registry.ts";
 import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import { Service } from "../../src/micro/service/service.ts";
 import { FileStore } from "../../src/micro/store/file-store.ts";
-import { MemoryStore } from "../../src/micro/store/memory-store.ts";
 import { KeyValue } from "../../src/wire/generated/kv.ts";
 
 const untyped = (value: unknown) => value as never;
@@ -56,7 +55,6 @@ test.each<[string, () => unknown]>([
   ["use queue", () => new MemoryBroker().subscribe("a", () => {}, untyped({ group: "g" }))],
   ["use tls", () => createClient(menu, { dial: untyped({ ca: "" }) })],
   ['"reply" is not an option', () => defineService("a", { b: untyped({ reply: z.string() }) })],
-  ["a bare number", () => new MemoryStore().write("a", "b", untyped(60))],
 ])("accepts a questionable option with a warning: %s", async (text, act) => {
   await act();
   expect(warnings).toContain(text);

@@ -4,10 +4,14 @@
 // `check` also rejects unknown names. `read` is for options that programs share between several
 // libraries or take from environment variables. There, an unknown name only causes one warning, and
 // a numeric string is converted to a number.
+//
+// Rules with advice for `ttl` belong to a write that can expire. Ignoring an expiry would make the
+// key permanent, so that advice also applies to every other spelling and to a bare number.
 
 import { typeName, viewAsBytes } from "../encoding/to-bytes.ts";
 import { Warnings } from "../log/warnings.ts";
 import { Status, StatusError } from "../status.ts";
+import { asksForExpiry, isExpiryOption } from "./ttl.ts";
 
 export interface OptionKind {
   /** Completes the phrase "must be" in an error message, for example "a number of milliseconds". */
@@ -103,7 +107,13 @@ export class OptionRules<Options extends object> implements OptionKind {
    */
   read<Read extends object = Options>(options: Read): Read {
     if (this.accepts(options)) return options;
-    // A number or a falsy value means no options. `ids.map(client.get)` passes an index, and
+    const ttlAdvice = this.#advice.get("ttl");
+    // The number is not used, because it means seconds in some libraries and milliseconds in others.
+    if (ttlAdvice && typeof options === "number" && asksForExpiry(options))
+      throw this.createError(
+        `The options of ${this.#owner} cannot be a bare number; ${ttlAdvice.text}`,
+      );
+    // Otherwise, a number or a falsy value means no options. `ids.map(client.get)` passes an index, and
     // `isUrgent && { timeoutMs }` may be false.
     if (typeof options === "number" || !options) return {} as Read;
     const isList = Symbol.iterator in Object(options);
@@ -118,8 +128,9 @@ export class OptionRules<Options extends object> implements OptionKind {
     this.check(read);
     for (const [name, value] of Object.entries(raw)) {
       if (this.#kinds.has(name)) continue;
-      const advice = this.#advice.get(name) ?? this.#misspellingAdvice(name);
-      if (value && advice?.isFatal(raw)) this.check({ [name]: value });
+      const expiry = this.#expiryAdvice(name, value);
+      const advice = expiry ?? this.#advice.get(name) ?? this.#misspellingAdvice(name);
+      if ((value || expiry) && advice?.isFatal(raw)) this.check({ [name]: value });
       this.#warnings.once(name, () => this.findError({ [name]: value }));
     }
     return read as Read;
@@ -138,9 +149,9 @@ export class OptionRules<Options extends object> implements OptionKind {
       const value = options[name];
       if (value === undefined || value === null) continue;
       const kind = this.#kinds.get(name);
-      // Unknown fields are allowed on a class instance, such as a call object that is passed on for
-      // its signal.
-      if (kind === undefined ? isPlain(options) : !kind.accepts(value))
+      // Unknown fields other than an expiry are allowed on a class instance, such as a call object
+      // that is passed on for its signal.
+      if (kind ? !kind.accepts(value) : isPlain(options) || this.#expiryAdvice(name, value))
         return this.#describe(name, value);
     }
     return undefined;
@@ -155,6 +166,11 @@ export class OptionRules<Options extends object> implements OptionKind {
       this.#policy.createError?.(message) ??
       new StatusError(Status.INVALID_ARGUMENT, message, { notExecuted: true })
     );
+  }
+
+  #expiryAdvice(name: string, value: unknown): Advice | undefined {
+    const advice = this.#advice.get("ttl");
+    return advice && isExpiryOption(name, value) ? (this.#advice.get(name) ?? advice) : undefined;
   }
 
   #misspellingAdvice(name: string): Advice | undefined {
@@ -176,7 +192,7 @@ export class OptionRules<Options extends object> implements OptionKind {
     }
     const suggestion = suggestName(name, this.#kinds.keys());
     const advice =
-      this.#advice.get(name)?.text ??
+      (this.#expiryAdvice(name, value) ?? this.#advice.get(name))?.text ??
       (suggestion ? `did you mean ${suggestion}?` : `the options are ${this.#names()}`);
     return `${JSON.stringify(name)} is not an option of ${this.#owner}; ${advice}`;
   }

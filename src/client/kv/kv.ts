@@ -1,6 +1,7 @@
 // Client for the KV service: reads, writes, deletes, transactions and compaction.
 
 import { Kind } from "../../base/options/option-rules.ts";
+import { withoutIndex } from "../../base/options/ttl.ts";
 import type { Bytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
@@ -75,8 +76,12 @@ export class Kv {
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutResult> {
     const given = putRequest(key, value, options);
     const request = { ...given, key: this.#keyspace.key(given.key) };
-    let call: CallOptions = options;
-    if (options.ttlMs && options.lease === undefined) {
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    let call: CallOptions = withoutIndex(options, arguments[3]);
+    // `false` results from `isTemporary && ttlMs`.
+    if ((options.ttlMs ?? false) !== false && request.lease === 0n) {
+      // `read` would treat 0 and "" as unset.
+      if (!options.ttlMs) expiringPutRules.check({ ttlMs: options.ttlMs });
       const checked = expiringPutRules.read(options);
       const remaining = this.#caller.shareTimeLimit(checked);
       request.lease = await grantTtl(this.#caller, checked.ttlMs as number, remaining());

@@ -19,6 +19,7 @@ import type { Comparison } from "./compare.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { type Operation, type OperationResults, responseBody } from "./operation.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
+import { permanentTxnRules } from "./write-requests.ts";
 
 export type Operations = readonly Operation<unknown>[];
 
@@ -107,6 +108,7 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
       },
       this.writes ? "write" : "read",
       options,
+      putsWithoutLease(request) ? permanentTxnRules : undefined,
     );
     return this.#result(response, this.#keyspace);
   }
@@ -141,6 +143,14 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     );
     return { header, revision: header.revision, succeeded, results } as TxnResult<Success, Failure>;
   }
+}
+
+function putsWithoutLease({ success, failure }: DeepPartial<TxnRequest> = {}): boolean {
+  const isOne = ({ request }: DeepPartial<RequestOp>): boolean =>
+    request?.$case === "requestTxn"
+      ? putsWithoutLease(request.value)
+      : request?.$case === "requestPut" && !request.value?.lease;
+  return Boolean(success?.some(isOne) || failure?.some(isOne));
 }
 
 /**

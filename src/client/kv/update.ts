@@ -16,6 +16,7 @@
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { insteadOf, Kind, withoutNullish } from "../../base/options/option-rules.ts";
+import { ttlKind } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { delay, waitAtMost } from "../../io/time/delay.ts";
 import { type Bytes, toBytes, toText } from "../bytes.ts";
@@ -32,7 +33,7 @@ import { compare } from "./compare.ts";
 import { KeyValue } from "./key-value.ts";
 import { op } from "./operation.ts";
 import type { Txn } from "./txn.ts";
-import { grantTtl, ttlKind } from "./write-requests.ts";
+import { grantTtl } from "./write-requests.ts";
 
 /** Return this from the function of `update` to delete the key. */
 export const deleteKey: unique symbol = Symbol.for("portal-kv.deleteKey");

@@ -1,8 +1,8 @@
 // Defines the options of puts and deletes, and builds put requests. Transactions use them too.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
-import { insteadOf, Kind } from "../../base/options/option-rules.ts";
-import { leaseSecondsOf } from "../../base/options/ttl.ts";
+import { type Advice, Kind } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf, ttlKind } from "../../base/options/ttl.ts";
 import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
@@ -15,8 +15,8 @@ export interface PutOptions extends CallOptions {
   readonly lease?: bigint | { readonly id: bigint };
   /**
    * Deletes the key after this time, rounded up to whole seconds, unless it is written again. The put
-   * first grants a lease for the key. The option is ignored with a warning if it is 0 or if `lease`
-   * is set.
+   * first grants a lease for the key. It must be positive, and `Infinity` means no expiry. The
+   * option is ignored with a warning if `lease` is set.
    */
   readonly ttlMs?: number;
   /** Returns the previous key-value pair in the result. */
@@ -30,11 +30,6 @@ export interface PutOptions extends CallOptions {
   readonly ignoreLease?: boolean;
 }
 
-export const ttlKind = {
-  wanted: "a positive number of milliseconds",
-  accepts: (value: unknown) => typeof value === "number" && value > 0,
-};
-
 const putKinds = {
   ...callKinds,
   lease: Kind.any,
@@ -45,10 +40,9 @@ const putKinds = {
 
 /** The rules for a put that grants no lease of its own. */
 export const putRules = clientOptionRules<Omit<PutOptions, "ttlMs">>("put", putKinds, {
-  ttl: insteadOf("lease", "use ttlMs, or pass a lease"),
-  ttlMs: insteadOf(
-    "lease",
-    "it applies only with a positive value, without a lease and outside a transaction. In a transaction, pass a lease from client.lease({ ttlMs })",
+  ttl: insteadOfLease("use { ttlMs }, or pass a lease as { lease }"),
+  ttlMs: insteadOfLease(
+    "it applies only without a lease and outside a transaction. In a transaction, pass a lease from client.lease({ ttlMs })",
   ),
 });
 
@@ -56,6 +50,16 @@ export const expiringPutRules = clientOptionRules<PutOptions>("put", {
   ...putKinds,
   ttlMs: ttlKind,
 });
+
+/** The rules for the commit of a transaction that puts a key without a lease. */
+export const permanentTxnRules = clientOptionRules<CallOptions>("commit", callKinds, {
+  ttl: { text: "pass a lease from client.lease({ ttlMs }) to each op.put", isFatal: () => true },
+});
+
+/** Returns advice that is fatal unless the options attach the key to a lease. */
+function insteadOfLease(text: string): Advice {
+  return { text, isFatal: ({ lease }) => leaseId(lease as PutOptions["lease"]) === 0n };
+}
 
 /** Grants a lease that is never renewed, and returns its ID. An infinite TTL needs no lease. */
 export async function grantTtl(

@@ -5,6 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Kind } from "../../base/options/option-rules.ts";
+import { withoutIndex } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
@@ -107,7 +108,8 @@ export class FileStore implements Store {
   }
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
-    const { bytes, ttlMs } = checkRecord(key, value, options);
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    const { bytes, ttlMs } = checkRecord(key, value, withoutIndex(options, arguments[3]));
     this.#pathOf(key); // Rejects an overlong key before the directory is created.
     if (!(await this.#prepare())) {
       await this.#disk.makeFolder(this.#place[0]);

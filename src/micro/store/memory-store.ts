@@ -2,6 +2,7 @@
 // Users of the same object or its tables share the records.
 
 import { Kind } from "../../base/options/option-rules.ts";
+import { withoutIndex } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -73,7 +74,8 @@ export class MemoryStore implements Store {
   }
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
-    const { bytes, ttlMs } = checkRecord(key, value, options);
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    const { bytes, ttlMs } = checkRecord(key, value, withoutIndex(options, arguments[3]));
     const shared = this.#shared;
     if (!this.#fits(key, bytes)) {
       for (const records of shared.tables.values()) this.#dropExpired(records);

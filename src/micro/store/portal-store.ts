@@ -3,6 +3,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { hint, Kind } from "../../base/options/option-rules.ts";
+import { withoutIndex } from "../../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
 import { orderedWrite } from "../../client/call-options.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
@@ -73,7 +74,8 @@ export class PortalStore implements Store {
   }
 
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
-    const { bytes, ttlMs } = checkRecord(key, value, options);
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    const { bytes, ttlMs } = checkRecord(key, value, withoutIndex(options, arguments[3]));
     if (ttlMs === undefined) {
       await this.#client.put(key, bytes, orderedWrite);
       return;

@@ -3,7 +3,6 @@
 
 import { toBytes } from "../../base/encoding/to-bytes.ts";
 import { insteadOf, Kind } from "../../base/options/option-rules.ts";
-import { ttlOptions } from "../../base/options/ttl.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { type Bytes, parseJson, toText } from "../../client/bytes.ts";
 import { ComponentRules } from "../component-rules.ts";
@@ -113,7 +112,7 @@ export const listRules = new ComponentRules<ListOptions>("list", {
 const writeRules = new ComponentRules<WriteOptions>(
   "write",
   { ttlMs: Kind.timeout },
-  { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
+  { ttl: insteadOf("ttlMs") },
 );
 
 /**
@@ -136,7 +135,7 @@ export function checkRecord(
     throw usageError(text);
   }
 
-  const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
+  const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(options);
   if (ttlMs > 0)
     return { bytes: new Uint8Array(bytes), ttlMs: ttlMs <= maxTtlMs ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: use a ttlMs above 0, or omit it`;

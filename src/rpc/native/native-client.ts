@@ -14,7 +14,7 @@ import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { type Bytes, toBytes } from "../../base/encoding/to-bytes.ts";
 import { Kind, OptionRules } from "../../base/options/option-rules.ts";
-import { leaseSecondsOf } from "../../base/options/ttl.ts";
+import { leaseSecondsOf, ttlKind } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import {
   type HostPort,
@@ -65,6 +65,7 @@ const rules = new OptionRules<NativeClientOptions>("NativeClient", {
 const leaseRules = new OptionRules<{ readonly ttlMs: number }>("grantLease", {
   ttlMs: Kind.duration,
 });
+const setRules = new OptionRules("set", { ttlMs: ttlKind });
 const watchRules = new OptionRules<NativeWatchOptions>("watch", { onInterrupted: Kind.function });
 const loginRules = new OptionRules("a login", {
   name: Kind.any,
@@ -131,9 +132,10 @@ export class NativeClient implements AsyncDisposable {
     more?: DeepPartial<Native.SetRequest> & { readonly ttlMs?: number },
   ): Promise<Native.SetResponse> {
     const pair = { key: keyOf(key), value: toBytes(value, "Cannot set a key") };
-    if (!more?.ttlMs || more.lease !== undefined) return this.#sendWith(exchanges.set, pair, more);
+    if (!more || (more.ttlMs ?? false) === false || more.lease)
+      return this.#sendWith(exchanges.set, pair, more);
     const { ttlMs, ...fields } = more;
-    leaseRules.check({ ttlMs });
+    setRules.check({ ttlMs });
     const request = {
       ...normalizeRequest(exchanges.set, fields),
       key: Buffer.from(pair.key),
@@ -289,8 +291,8 @@ export class NativeClient implements AsyncDisposable {
       exchange,
       // Ignore the index that `keys.map(client.get, client)` passes. A number after a value was
       // probably meant as a TTL, so let validation reject it.
-      more && (typeof more !== "number" || "value" in Object(request))
-        ? Object.assign({}, normalizeRequest(exchange, more), request)
+      (typeof more === "number" ? more !== 0 && "value" in Object(request) : more)
+        ? Object.assign({}, normalizeRequest(exchange, more as DeepPartial<Request>), request)
         : request,
     );
   }

@@ -5,6 +5,7 @@
 import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { Warnings } from "../../base/log/warnings.ts";
 import { suggestName } from "../../base/options/option-rules.ts";
+import { isExpiryOption } from "../../base/options/ttl.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { DeepPartial } from "../../wire/generated/portal.ts";
 import type { Exchange } from "./exchanges.ts";
@@ -13,7 +14,6 @@ const textFields: ReadonlySet<string> = new Set(["$case", "name", "password", "t
 
 /** Maps option names from other APIs to the field that serves the same purpose. */
 const fieldAliases: ReadonlyMap<string, string> = new Map([
-  ...["ttl", "ttlMs", "ttlSeconds", "leaseId"].map((name) => [name, "lease"] as const),
   ...["prefix", "end", "to", "all"].map((name) => [name, "rangeEnd"] as const),
   ["revision", "startRevision"],
 ]);
@@ -48,7 +48,12 @@ export function normalizeRequest<Request>(
  * `input`, so it has every field of the message type.
  */
 function normalizeFields(input: unknown, message: Fields, path: string): void {
-  if (typeof input !== "object" || input === null || input instanceof Promise) {
+  if (
+    typeof input !== "object" ||
+    input === null ||
+    input instanceof Promise ||
+    input instanceof Date
+  ) {
     throw invalidField(path, `it is ${typeName(input)}; pass an object`);
   }
   for (const [name, value] of Object.entries(input)) {
@@ -88,6 +93,7 @@ function changesMeaning(name: string, input: Fields, message: Fields): boolean {
   // A Get cannot read a past revision, and a Delete always deletes its whole range.
   if (name === "revision" && "serializable" in message) return Boolean(input[name]);
   if (name === "limit" && "rangeEnd" in message) return Boolean(input[name]);
+  if ("lease" in message && isExpiryOption(name, input[name])) return !message.lease;
   const intended = suggestName(name, Object.keys(message)) ?? fieldAliases.get(name);
   return (
     Boolean(input[name]) &&
