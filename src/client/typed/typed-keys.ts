@@ -1,16 +1,14 @@
 // A view of a prefix whose values are JSON that a Standard Schema checks.
 //
 // Invariant: the view can read whatever it has written. A write therefore validates the JSON that a
-// reader will see, instead of the object that the caller passed.
+// reader will see, instead of the object that the caller passed. `ValueEncoder` chooses that JSON.
 
-import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { emitAsWarning, invokeCallback } from "../../base/async/invoke-callback.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
-import { toJson } from "../../base/encoding/strict-json.ts";
-import { checkSchema, validValue } from "../../base/options/check-message.ts";
+import { checkSchema } from "../../base/options/check-message.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { Status } from "../../base/status.ts";
+import { withoutIndex } from "../../base/options/ttl.ts";
 import { type Bytes, parseJson } from "../bytes.ts";
 import { type CallOptions, clientOptionRules } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
@@ -32,6 +30,8 @@ import type { DeleteOptions, PutOptions } from "../kv/write-requests.ts";
 import { ClientKeySource, type KeyAccess } from "../watch/key-source.ts";
 import { type LiveMap, type LiveOptions, openLiveMap } from "../watch/live-map.ts";
 import type { Watcher, WatchOptions } from "../watch/watcher.ts";
+import { checkedValue, run, type Steps, ValueEncoder } from "./value-encoder.ts";
+import { isRecord, isSame } from "./value-tree.ts";
 
 export interface TypedOptions {
   /** Makes `list`, `watch` and `live` report an invalid stored value here and skip it. */
@@ -56,7 +56,11 @@ export interface TypedWatcher<Value>
     AsyncDisposable,
     Pick<Watcher, "ready" | "cancel"> {}
 
-const rules = clientOptionRules<TypedOptions>("typed", { onInvalid: Kind.function });
+const rules = clientOptionRules<TypedOptions>(
+  "typed",
+  { onInvalid: Kind.function },
+  { ttl: { text: "pass ttlMs to each put", isFatal: () => true } },
+);
 
 /**
  * Checked JSON values under a prefix, created with `client.typed`. Keys omit the prefix. A value
@@ -65,6 +69,7 @@ const rules = clientOptionRules<TypedOptions>("typed", { onInvalid: Kind.functio
 export class TypedKeys<Value, Input = Value> {
   readonly #prefix: string;
   readonly #schema: StandardSchemaV1<Input, Value>;
+  readonly #encoder: ValueEncoder<Value>;
   readonly #onInvalid: TypedOptions["onInvalid"];
   readonly #client: KeyAccess;
   readonly #caller: Caller;
@@ -82,6 +87,7 @@ export class TypedKeys<Value, Input = Value> {
     checkSchema(`The schema of "${prefix}"`, schema ?? null);
     this.#prefix = prefix;
     this.#schema = schema;
+    this.#encoder = new ValueEncoder(schema);
     this.#onInvalid = rules.read(options)?.onInvalid;
     this.#caller = dependencies.caller;
   }
@@ -93,7 +99,9 @@ export class TypedKeys<Value, Input = Value> {
 
   /** Checks a value and writes it. */
   async put(key: string, value: Input, options?: PutOptions): Promise<PutResult> {
-    return this.#writeInOrder(this.#encode(key, value), options, ({ text }, call) =>
+    const encoded = this.#encode(key, this.#encoder.put(value));
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    return this.#writeInOrder(encoded, withoutIndex(options, arguments[3]), ({ text }, call) =>
       this.#client.kv.put(key, text, call),
     );
   }
@@ -155,7 +163,10 @@ export class TypedKeys<Value, Input = Value> {
     return map;
   }
 
-  /** Changes one value atomically. See `Kv.update`. */
+  /**
+   * Changes one value atomically. See `Kv.update`. The parts that `updater` returns unchanged keep
+   * their stored JSON, and so do the fields that the schema strips.
+   */
   async update(
     key: string,
     updater: Updater<Value, Input>,
@@ -174,7 +185,15 @@ export class TypedKeys<Value, Input = Value> {
     // The result is decoded before the write, so that a schema cannot fail an update that took effect.
     const current: (Value | undefined)[] = [];
     const updateText: MultiUpdater<KeyValue, Bytes> = async (pairs) => {
-      const changes = await updater(await Promise.all(pairs.map((kv) => this.#valueOf(kv))));
+      const values = await Promise.all(pairs.map((kv) => this.#valueOf(kv)));
+      const bases = await Promise.all(
+        pairs.map(
+          (kv, at) =>
+            kv &&
+            this.#encode(kv.keyText, this.#encoder.base(parseJson(kv.value), values[at] as Value)),
+        ),
+      );
+      const changes = await updater(values);
       checkChanges(changes, pairs.length);
       const texts: Change<string>[] = [];
       for (const [at, key] of keys.entries()) {
@@ -183,7 +202,13 @@ export class TypedKeys<Value, Input = Value> {
           texts[at] = change === undefined ? undefined : deleteKey;
           current[at] = change === undefined ? await this.#valueOf(pairs[at]) : undefined;
         } else {
-          const { text, value } = await this.#encode(key, change);
+          // The function may have moved or copied the value of another key.
+          const base =
+            [bases[at], ...bases].find((one) => one && isSame(one.read, change)) ?? bases[at];
+          const steps = bases.some(Boolean)
+            ? this.#encoder.update(base ?? { stored: undefined, read: undefined }, change)
+            : this.#encoder.put(change);
+          const { text, value } = await this.#encode(key, steps);
           texts[at] = text;
           current[at] = value;
         }
@@ -208,7 +233,10 @@ export class TypedKeys<Value, Input = Value> {
       if (this.#unsent === unsent) this.#unsent = undefined;
     });
     this.#unsent = unsent;
-    return send((await turn)[0], { ...(options as Options), ...remaining() });
+    const [value] = await turn;
+    // A copy would turn invalid options, such as a bare TTL or a Date, into empty ones.
+    if (options !== undefined && !isRecord(options)) return send(value, options ?? undefined);
+    return send(value, { ...(options as Options), ...remaining() });
   }
 
   async *#events(watcher: Watcher): AsyncGenerator<TypedEvent<Value>, void> {
@@ -237,44 +265,16 @@ export class TypedKeys<Value, Input = Value> {
     }
   }
 
-  /**
-   * Prefers to store the schema's output, which fixes generated defaults and drops stripped fields.
-   * If a transform makes the output read back differently, the input is stored instead.
-   */
-  #encode(key: string, input: Input): Encoded<Value> | Promise<Encoded<Value>> {
+  /** Runs the encoder. It is synchronous if the schema is, so that a put keeps its order. */
+  #encode<Result>(key: string, steps: Steps<Result>): Result | Promise<Result> {
     const refuse = (cause: unknown) => {
       throw new InvalidValueError("write", this.#prefix + key, cause);
     };
-    return this.#roundTrip(input, refuse, (given) =>
-      this.#roundTrip(
-        given.value,
-        () => given,
-        (output) => (isDeepStrictEqual(output.value, given.value) ? output : given),
-      ),
-    );
-  }
-
-  /** Checks the JSON of `value`. It is synchronous if the schema is, so that a put keeps its order. */
-  #roundTrip(
-    value: unknown,
-    onInvalid: (cause: unknown) => Encoded<Value>,
-    onValid: (encoded: Encoded<Value>) => Encoded<Value> | Promise<Encoded<Value>>,
-  ): Encoded<Value> | Promise<Encoded<Value>> {
     try {
-      const text = toJson(value);
-      const result = this.#schema["~standard"].validate(JSON.parse(text));
-      const finish = (done: Awaited<typeof result>) => onValid({ text, value: checkedValue(done) });
-      return "then" in result
-        ? Promise.resolve(result).then(finish).catch(onInvalid)
-        : finish(result);
+      const result = run(steps);
+      return result instanceof Promise ? result.catch(refuse) : result;
     } catch (cause) {
-      return onInvalid(cause);
+      return refuse(cause);
     }
   }
-}
-
-type Encoded<Value> = { readonly text: string; readonly value: Value };
-
-function checkedValue<Value>(result: StandardSchemaV1.Result<Value>): Value {
-  return validValue(result, Status.INVALID_ARGUMENT, "its JSON does not fit the schema");
 }
