@@ -9,6 +9,7 @@ import {
   scaleWorker,
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";
+import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld, specOf, type TestSpec } from "../../scheduler/planner/testing/plan-world.ts";
 import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
 import { waitForChanges } from "./wait-for-changes.ts";
@@ -206,4 +207,15 @@ test("fails at once if the store refuses to show the outcome", async () => {
   expect(await wait(world, [change])(2)).toMatch(
     /^The change was stored, but its outcome cannot be read/,
   );
+});
+
+test("a service is awaited until its agent has opened the stable address", async () => {
+  const { world, author } = open();
+  const created = await createWorker(author, specOf({ ...web, expose: { port: 80 } }));
+  expect(await wait(world, [created])(70)).toMatch(/\n {2}Agent a has not opened 127.0.0.1:80 yet/);
+  const after = wait(world, [created]);
+  expect(await after(10)).toBe("pending");
+  const addresses = [{ address: "127.0.0.1:80" }];
+  world.put(keys.listener("web", "a"), { machine: "a", addresses, revision: 0, busy: [] });
+  expect(await after(10)).toBe("ok");
 });

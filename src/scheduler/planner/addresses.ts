@@ -1,9 +1,9 @@
 // Derives the state of a worker's stable address from the agents' listener records.
 
 import { loopback, stableAddress } from "../model/ports.ts";
-import { isCurrent } from "../model/records.ts";
+import { isCurrent, type WorkerRecord } from "../model/records.ts";
 import { domainsOf } from "../model/site.ts";
-import type { ClusterState, WorkerState } from "./cluster-state.ts";
+import type { Allocation, ClusterState, WorkerState } from "./cluster-state.ts";
 
 export interface AddressState {
   readonly address: string;
@@ -36,6 +36,21 @@ export function addressStates(cluster: ClusterState, worker: string): AddressSta
     const message = `agent ${agent} cannot listen on ${address}: ${causes[error.code] ?? error.message}`;
     return { address, agent, state: "failed", message };
   });
+}
+
+/**
+ * Returns the stable address of a current instance if its agent has not yet tried to listen on it.
+ * The instance can be ready sooner, because the agent starts its forwarder only for the first route.
+ */
+export function untriedAddress(
+  cluster: ClusterState,
+  record: WorkerRecord | undefined,
+  { order }: Allocation,
+): string | undefined {
+  if (!record || !order || !isCurrent(record, order.value.generation)) return undefined;
+  const address = stableAddress(record.spec);
+  const report = cluster.listeners.get(record.spec.name)?.get(order.agent);
+  return report?.value.addresses.some((one) => one.address === address) ? undefined : address;
 }
 
 /** Whether no instance uses the address any more. Agents withdraw their reports a moment later. */

@@ -4,6 +4,7 @@
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
+import { untriedAddress } from "./addresses.ts";
 import type { Allocation, ClusterState, WorkerState } from "./cluster-state.ts";
 import { pinData } from "./data-pins.ts";
 import { waitsForDependency } from "./dependencies.ts";
@@ -109,7 +110,10 @@ const maxLines = 20;
 export function explain(cluster: ClusterState, name: string, now: Now): string[] {
   const worker = cluster.workers.get(name);
   if (!worker) return [];
-  const lines = [...(plan(cluster, now).reasons.get(name) ?? []), ...instanceProblems(worker)];
+  const lines = [
+    ...(plan(cluster, now).reasons.get(name) ?? []),
+    ...instanceProblems(cluster, worker),
+  ];
   const { deployment } = worker;
   if (deployment?.value.state === "failed" || deployment?.value.state === "rolled-back") {
     const { generation, state, message, takesBack } = deployment.value;
@@ -119,15 +123,19 @@ export function explain(cluster: ClusterState, name: string, now: Now): string[]
   return lines.slice(0, maxLines);
 }
 
-function instanceProblems(worker: WorkerState): string[] {
+function instanceProblems(cluster: ClusterState, worker: WorkerState): string[] {
   const lines: string[] = [];
   // The plan has already explained the instances that stay down.
   const exits = worker.record ? exitsOf(worker, worker.record.value) : [];
   const exited = new Set(exits.map(({ slot }) => slot));
   for (const allocation of worker.slots.values()) {
-    if (isReady(allocation) || exited.has(allocation.slot)) continue;
+    if (exited.has(allocation.slot)) continue;
     const { order, state, slot } = allocation;
-    if (order?.value.stop) {
+    if (isReady(allocation)) {
+      const address = untriedAddress(cluster, worker.record?.value, allocation);
+      const line = `Agent ${order?.agent} has not opened ${address} yet. Its log has the cause.`;
+      if (address !== undefined && !lines.includes(line)) lines.push(line);
+    } else if (order?.value.stop) {
       lines.push(`${instanceId(worker.name, slot)} is stopping on agent ${order.agent}.`);
     } else if (state || order) {
       lines.push(`${describeAllocation(allocation)}.`);

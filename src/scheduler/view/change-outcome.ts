@@ -6,6 +6,7 @@
 
 import type { Changed } from "../control/worker-changes.ts";
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
+import { untriedAddress } from "../planner/addresses.ts";
 import type { Allocation, ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
@@ -45,7 +46,7 @@ export function outcomeOf(
   if (unmet?.hasFailed) return { state: "blocked", reason: unmet.text };
   if (record.spec.schedule) return unmet ? pending : succeeded;
   if (record.spec.kind === "job") return jobOutcome(worker, record);
-  return serviceOutcome(worker, record, change.revision, nowMs);
+  return serviceOutcome(cluster, worker, record, change.revision, nowMs);
 }
 
 /** A worker that is created again under the same name continues with higher generations. */
@@ -95,9 +96,11 @@ function jobOutcome(worker: WorkerState, record: WorkerRecord): ChangeOutcome {
 /**
  * A service has succeeded when its deployment has, and each instance has been ready for
  * `update.healthyMs` or has finished cleanly. The second condition covers `start` and `scale`,
- * which begin no deployment.
+ * which begin no deployment. The agents must also have reported on the stable address, because the
+ * caller may connect to it next.
  */
 function serviceOutcome(
+  cluster: ClusterState,
   worker: WorkerState,
   record: WorkerRecord,
   revision: number,
@@ -110,6 +113,7 @@ function serviceOutcome(
   const total = exits.length + others.length;
   const isHealthy = (allocation: Allocation) =>
     isReady(allocation) &&
+    untriedAddress(cluster, record, allocation) === undefined &&
     isCurrent(record, allocation.order?.value.generation) &&
     (allocation.readySeenMs ?? nowMs) + update.healthyMs <= nowMs;
   const { deployment } = worker;
