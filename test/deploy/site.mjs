@@ -64,6 +64,7 @@ export async function run({ checks, folder }) {
     for (const app of Object.keys(deployFlags)) await checkApp(test, app);
     await checkIsolation(test);
     await checkMaintenance(test);
+    await checkFrontDoor(test);
     await checkRestore(test);
     await checkSecondMachine(test);
     await checkRemoval(test);
@@ -227,6 +228,74 @@ async function checkMaintenance(test) {
     assert.equal(await until(uploads), before);
     sh(`${curl} https://shop.example.com/uploads/${JSON.parse(before)[0]}`);
     for (const app of Object.keys(deployFlags)) await until(`${curl} https://${app}.example.com`);
+  });
+}
+
+async function checkFrontDoor({ sh, until, check, boot, upgrade }) {
+  const state = "/var/lib/portal-front-door";
+  const saved = `${state}/caddy/autosave.json`;
+  const restart = "systemctl restart portal-front-door";
+  const page = `${curl} https://shop.example.com`;
+  const expectSite = async () => {
+    await until(page);
+    // 07E3 is port 2019, Caddy's default admin port, and 0A is the state LISTEN.
+    assert.doesNotMatch(sh("cat /proc/net/tcp*"), /:07E3 \S+ 0A /);
+  };
+
+  await check("Caddy resumes the sites without the agent", async () => {
+    sh(`systemctl stop portal-agent; ${restart}; ${page}; systemctl start portal-agent`);
+  });
+
+  await check(
+    "the sites return after a reboot that finds Caddy's configuration empty",
+    async () => {
+      sh(`: > ${saved}`);
+      await boot("one");
+      await expectSite();
+    },
+  );
+
+  await check("the sites return after other damage to Caddy's files", async () => {
+    for (const damage of [`truncate --size 200 ${saved}`, `echo null > ${saved}`, `rm ${saved}`]) {
+      sh(`${damage}; ${restart}`);
+      await expectSite();
+    }
+    sh(`truncate --size 0 ${state}/caddy/certificates/*/blog.example.com/*.key; ${restart}`);
+    await expectSite();
+  });
+
+  await check("the sites return while Caddy's disk is full", async () => {
+    sh(`systemctl stop portal-front-door; cp -a ${state} /srv/state
+      mount -t tmpfs -o size=1m tmpfs ${state}; cp -a /srv/state/. ${state}
+      : > ${saved}; cat /dev/zero > ${state}/filler || true`);
+    for (let starts = 0; starts < 2; starts++) {
+      sh(restart);
+      await expectSite();
+      sh(`test ! -s ${saved}`);
+    }
+    sh(`systemctl stop portal-front-door; umount ${state}; ${restart}`);
+  });
+
+  await check(
+    "an upgrade and setup both repair a Caddy that has resumed an empty file",
+    async () => {
+      const dropIn = "/run/systemd/system/portal-front-door.service.d";
+      for (const repair of [upgrade, "portal setup"]) {
+        sh(`mkdir ${dropIn}; printf '[Service]\\nExecStartPre=\\n' > ${dropIn}/unchecked.conf
+        systemctl daemon-reload; : > ${saved}; ${restart}; grep :07E3 /proc/net/tcp*`);
+        sh(`rm -r ${dropIn}; ${repair}`);
+        await expectSite();
+      }
+    },
+  );
+
+  await check("setup fails with the cause if the front door cannot open its port", async () => {
+    sh(`systemctl stop portal-front-door; rm ${saved}
+      systemd-run --collect --unit squatter python3 -m http.server 80 --directory /srv/state`);
+    await until(`${curl} http://127.0.0.1`);
+    assert.throws(() => sh("portal setup"), /serves no site: port 80 is in use/);
+    assert.match(sh("systemctl stop squatter; portal setup"), /This server is ready/);
+    await expectSite();
   });
 }
 

@@ -11,10 +11,16 @@ import { Client, type ClientOptions } from "../../client/client.ts";
 import { takeFlock } from "../../io/lock/flock.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
-import { deployPort, settingsPath, storePort } from "../../operations/setup/layout.ts";
+import {
+  deployPort,
+  frontDoorSocket,
+  settingsPath,
+  storePort,
+} from "../../operations/setup/layout.ts";
 import type { MachineSettings } from "../../operations/setup/machine-settings.ts";
 import { planSetup } from "../../operations/setup/plan-setup.ts";
 import { findProgram } from "../../operations/setup/units.ts";
+import { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
 import { nameSchema } from "../../scheduler/model/names.ts";
 import { askPassword } from "../ask-password.ts";
 import { readAll } from "../cli-io.ts";
@@ -50,7 +56,11 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   const acmeCa = flags.acmeCaFile && (await readInput(run, "--acme-ca-file", flags.acmeCaFile));
   const connect = (own: ClientOptions) =>
     new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });
-  const plan = await planSetup({ ...options, login, join, acmeCa }, { host, clock, connect });
+  const caddy = new CaddyAdmin(frontDoorSocket);
+  const plan = await planSetup(
+    { ...options, login, join, acmeCa },
+    { host, clock, caddy, connect },
+  );
 
   const lines = plan.steps.map((step) => `  - ${step.text}\n`).join("");
   await cli.print(lines ? `Plan:\n${lines}\n` : "Nothing needs to change.\n");

@@ -6,8 +6,9 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { Client, type ClientOptions } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
+import type { CaddyConfig } from "../../scheduler/front-door/caddy-config.ts";
 import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
-import { keys } from "../../scheduler/model/keys.ts";
+import { keys, prefixes } from "../../scheduler/model/keys.ts";
 import { type Account, certificatePath, keyPath, settingsPath } from "./layout.ts";
 import { planSetup, type SetupOptions } from "./plan-setup.ts";
 import { MemoryHost } from "./testing/memory-host.ts";
@@ -15,12 +16,15 @@ import { MemoryHost } from "./testing/memory-host.ts";
 let folder: string;
 let portal: Portal;
 let host: MemoryHost;
+/** Caddy's configuration, or undefined if its admin socket is closed. */
+let caddyConfig: CaddyConfig | undefined;
 
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), "portal-setup-"));
   const flags = { "unsafe-no-fsync": "true", "bcrypt-cost": "4" };
   portal = await Portal.start({ dataDir: folder, flags });
   host = newHost();
+  caddyConfig = {};
 });
 
 afterEach(async () => {
@@ -50,9 +54,10 @@ function newHost(name = "one"): MemoryHost {
   return made;
 }
 
-function plan(options: Partial<SetupOptions> = {}) {
+function plan(options: Partial<SetupOptions> = {}, clock = systemClock) {
+  const caddy = { config: async () => caddyConfig };
   const defaults = { systemdVersion: 252, hostName: "one", agentFlags: {} };
-  return planSetup({ ...defaults, ...options }, { host, clock: systemClock, connect });
+  return planSetup({ ...defaults, ...options }, { host, clock, caddy, connect });
 }
 
 const setUp = async (options?: Partial<SetupOptions>) => (await plan(options)).apply();
@@ -96,6 +101,37 @@ test("a later run keeps edits, earlier flags and the agent's name, and the front
   expect(text(settingsPath("agent"))).not.toContain("a@b");
   expect(variables("transfer").DAEMON_ARGS).toContain("example.com");
   expect(host.running.get("portal-front-door")).toBe(door);
+});
+
+/** Runs setup with a clock on which every wait ends after one attempt. */
+async function setUpHastily(): Promise<void> {
+  let nowMs = 0;
+  await (await plan({}, { ...systemClock, now: () => (nowMs += 100_000) })).apply();
+}
+
+test("a front door without its admin socket is restarted, and fails setup if that does not help", async () => {
+  await setUp();
+  caddyConfig = undefined;
+  await expect(setUpHastily()).rejects.toThrow("portal-front-door.service does not answer");
+  host.onStart = async (unit) => {
+    if (unit === "portal-front-door") caddyConfig = {};
+  };
+  await expect(setUp()).resolves.toBeUndefined();
+});
+
+test("setup fails with the agent's reason while a site has a domain and Caddy has no port", async () => {
+  await setUp();
+  await using agent = connectAs("agent");
+  const site = { domains: ["example.com"] };
+  const endpoint = { generation: 1, fencingToken: 1, state: "ready", machine: "", host: "", site };
+  await agent.put(`${prefixes.endpoints}web/0`, JSON.stringify({ ...endpoint, keys: [] }));
+  const error = { code: "", message: "port 80 is in use" };
+  const addresses = [{ address: "https://example.com", url: "https://example.com", error }];
+  const listener = { machine: "", addresses, revision: 0, busy: [] };
+  await agent.put(keys.listener("web", "one"), JSON.stringify(listener));
+  await expect(setUpHastily()).rejects.toThrow("serves no site: port 80 is in use");
+  caddyConfig = { apps: {} };
+  await setUp();
 });
 
 test("a store with authentication needs its root, whose password is kept", async () => {

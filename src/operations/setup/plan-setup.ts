@@ -12,7 +12,9 @@ import { allKeys } from "../../client/kv/key-range.ts";
 import type { Host } from "../../io/process/system-host.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import type { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
 import { keys } from "../../scheduler/model/keys.ts";
+import { findFrontDoorProblem } from "./front-door-check.ts";
 import {
   accounts,
   certificatePath,
@@ -62,6 +64,7 @@ export interface SetupOptions {
 export interface SetupDependencies {
   readonly host: Host;
   readonly clock: Clock;
+  readonly caddy: Pick<CaddyAdmin, "config">;
   connect(options: ClientOptions): Client;
 }
 
@@ -69,7 +72,7 @@ export interface SetupPlan {
   readonly settings: MachineSettings;
   readonly steps: readonly Step[];
   readonly warnings: readonly string[];
-  /** Applies the steps, and waits until the agent has registered. */
+  /** Applies the steps, and waits until the agent has registered and the front door answers. */
   apply(): Promise<void>;
 }
 
@@ -77,7 +80,7 @@ type Context = SetupOptions & SetupDependencies & MachineSettings;
 
 const markerPath = `${setupFolder}/incomplete`;
 const frontDoor = "portal-front-door";
-const registration = { timeoutMs: 60_000, pollMs: 250 };
+const startup = { timeoutMs: 60_000, pollMs: 250 };
 
 /** The services, in the order in which they start. */
 const purposes: Readonly<Record<string, string>> = {
@@ -125,8 +128,10 @@ export async function planSetup(
   if (!member && (await hasUnusedMember(context)))
     steps.push(disableStep(host, "portal", "whose store is empty and is not needed here"));
   for (const unit of units) {
-    // A restart of the front door would refuse connections. The agent reconfigures it instead.
-    const restarts = needsRestart && unit.name !== frontDoor;
+    // A restart of the front door would refuse connections. The agent reconfigures it instead,
+    // which requires its admin socket.
+    const restarts =
+      unit.name === frontDoor ? !(await context.caddy.config().catch(() => false)) : needsRestart;
     steps.push(...startSteps(host, unit, purposes[unit.name] as string, restarts));
     if (unit.name === "portal") steps.push(...(await userSteps(context, needsRestart)));
   }
@@ -207,9 +212,6 @@ async function fileSteps(context: Context, units: readonly Unit[]): Promise<Step
     steps.push({ text: `Generate ${keyPath}`, apply });
   }
   steps.push(...(await writeSteps(host, certificatePath, certificate, "public")));
-  const bootstrap = { admin: { listen: `unix/${frontDoorSocket}`, origins: ["localhost"] } };
-  const json = `${JSON.stringify(bootstrap)}\n`;
-  steps.push(...(await writeSteps(host, `${setupFolder}/front-door.json`, json, "public")));
   if (context.acmeCa) {
     const path = `${setupFolder}/acme-ca.pem`;
     steps.push(...(await writeSteps(host, path, context.acmeCa, "public")));
@@ -262,17 +264,28 @@ async function missingPrograms(host: Host): Promise<string[]> {
   return Object.values(advice).filter((_, index) => paths[index] === undefined);
 }
 
-/** An agent tells systemd that it is ready before it has reached the store. */
+/** systemd reports the agent as ready before it has reached the store, and Caddy without any port. */
 async function awaitServices(context: Context, units: readonly Unit[]): Promise<void> {
   const { host, clock, files } = context;
   await using client = connectAs(context, loginOf(files.agent));
-  const key = keys.agent(files.agent.getFlag("name") ?? "");
-  const deadline = clock.now() + registration.timeoutMs;
-  const hasAgent = units.some((unit) => unit.name === "portal-agent");
-  while (hasAgent && !(await client.kv.count(key).catch(() => undefined))?.count) {
-    if (clock.now() > deadline) throw await unitFailure(host, "portal-agent", "has not registered");
-    await delay(clock, registration.pollMs);
-  }
+  const agent = files.agent.getFlag("name") ?? "";
+  const awaitUnit = async (name: string, findProblem: () => Promise<string | undefined>) => {
+    if (!units.some((unit) => unit.name === name)) return;
+    const deadline = clock.now() + startup.timeoutMs;
+    for (let problem = await findProblem(); problem; problem = await findProblem()) {
+      if (clock.now() > deadline) throw await unitFailure(host, name, problem);
+      await delay(clock, startup.pollMs);
+    }
+  };
+  await awaitUnit("portal-agent", async () => {
+    const found = await client.kv.count(keys.agent(agent)).catch(() => undefined);
+    return found?.count ? undefined : "has not registered";
+  });
+  await awaitUnit(frontDoor, () =>
+    findFrontDoorProblem(context.caddy, client, agent).catch(
+      (error) => `cannot be checked: ${error.message}`,
+    ),
+  );
   for (const { name } of units)
     if (!(await readUnit(host, name)).isActive) throw await unitFailure(host, name, "has stopped");
 }

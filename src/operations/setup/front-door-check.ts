@@ -1,0 +1,35 @@
+// Checks that Caddy accepts the agent's configuration, and that it listens if any site has a domain.
+
+import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
+import type { Client } from "../../client/client.ts";
+import type { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
+import {
+  endpointRecordSchema,
+  listenerRecordSchema,
+} from "../../scheduler/model/endpoint-records.ts";
+import { prefixes } from "../../scheduler/model/keys.ts";
+import { domainsOf } from "../../scheduler/model/site.ts";
+import { frontDoorSocket } from "./layout.ts";
+
+/** Returns the problem as a phrase that follows the unit's name, or undefined if there is none. */
+export async function findFrontDoorProblem(
+  caddy: Pick<CaddyAdmin, "config">,
+  client: Client,
+  agent: string,
+): Promise<string | undefined> {
+  const config = await caddy.config();
+  if (!config) return `does not answer on ${frontDoorSocket}`;
+  // Caddy rejects a configuration whose ports it cannot open.
+  if (config.apps) return undefined;
+  const { kvs } = await client.getAll({ prefix: prefixes.endpoints });
+  const sites = kvs.map(
+    ({ text }) => endpointRecordSchema.safeParse(tryParseJson(text)).data?.site,
+  );
+  if (sites.flatMap(domainsOf).length === 0) return undefined;
+  const reports = await client.getAll({ prefix: prefixes.listeners });
+  const cause = reports.kvs
+    .filter(({ key }) => Buffer.from(key).toString().endsWith(`/${agent}`))
+    .flatMap(({ text }) => listenerRecordSchema.safeParse(tryParseJson(text)).data?.addresses ?? [])
+    .find(({ url, error }) => url && error)?.error?.message;
+  return `serves no site: ${cause ?? "the agent has not configured it; see `journalctl -u portal-agent`"}`;
+}
