@@ -60,7 +60,7 @@ export async function login(run: CommandRun, words: string[]): Promise<void> {
   using client = await tokenClientOf(text, "the input");
   const { store } = await client.signIn().catch(explainControlError);
   await makeDurableFolder(systemDisk, dirname(path));
-  await writeTextFile(systemDisk, path, `${text.trim()}\n`);
+  await writeTextFile(systemDisk, path, `${text.trim()}\n`, { durable: true });
   await run.printText(`Logged in to ${client.address} for ${store.token?.app ?? "all apps"}.`);
 }
 
