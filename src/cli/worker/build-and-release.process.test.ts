@@ -70,6 +70,26 @@ test.each(["build", "release"])(
   },
 );
 
+test("corrected code gets the settings of the deploys that failed before it", async () => {
+  const short = (files: Record<string, string>, ...flags: string[]) => {
+    writeTree(join(root, "shop"), files);
+    return worker("deploy", "shop", join(root, "shop"), ...flags);
+  };
+  await short({ migrate: "" }, "update.healthyMs=0", "OLD=1", "--", "sleep", "600");
+  writeTree(root, { "shop.env": "PASSWORD=pw" });
+  const flags = ["--keep", "db", "--secret-file", join(root, "shop.env"), "--unset", "OLD"];
+  const first = await short({ migrate: "false" }, ...flags, "--release", "sh migrate");
+  expect(first.err).toMatch(/the rollback reverts .*secrets.PASSWORD/);
+  await worker("set", "shop", "LATER=1", "--wait");
+  const build = ["--build", "sh build", "--unset", "OLD"];
+  expect((await short({ build: "false" }, ...build)).err).toContain("was rolled back: generation");
+  const migrate = "echo $PASSWORD $LATER $OLD >db/schema";
+  const { exitCode, err } = await short({ migrate, build: "" });
+  expect(err).toMatch(/Using the settings .*releaseCommand/);
+  expect(exitCode).toBe(0);
+  expect((await worker("exec", "shop", "--remote", "--", "cat", "db/schema")).out).toBe("pw 1\n");
+});
+
 test("an agent restart repeats a build from fresh code, but not a release command", async () => {
   const step = (name: string) =>
     `mkdir ${name} && echo ${name} >>$ROOT/runs && until [ -e $ROOT/${name} ]; do sleep 0.05; done`;

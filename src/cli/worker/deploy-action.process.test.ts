@@ -53,6 +53,46 @@ test("a deploy keeps the other settings, ignores unchanged code, and can be roll
   expect((await worker("exec web -- true")).err).toContain("pass --remote");
 });
 
+/** Deploys the code `version`, and returns the command's notes. */
+async function deployVersion(name: string, version: string, flags = "") {
+  writeTree(root, { [`${name}/version`]: version });
+  const { exitCode, err } = await worker(`deploy ${name} ~/${name} --no-wait ${flags}`.trim());
+  expect(exitCode, err).toBe(0);
+  return err;
+}
+
+test("only a deploy of other code regains the settings that a rollback has removed", async () => {
+  await deployVersion("back", "1", "-- x");
+  await deployVersion("back", "2", "--keep data --release migrate");
+  expect((await worker("rollback back")).err).toMatch(/replaces the code:.*release: .*keep: /s);
+  await deployVersion("back", "1", "A=1");
+  expect(await specOf("back")).not.toHaveProperty("keep");
+  expect(await deployVersion("back", "3", "--unset releaseCommand")).toContain("back: keep. ");
+  expect(await specOf("back")).toMatchObject({ keep: ["data"], environment: { A: "1" } });
+  expect(await deployVersion("back", "4")).not.toContain("Using");
+  expect(await specOf("back")).not.toHaveProperty("releaseCommand");
+});
+
+test("a deploy of unchanged code is remembered after its rollback, but a `set` is not", async () => {
+  await deployVersion("same", "1", "-- x");
+  await deployVersion("same", "1", "--keep data");
+  expect((await worker("rollback same")).err).toContain("keeps the code");
+  await worker("set same A=1");
+  await worker("rollback same");
+  await deployVersion("same", "2");
+  const { keep, environment } = await specOf("same");
+  expect([keep, environment]).toEqual([["data"], {}]);
+});
+
+test("a deploy warns if the settings that were rolled back have been pruned", async () => {
+  await deployVersion("pruned", "1", "-- x");
+  await deployVersion("pruned", "2", "--keep data");
+  await worker("rollback pruned");
+  await worker("prune pruned");
+  expect(await deployVersion("pruned", "3")).toContain("repeat its flags");
+  expect(await deployVersion("pruned", "4")).not.toContain("repeat its flags");
+});
+
 test("a worker file names a directory relative to itself", async () => {
   const file = "{ name: filed, run: { shell: x }, artifact: { path: code, exclude: [b] } }";
   writeTree(root, { "files/code/a": "", "files/code/b": "", "files/web.yaml": file });

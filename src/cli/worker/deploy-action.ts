@@ -1,23 +1,27 @@
 // Implements `portal worker deploy`, which gives a worker new code and waits for the outcome. It
-// creates the worker if necessary. An existing worker keeps the settings that are not mentioned.
+// creates the worker if necessary. An existing worker keeps the settings that are not mentioned,
+// and regains those that it lost when its latest deploy was rolled back.
 
 import { isAbsolute, relative, sep } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import { uploadedArtifact } from "../../scheduler/artifacts/stored-artifacts.ts";
 import { check } from "../../scheduler/control/check.ts";
+import { latestDeploy, redeployed } from "../../scheduler/control/roll-back.ts";
 import {
   type Author,
   type Changed,
+  change as changeWorker,
   createWorker,
-  editWorker,
   findWorker,
+  type Next,
   restartWorker,
 } from "../../scheduler/control/worker-changes.ts";
 import { readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
 import { type Artifact, releaseId } from "../../scheduler/model/artifact.ts";
 import { keys, prefixes } from "../../scheduler/model/keys.ts";
 import { deploymentRecordSchema, revisionRecordSchema } from "../../scheduler/model/records.ts";
+import { changedSettings } from "../../scheduler/model/spec-edits.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
@@ -56,13 +60,6 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
   const settings = cwd === undefined ? pairs : [`directory=${cwd}`, ...pairs];
   const change = await parseSpecChange(run, name, { pairs: settings, command }, others);
   const remote = remoteArtifact(source, flags);
-  const withCode = ({ directory, ...spec }: WorkerSpec, artifact: Artifact) =>
-    change.apply({
-      ...spec,
-      update: { ...spec.update, ...(flags.port && !spec.expose && startFirst) },
-      ...(spec.artifact && directory && { directory }),
-      artifact,
-    }).spec;
   await withAuthor(run, async (user) => {
     const found = await findWorker(user.store, name);
     const secrets = await change.addSecrets(user.store);
@@ -76,14 +73,23 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
         `${source} has the checksum ${artifact.sha256}, which differs from --sha256`,
       );
     }
-    const edit = (spec: WorkerSpec) => withCode(spec, artifact);
+    const edit = ({ directory, ...spec }: WorkerSpec) => {
+      const update = { ...spec.update, ...(flags.port && !spec.expose && startFirst) };
+      const base = { ...spec, update, ...(spec.artifact && directory && { directory }), artifact };
+      return change.apply(base, found?.record.spec).spec;
+    };
+    const plan = (current: WorkerSpec) => planDeploy(user, current, artifact, edit);
     // This validates the settings before anything is uploaded.
-    const spec = edit(found?.record.spec ?? newWorker(name, command, flags, artifact));
+    const spec = found
+      ? (await plan(found.record.spec)).spec
+      : edit(newWorker(name, command, flags, artifact));
     const stored = await local?.upload();
     await secrets.save();
     const author = { ...user, sources: new Map([[name, local?.source]]) };
     const release = `release ${releaseId(artifact)}`;
-    const changed = found ? await update(author, name, edit) : await createWorker(author, spec);
+    const changed = found
+      ? await update(run, author, name, plan)
+      : await createWorker(author, spec);
     const size = stored ? ` (${humanBytes(stored.bytes)})` : "";
     const { stopped, generation } = changed.record;
     const done =
@@ -163,13 +169,46 @@ function newWorker(
   return check(workerSpecSchema, { name, run: runOf(command, flags), update }, "The worker");
 }
 
+/**
+ * Applies the command's changes to the settings of the latest deploy, even if that was rolled back.
+ * Otherwise corrected code would start without the migration, secrets or directories that it needs.
+ */
+async function planDeploy(
+  { store }: Author,
+  current: WorkerSpec,
+  { sha256 }: Artifact,
+  edit: (spec: WorkerSpec) => WorkerSpec,
+): Promise<Next & { readonly spec: WorkerSpec; readonly note?: string }> {
+  const latest = await latestDeploy(store, current);
+  const isRunning = sha256 === current.artifact?.sha256;
+  // The code to which the rollback has returned does not need those settings.
+  if (isRunning && sha256 !== latest.spec.artifact?.sha256) return { spec: edit(current) };
+  const spec = edit(latest.spec);
+  const lost = changedSettings(current, latest.spec);
+  const overridden = changedSettings(latest.spec, spec);
+  const names = lost.filter((field) => !overridden.includes(field)).join(", ");
+  const note = latest.isComplete
+    ? names &&
+      `Using the settings of the deploy that was rolled back: ${names}. To change one, pass its flag or --unset.`
+    : "Warning: a deploy that was rolled back has been pruned. If it changed settings, repeat its flags.";
+  // The new generation also records that the lost settings were overridden.
+  return { spec, note, again: lost.length > 0, ...(isRunning && { reason: redeployed }) };
+}
+
 /** Changes the worker. If nothing differs but its deployment has failed, it tries that again. */
 async function update(
+  run: CommandRun,
   author: Author,
   name: string,
-  edit: (spec: WorkerSpec) => WorkerSpec,
+  plan: (current: WorkerSpec) => ReturnType<typeof planDeploy>,
 ): Promise<Changed> {
-  const changed = await editWorker(author, name, edit);
+  let note: string | undefined;
+  const changed = await changeWorker(author, name, undefined, async ({ spec }) => {
+    const next = await plan(spec);
+    note = next.note;
+    return next;
+  });
+  if (note && changed.isNew) run.cli.note(note);
   if (changed.isNew || changed.record.stopped) return changed;
   const deployment = await readDeployment(author, name);
   const hasFailed =

@@ -29,7 +29,7 @@ const keyOfToken = async () =>
 const token = async () => (await portal.client.get(await keyOfToken()))?.text;
 const under = async (prefix: string) => (await portal.client.getAll({ prefix })).kvs;
 
-test("imports a file as secrets that stay out of the code and follow a rollback", async () => {
+test("imports a file as secrets that stay out of the code and follow a rollback to a generation", async () => {
   writeTree(root, { "a.js": "code", ".next/dev/compiled.js": "hunter1" });
   writeFileSync(file, "TOKEN=hunter1\nEMPTY=\n");
   await worker("deploy", "web", root, "--secret-file", file, "--no-wait", "--", "node", "a.js");
@@ -45,7 +45,10 @@ test("imports a file as secrets that stay out of the code and follow a rollback"
   writeFileSync(file, "TOKEN=hunter2");
   expect(await worker("set", "web", "--secret-file", file)).toContain("changed secrets.TOKEN");
   expect(await token()).toBe("hunter2");
-  await worker("rollback", "web");
+  expect(await worker("rollback", "web")).toContain("no earlier code");
+  expect(await token()).toBe("hunter2");
+  expect(await worker("rollback", "web", "1")).toContain("earlier values of the secrets TOKEN");
+  expect(await worker("history", "web")).toContain("rolled back to 1 with its secrets TOKEN");
   expect(await token()).toBe("hunter1");
   const key = Buffer.from(await keyOfToken());
   await worker("delete", "web");

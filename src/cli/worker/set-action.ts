@@ -9,6 +9,7 @@ import { prepareSecrets, type SecretImport } from "../../scheduler/control/impor
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import { editWorker, findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
 import type { Fields } from "../../scheduler/import/draft.ts";
+import { applyEdits, type Edit, variableFields } from "../../scheduler/model/spec-edits.ts";
 import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
 import type { Store } from "../../scheduler/store/store.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
@@ -28,18 +29,16 @@ export interface SpecChange {
   readonly isEmpty: boolean;
   /** Adds the secret files to the change. Save the result after `apply` has accepted it. */
   addSecrets(store: Store): Promise<SecretImport>;
-  /** Returns the validated result, and the names of the fields that the change sets or removes. */
-  apply(spec: WorkerSpec): { readonly spec: WorkerSpec; readonly fields: string[] };
+  /**
+   * Returns the validated result, and the names of the fields that the change sets or removes.
+   * `--unset` also accepts a field that only `running` has.
+   */
+  apply(
+    spec: WorkerSpec,
+    running?: WorkerSpec,
+  ): { readonly spec: WorkerSpec; readonly fields: string[] };
 }
 
-/**
- * The path of a field in the specification and its new value. An undefined value removes the field,
- * and a function computes the value from the present one.
- */
-type Edit = readonly [path: readonly string[], value: unknown];
-
-/** The fields that can define an environment variable. */
-const variableFields = ["environment", "secrets", "configuration"] as const;
 const example = "portal worker set demo LOG_LEVEL=debug --count 3 -- node server.js";
 
 export async function set(run: CommandRun, all: string[], flags: SetFlags): Promise<void> {
@@ -101,17 +100,17 @@ export async function parseSpecChange(
       edits.unshift(...editsOf({ secrets: prepared.secrets }));
       return prepared;
     },
-    apply(spec) {
+    apply(spec, running = spec) {
       const apartFrom = [...new Set([...spec.placement.apartFrom, name])];
       const all: Edit[] = [
-        ...unset.map((key) => removal(key, spec)),
+        ...unset.map((key) => removal(key, [spec, running])),
         ...(hasRun ? [[["run"], nextRun(spec, command, flags)] as const] : []),
         ...editsOf({ threadCount: flags.threads, placement: apart && { apartFrom } }),
         ...edits,
       ];
       const becomesSite = !spec.site && (flags.site || edits.some(([path]) => path[0] === "site"));
       const site = becomesSite && { site: {}, update: { ...spec.update, order: undefined } };
-      const request = all.flatMap(withOneSource).reduce<Fields>(edited, { ...spec, ...site });
+      const request = applyEdits({ ...spec, ...site }, all);
       return {
         // The count is missing only after `--unset count`, which restores the default.
         spec: withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name)),
@@ -171,12 +170,14 @@ function pathOf(key: string): string[] {
   return isField ? key.split(".") : ["environment", key];
 }
 
-function removal(key: string, spec: WorkerSpec): Edit {
-  const holder = variableFields.find((field) => Object.hasOwn(spec[field], key));
-  const path = holder ? [holder, key] : pathOf(key);
-  const found = path.reduce<unknown>((at, step) => (isRecord(at) ? at[step] : undefined), spec);
-  if (found === undefined) throw new UsageError(`--unset: ${spec.name} has no ${key}`);
-  return [path, undefined];
+function removal(key: string, specs: readonly [WorkerSpec, WorkerSpec]): Edit {
+  for (const spec of specs) {
+    const holder = variableFields.find((field) => Object.hasOwn(spec[field], key));
+    const path = holder ? [holder, key] : pathOf(key);
+    const found = path.reduce<unknown>((at, step) => (isRecord(at) ? at[step] : undefined), spec);
+    if (found !== undefined) return [path, undefined];
+  }
+  throw new UsageError(`--unset: ${specs[0].name} has no ${key}`);
 }
 
 /**
@@ -188,22 +189,4 @@ function editsOf(fields: object, above: readonly string[] = []): Edit[] {
     if (isRecord(value) && key !== "probe") return editsOf(value, [...above, key]);
     return value === undefined ? [] : [[[...above, key], value]];
   });
-}
-
-/**
- * Extends an edit of a variable to remove it from the other sources. Otherwise a variable that
- * becomes a secret would stay visible, or an old secret would override the new value.
- */
-function withOneSource(edit: Edit): Edit[] {
-  const [[field, variable]] = edit;
-  if (variable === undefined || !variableFields.some((it) => it === field)) return [edit];
-  const others = variableFields.filter((it) => it !== field);
-  return [...others.map((other): Edit => [[other, variable], undefined]), edit];
-}
-
-function edited(fields: Fields, [[key = "", ...rest], value]: Edit): Fields {
-  const { [key]: before, ...others } = fields;
-  if (rest.length === 0 && typeof value === "function") return { ...fields, [key]: value(before) };
-  const next = rest.length === 0 ? value : edited(isRecord(before) ? before : {}, [rest, value]);
-  return next === undefined ? others : { ...fields, [key]: next };
 }

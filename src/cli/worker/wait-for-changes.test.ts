@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { SteppedClock } from "../../io/testing/stepped-clock.ts";
+import { rollBackWorker } from "../../scheduler/control/roll-back.ts";
 import {
   createWorker,
   deleteWorker,
   replaceWorker,
   restartWorker,
-  rollBackWorker,
   scaleWorker,
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";

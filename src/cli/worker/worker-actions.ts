@@ -1,10 +1,12 @@
 // Implements the `portal worker` subcommands. They offer the same changes and views as Transfer's
 // REST API, but work directly on the store.
 
+import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "../../base/operation-error.ts";
 import { inStopOrder } from "../../scheduler/control/apply-workers.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { applyAfterPreview } from "../../scheduler/control/preview-workers.ts";
+import { restoredSecrets, rollBackWorker } from "../../scheduler/control/roll-back.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
 import {
   type Author,
@@ -14,17 +16,18 @@ import {
   noSuchWorker,
   rejectMissing,
   restartWorker,
-  rollBackWorker,
   scaleWorker,
   stopWorker,
 } from "../../scheduler/control/worker-changes.ts";
 import { keys, prefixes } from "../../scheduler/model/keys.ts";
 import type { WorkerRecord } from "../../scheduler/model/records.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
+import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import { readClusterState, type WorkerState } from "../../scheduler/planner/cluster-state.ts";
 import { currentResults } from "../../scheduler/planner/replica-set.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
+import { visibleChanges } from "../../scheduler/view/visible-changes.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
 import { jobViews, workerList, workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -165,7 +168,22 @@ export async function rollBack(run: CommandRun, words: string[], flags: WaitFlag
     throw new UsageError("roll-back takes a worker and an optional generation number", hint);
   }
   const generation = text ? Number(text) : undefined;
-  await change(run, flags, "rolling back", (author) => rollBackWorker(author, name, generation));
+  await change(run, flags, "rolling back", async (author) => {
+    const changed = await rollBackWorker(author, name, generation);
+    if (changed.previous) explainRollback(run, changed.previous.spec, changed.record.spec);
+    return changed;
+  });
+}
+
+function explainRollback({ cli }: CommandRun, before: WorkerSpec, spec: WorkerSpec): void {
+  const secrets = restoredSecrets(before, spec).join(", ");
+  if (secrets) cli.note(`Warning: the rollback restores earlier values of the secrets ${secrets}.`);
+  if (!before.artifact) return;
+  const code = before.artifact.sha256 === spec.artifact?.sha256 ? "keeps" : "replaces";
+  const hasSame =
+    Object.keys(spec.secrets).length > 0 && isDeepStrictEqual(before.secrets, spec.secrets);
+  const title = `The rollback ${code} the code${hasSame ? " and keeps the current secrets" : ""}:`;
+  cli.note([title, ...visibleChanges(before, spec)].join("\n  "));
 }
 
 export async function remove(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {

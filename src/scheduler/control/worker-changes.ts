@@ -8,8 +8,6 @@ import type { EventWriter } from "../events/event-writer.ts";
 import type { GitCommit } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import {
-  type DeploymentRecord,
-  deploymentRecordSchema,
   generationsKept,
   orderRecordSchema,
   type RevisionRecord,
@@ -59,13 +57,13 @@ export interface Changed {
 /**
  * The new state of a worker. `reason` is recorded in the history if the change starts a generation.
  */
-interface Next {
+export interface Next {
   readonly spec?: WorkerSpec;
   readonly stopped?: boolean;
   readonly reason?: string;
   /** Starts a new generation even if the specification is unchanged. */
   readonly again?: boolean;
-  /** The generation that a rollback restores. Its running instances are kept. */
+  /** The target of a rollback. Its running instances are kept if `spec` has the same settings. */
   readonly restored?: RevisionRecord;
 }
 
@@ -199,40 +197,6 @@ export function stopWorker(
 }
 
 /**
- * Starts a new generation with an earlier generation's specification, keeping the current count.
- * The default is the last generation that succeeded, or else the last one with a different
- * specification that did not fail.
- */
-export async function rollBackWorker(
-  author: Author,
-  name: string,
-  generation?: number,
-  expectedRevision?: number,
-): Promise<Changed> {
-  const { store } = author;
-  const { entries } = await store.read([`${prefixes.revisions}${name}/`, keys.deployment(name)]);
-  const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
-  const deploymentEntry = entries.find(({ key }) => key === keys.deployment(name));
-  const deployment = deploymentEntry && recordOf(deploymentRecordSchema, deploymentEntry);
-  return change(author, name, expectedRevision, (record) => {
-    const wanted = generation ?? rollbackTarget(record, revisions, deployment);
-    const target = revisions.find((revision) => revision.generation === wanted);
-    if (!target) {
-      const known = revisions.map((revision) => revision.generation).join(", ");
-      const message =
-        wanted === undefined
-          ? `"${name}" has no earlier generation to roll back to`
-          : `"${name}" has no generation ${wanted}`;
-      throw new ControlError("not-found", message, {
-        hint: `available generations: ${known || "none"}`,
-      });
-    }
-    const spec = { ...target.spec, count: record.spec.count };
-    return { spec, restored: target, reason: `rolled back to ${target.generation}` };
-  });
-}
-
-/**
  * Deletes the worker with its history. Its instances stop afterwards. Returns the record that was
  * deleted.
  */
@@ -293,17 +257,18 @@ async function expectWorker(store: Store, name: string, expectedRevision: number
   });
 }
 
-async function change(
+/** Commits the state that `decide` returns. `decide` is called again after a concurrent change. */
+export async function change(
   author: Author,
   name: string,
   expectedRevision: number | undefined,
-  decide: (record: WorkerRecord) => Next,
+  decide: (record: WorkerRecord) => Next | Promise<Next>,
 ): Promise<Changed> {
   const key = keys.worker(name);
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await expectWorker(author.store, name, expectedRevision);
     const { record: before, revision } = found;
-    const next = decide(before);
+    const next = await decide(before);
     const spec = confined(author, next.spec ?? before.spec, before.spec);
     const { stopped = before.stopped, again = false } = next;
     const { reason = "changed", restored } = next;
@@ -326,6 +291,7 @@ async function change(
     }
     const generation = before.generation + (startsGeneration ? 1 : 0);
     const pin = await pinArtifact(author.store, startsGeneration ? spec.artifact : undefined);
+    const isExact = restored && !needsGeneration(restored.spec, next.spec ?? spec);
     const record: WorkerRecord = {
       ...before,
       ...exclude,
@@ -336,8 +302,8 @@ async function change(
       changedBy: author.by,
       ...(startsGeneration && {
         hasSharedCode: pin.isShared,
-        sameAs: restored?.generation,
-        restores: restored && restoredBy(restored),
+        sameAs: restored && (isExact ? restored.generation : generation),
+        restores: isExact ? restoredBy(restored) : undefined,
       }),
     };
     await checkAddressIsFree(author.store, record, before);
@@ -378,21 +344,6 @@ function publishChange({ by, events }: Author, worker: string, what: string): Pr
 
 function describeCount(count: number): string {
   return count === 1 ? "1 instance" : `${count} instances`;
-}
-
-function rollbackTarget(
-  { generation, spec }: WorkerRecord,
-  revisions: readonly RevisionRecord[],
-  deployment: DeploymentRecord | undefined,
-): number | undefined {
-  const { goodGeneration: good, history = [] } = deployment ?? {};
-  if (good !== undefined && good < generation) return good;
-  const failed = history.filter(({ state }) => state === "failed").map((one) => one.generation);
-  const differs = (revision: RevisionRecord) =>
-    revision.generation < generation &&
-    !failed.includes(revision.generation) &&
-    needsGeneration(revision.spec, spec);
-  return revisions.findLast(differs)?.generation;
 }
 
 /**

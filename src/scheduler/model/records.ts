@@ -29,7 +29,10 @@ export const workerRecordSchema = z.object({
   generation,
   /** A stopped worker keeps its specification but has no instances. */
   stopped: z.boolean().default(false),
-  /** Set by a rollback. Instances of this earlier generation count as current and keep running. */
+  /**
+   * Set by a rollback. Instances of this earlier generation count as current and keep running. A
+   * rollback that keeps newer settings names its own generation, so it replaces every instance.
+   */
   sameAs: generation.optional(),
   /** Set by a rollback: `sameAs`, and the generations that it restored if it was a rollback too. */
   restores: z.array(generation).optional(),
@@ -70,7 +73,7 @@ export const revisionRecordSchema = z.object({
   by: z.string(),
   /**
    * Free-text description of the change, such as "created", "changed", "restarted" or "rolled back
-   * to 3".
+   * to 3". control/roll-back.ts recognizes "rolled back to N" and "redeployed", so both must stay.
    */
   reason: z.string(),
   commit: gitCommitSchema.optional(),

@@ -2,7 +2,8 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { scaled } from "../../../test/support/length.ts";
 import { applyWorkers } from "../control/apply-workers.ts";
-import { restartWorker, rollBackWorker, stopWorker } from "../control/worker-changes.ts";
+import { rollBackWorker } from "../control/roll-back.ts";
+import { restartWorker, stopWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import { PlanWorld, specOf, type TestSpec } from "./testing/plan-world.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { rollBackWorker } from "../control/worker-changes.ts";
+import { rollBackWorker } from "../control/roll-back.ts";
 import { keys } from "../model/keys.ts";
 import type { WorkerRecord } from "../model/records.ts";
 import { workerView } from "../view/worker-view.ts";

@@ -18,6 +18,7 @@ import {
   restoredBy,
   type WorkerRecord,
 } from "../model/records.ts";
+import { changedSettings } from "../model/spec-edits.ts";
 import { type Condition, putJson, unchangedKey } from "../store/store.ts";
 import { findOutage } from "./addresses.ts";
 import type { Allocation } from "./cluster-state.ts";
@@ -295,10 +296,12 @@ function fail(builder: PlanBuilder, replicaSet: ReplicaSet, problem: string): vo
     const message = `${problem}; cannot roll back, because generation ${good} is no longer stored`;
     return write(builder, replicaSet, { ...deployment, state: "failed", message });
   }
+  // A user must learn that a replaced secret is back, for example.
+  const reverted = spec.artifact ? changedSettings(record.spec, revision.spec).join(", ") : "";
   rollBack(builder, replicaSet, revision, {
     state: "failed",
     lastWords,
-    message: `generation ${record.generation} has failed: ${problem}`,
+    message: `generation ${record.generation} has failed: ${problem}${reverted && `; the rollback reverts ${reverted}`}`,
   });
 }
 

@@ -1,12 +1,8 @@
 import { expect, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { finishOrder } from "../agent/finish-order.ts";
-import {
-  restartWorker,
-  rollBackWorker,
-  scaleWorker,
-  stopWorker,
-} from "../control/worker-changes.ts";
+import { rollBackWorker } from "../control/roll-back.ts";
+import { restartWorker, scaleWorker, stopWorker } from "../control/worker-changes.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { PlanWorld, type TestSpec } from "./testing/plan-world.ts";
 

@@ -136,6 +136,21 @@ test("a token changes its app, and the history names the token", async () => {
   expect(await textUnder(store, prefixes.events)).toContain("shop.job was deleted, by token");
 });
 
+test("a token's rollback keeps the secrets, and its next deploy regains the settings", async () => {
+  const deploy = (version: string, flags: string) =>
+    succeed(`worker deploy shop.api ${writeFiles("api", { version })} --no-wait ${flags}`);
+  await deploy("1", "--secret KEY=secrets/shop/leaked -- x");
+  const first = await artifactOf("shop.api");
+  await deploy("2", "--release migrate");
+  await succeed("worker set shop.api --secret KEY=secrets/shop/fresh");
+  await succeed("worker rollback shop.api");
+  const secrets = { KEY: "secrets/shop/fresh" };
+  expect((await recordOf("shop.api")).spec).toMatchObject({ artifact: first, secrets });
+  await deploy("3", "A=1");
+  expect((await recordOf("shop.api")).spec).toMatchObject({ releaseCommand: "migrate", secrets });
+  await succeed("worker delete shop.api");
+});
+
 test.each([
   ["worker create shopping -- true", "may not read"],
   ["worker stop blog", "may not read"],

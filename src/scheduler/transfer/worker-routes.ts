@@ -2,6 +2,7 @@
 
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { ControlError } from "../control/control-error.ts";
+import { rollBackWorker } from "../control/roll-back.ts";
 import { specOfRequest } from "../control/spec-of-request.ts";
 import {
   type Changed,
@@ -11,7 +12,6 @@ import {
   rejectMissing,
   replaceWorker,
   restartWorker,
-  rollBackWorker,
   scaleWorker,
   stopWorker,
 } from "../control/worker-changes.ts";

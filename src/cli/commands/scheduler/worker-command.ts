@@ -314,6 +314,8 @@ function addLifecycleCommands(cli: Cli, group: Command): void {
     clientCommand(cli, group, {
       usage: "roll-back <name> [generation]",
       summary: "Roll a worker back to an earlier generation",
+      details:
+        "Without a generation, deployed code returns to the previous code and keeps the current secrets. A named generation is restored with its secrets.",
       examples: ["portal worker roll-back demo", "portal worker roll-back demo 3"],
       aliases: ["rollback"],
       load: async () => (await import("../../worker/worker-actions.ts")).rollBack,

@@ -18,6 +18,9 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
   );
   const [target, setTarget] = useState<GenerationView>();
   if (!value) return <FailureNotice failure={failure} />;
+  const secrets = Object.keys(target?.spec.secrets ?? {}).filter(
+    (name) => target?.spec.secrets[name] !== worker.spec.secrets[name],
+  );
   const rollBack = ({ generation }: GenerationView) =>
     attempt(async () => {
       const done = `Rolling back ${worker.name} to generation ${generation}`;
@@ -48,6 +51,11 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
             following the worker's update policy. The rollback creates a new generation, so no
             history is lost.
           </p>
+          {secrets.length > 0 && (
+            <p>
+              <strong>This restores earlier values of the secrets {secrets.join(", ")}.</strong>
+            </p>
+          )}
         </Confirm>
       )}
     </>

@@ -53,7 +53,8 @@ export function WorkerRollout({ worker }: { readonly worker: WorkerView }) {
           onClose={() => setTarget(undefined)}
         >
           <p>
-            Instances that still have that generation keep running, and the others are replaced.
+            Instances that still have that generation keep running, and the others are replaced. Its
+            settings and secrets are restored with it.
           </p>
         </Confirm>
       )}

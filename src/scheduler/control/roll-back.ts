@@ -1,0 +1,198 @@
+// Rolls a worker back, and finds the settings that a rollback has taken from its latest deploy.
+//
+// Deployed code and the settings that it needs belong together. A rollback removes both, and the
+// next deploy brings both back. Secrets belong to the present, because an earlier value may have
+// been revoked. Only a request for a specific generation restores them.
+//
+// Everything is derived from the history. A revision's `reason` identifies rollbacks and deploys
+// of unchanged code, because planners and Transfers of earlier releases drop fields that they do not know.
+
+import { keys, prefixes } from "../model/keys.ts";
+import {
+  type DeploymentRecord,
+  deploymentRecordSchema,
+  type RevisionRecord,
+  revisionRecordSchema,
+  type WorkerRecord,
+} from "../model/records.ts";
+import { needsGeneration } from "../model/spec-changes.ts";
+import { applyEdits, type Edit, editsBetween, variableFields } from "../model/spec-edits.ts";
+import { type WorkerSpec, workerSpecSchema } from "../model/worker-spec.ts";
+import { recordsUnder } from "../store/record.ts";
+import type { Store } from "../store/store.ts";
+import { check } from "./check.ts";
+import { ControlError } from "./control-error.ts";
+import { type Author, type Changed, change } from "./worker-changes.ts";
+
+/** The reason of a generation in which a deploy has changed the settings, but not the code. */
+export const redeployed = "redeployed";
+
+/** These settings refer to the code's files and routes, so they always return with the code. */
+const codeFields = ["artifact", "run", "directory", "buildCommand", "releaseCommand", "checks"];
+
+/**
+ * Starts a new generation with an earlier generation's specification, keeping the current count.
+ * The default is the last generation that succeeded, or else the last one with a different
+ * specification that did not fail. For deployed code, `previousCode` defines the default.
+ */
+export function rollBackWorker(
+  author: Author,
+  name: string,
+  generation?: number,
+  expectedRevision?: number,
+): Promise<Changed> {
+  return change(author, name, expectedRevision, async (record) => {
+    const { revisions, deployment } = await readRevisions(author.store, name);
+    const kept =
+      generation === undefined && record.spec.artifact
+        ? previousCode(record, revisions, deployment)
+        : undefined;
+    const wanted = generation ?? kept?.generation ?? rollbackTarget(record, revisions, deployment);
+    const target = revisions.find((revision) => revision.generation === wanted);
+    if (!target) {
+      const known = revisions.map((revision) => revision.generation).join(", ");
+      const message =
+        wanted === undefined
+          ? `"${name}" has no earlier generation to roll back to`
+          : `"${name}" has no generation ${wanted}`;
+      throw new ControlError("not-found", message, {
+        hint: `available generations: ${known || "none"}`,
+      });
+    }
+    const spec = { ...(kept ?? target).spec, count: record.spec.count };
+    const secrets = target.spec.artifact ? restoredSecrets(record.spec, spec).join(", ") : "";
+    const reason = `rolled back to ${target.generation}${secrets && ` with its secrets ${secrets}`}`;
+    return { spec, restored: target, reason };
+  });
+}
+
+/** Names the secrets to which a change gives another value, or which it defines again. */
+export function restoredSecrets(before: WorkerSpec, { secrets }: WorkerSpec): string[] {
+  return Object.keys(secrets).filter((name) => secrets[name] !== before.secrets[name]);
+}
+
+/**
+ * Returns the specification that the worker would have if its latest deploy had not been rolled
+ * back. It includes the changes made since. `isComplete` is false if pruning has removed a
+ * generation that was rolled back.
+ */
+export async function latestDeploy(store: Store, current: WorkerSpec) {
+  const { revisions } = await readRevisions(store, current.name);
+  // This holds the specification that each generation since the latest deploy would have had.
+  const wanted = new Map<number, WorkerSpec>();
+  let [spec, isComplete] = [current, true];
+  for (const [index, revision] of revisions.entries()) {
+    const before = revisions[index - 1];
+    const target = targetOf(revision);
+    if (before && target !== undefined) {
+      // A return to a generation from before the deploy takes nothing away.
+      const restored = wanted.get(target);
+      if (restored) spec = revision.restores ? restored : withSecretsOf(spec, restored);
+      isComplete &&= before.generation === revision.generation - 1;
+    } else if (before && hasSameCode(before, revision) && revision.reason !== redeployed) {
+      spec = withEdits(spec, editsBetween(before.spec, revision.spec));
+    } else {
+      [spec, isComplete] = [revision.spec, target === undefined];
+      wanted.clear();
+    }
+    wanted.set(revision.generation, spec);
+  }
+  // The history does not record a count, or a change that another program has made to the record.
+  const unrecorded = editsBetween(revisions.at(-1)?.spec ?? current, current);
+  return { spec: { ...withEdits(spec, unrecorded), count: current.count }, isComplete };
+}
+
+/**
+ * Chooses the generation for a rollback of deployed code, and returns it with the specification to
+ * run. An update that has not succeeded is abandoned. Otherwise the latest deploy is undone, and
+ * the settings that were changed after it stay. A worker that never had other code loses its
+ * latest change. The secrets stay in every case.
+ */
+function previousCode(
+  record: WorkerRecord,
+  revisions: readonly RevisionRecord[],
+  deployment: DeploymentRecord | undefined,
+) {
+  const { spec: current } = record;
+  const lineage = lineageOf(revisions);
+  const outcomes = new Map(deployment?.history.map((one) => [one.generation, one.state]));
+  const usable = lineage.filter(({ generation }) => outcomes.get(generation) !== "failed");
+  const otherCode = usable.filter((revision) => !hasSameCode(revision, record));
+  const differs = ({ spec }: RevisionRecord) =>
+    needsGeneration(withSecretsOf(current, spec), current);
+  const good = usable.find((one) => one.generation === deployment?.goodGeneration && differs(one));
+  const target =
+    good ??
+    otherCode.find(({ generation }) => outcomes.get(generation) !== "replaced") ??
+    otherCode[0] ??
+    usable.find(differs);
+  if (!target) {
+    const { name } = current;
+    throw new ControlError("not-found", `"${name}" has no earlier code to roll back to`, {
+      hint: `\`portal worker history ${name}\` lists its generations; name one to restore it together with its secrets`,
+    });
+  }
+  const deployed = lineage[lineage.findIndex((one) => !hasSameCode(one, record)) - 1];
+  const later =
+    deployed && !hasSameCode(target, record) ? editsBetween(deployed.spec, current) : [];
+  const kept = later.filter(([[field = ""]]) => !codeFields.includes(field));
+  const spec = withSecretsOf(current, withEdits(target.spec, kept));
+  return { generation: target.generation, spec: check(workerSpecSchema, spec, "The rollback") };
+}
+
+/**
+ * Lists the generations that led to the newest one, newest first. It omits those that a rollback
+ * has undone, so that repeated rollbacks go further back instead of alternating.
+ */
+function lineageOf(revisions: readonly RevisionRecord[]): RevisionRecord[] {
+  let newest = Number.POSITIVE_INFINITY;
+  return revisions.toReversed().filter((revision) => {
+    if (revision.generation > newest) return false;
+    newest = targetOf(revision) ?? newest;
+    return true;
+  });
+}
+
+function rollbackTarget(
+  { generation, spec }: WorkerRecord,
+  revisions: readonly RevisionRecord[],
+  deployment: DeploymentRecord | undefined,
+): number | undefined {
+  const { goodGeneration: good, history = [] } = deployment ?? {};
+  if (good !== undefined && good < generation) return good;
+  const failed = history.filter(({ state }) => state === "failed").map((one) => one.generation);
+  const differs = (revision: RevisionRecord) =>
+    revision.generation < generation &&
+    !failed.includes(revision.generation) &&
+    needsGeneration(revision.spec, spec);
+  return revisions.findLast(differs)?.generation;
+}
+
+/** A variable that is a secret in either specification gets the state that it has in `current`. */
+function withSecretsOf(current: WorkerSpec, spec: WorkerSpec): WorkerSpec {
+  const edits = Object.keys({ ...spec.secrets, ...current.secrets }).map((name): Edit => {
+    const field = variableFields.find((it) => Object.hasOwn(current[it], name)) ?? "secrets";
+    return [[field, name], current[field][name]];
+  });
+  return withEdits(spec, edits);
+}
+
+function withEdits(spec: WorkerSpec, edits: readonly Edit[]): WorkerSpec {
+  return applyEdits(spec, edits) as WorkerSpec;
+}
+
+/** Returns the generation to which a rollback has returned, or undefined for any other change. */
+function targetOf({ reason }: RevisionRecord): number | undefined {
+  return Number(/^rolled back to (\d+)/.exec(reason)?.[1]) || undefined;
+}
+
+function hasSameCode(a: { spec: WorkerSpec }, b: { spec: WorkerSpec }): boolean {
+  return a.spec.artifact?.sha256 === b.spec.artifact?.sha256;
+}
+
+async function readRevisions(store: Store, name: string) {
+  const { entries } = await store.read([`${prefixes.revisions}${name}/`, keys.deployment(name)]);
+  const own = entries.filter(({ key }) => key === keys.deployment(name));
+  const [deployment] = recordsUnder(own, prefixes.deployments, deploymentRecordSchema);
+  return { revisions: recordsUnder(entries, prefixes.revisions, revisionRecordSchema), deployment };
+}
