@@ -22,6 +22,11 @@ export interface KeyValueHash {
   /** The revision up to which changes were hashed. */
   readonly revision: number;
   readonly compactRevision: number;
+  /**
+   * Set on the hash of a compaction whose revision deletes the last key. etcd has two hashes for that
+   * state, and this is the one that a member computes before it has compacted.
+   */
+  readonly uncompactedHash?: number;
 }
 
 export type HashFailure = { readonly error: "compacted" | "future" };

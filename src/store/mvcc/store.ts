@@ -394,7 +394,7 @@ export class Store {
    * hash.
    */
   hashWalk(revision: number, source: HashSource = "values"): HashWalk | KeyValueHash | HashFailure {
-    const known = this.#compactor.hashes.find((hash) => hash.revision === revision);
+    const known = this.#compactor.hashes.find((hash) => revision > 0 && hash.revision === revision);
     return known ?? this.#hashWalks.get(revision, source);
   }
 

@@ -48,6 +48,7 @@ const replica = {
       id === 7n ? { ttl: 9, grantedTtl: 10, keys: withKeys ? ["k"] : [] } : undefined,
   },
   readIndexAsync: async () => {},
+  alarms: () => [],
   store: {
     currentRevision: 20,
     prefetcher: { whenResponsive: () => undefined },

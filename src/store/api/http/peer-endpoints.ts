@@ -14,6 +14,7 @@ import {
   ResponseHeader,
 } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
+import { AlarmType } from "../../member/apply/alarm-set.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
 import type { Replica } from "../../member/replica-types.ts";
@@ -25,10 +26,7 @@ import { type Versions, versionReply } from "./http-router.ts";
 
 /** The member state that the peer endpoints read. */
 export interface PeerEndpointsSource {
-  readonly replica: Pick<
-    Replica,
-    "clusterId" | "members" | "reconfigurer" | "lessor" | "leaseCalls" | "store" | "readIndexAsync"
-  >;
+  readonly replica: Replica;
   readonly callers: CallerSource;
   readonly versions: () => Versions;
   readonly isDowngrading: () => boolean;
@@ -121,7 +119,10 @@ export class PeerEndpoints {
     const revision = readRevision(body);
     if (revision === undefined) return textReply(400, "error unmarshalling request");
     const { store } = this.#source.replica;
-    const result = await hashKvIncrementally(store, revision, undefined, "digests");
+    // Under a CORRUPT alarm, the answer decides whether the alarm ends, so it must cover the values.
+    const isAlarmed = this.#source.replica.alarms().some(({ type }) => type === AlarmType.corrupt);
+    const source = isAlarmed ? "values" : "digests";
+    const result = await hashKvIncrementally(store, revision, undefined, source);
     if ("error" in result) {
       return textReply(400, rangeErrorOf(result).message.replace("etcdserver: ", ""));
     }

@@ -1,6 +1,11 @@
 // Detects corruption by comparing this member's KV hash with those of its peers. The checks run
 // before the member serves, periodically, and for recent compactions. The rules and log messages
 // match etcd's, and the peers may be etcd members.
+//
+// Invariant: a mismatch has no effect until fresh hashes at one revision confirm it. A member answers
+// for the revision of a recent compaction with the hash that it cached then, and that hash can be
+// wrong although the data is right. etcd 3.5.5 to 3.5.9 cache one after a restart during a compaction
+// (etcd-io/etcd#15919).
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -8,20 +13,27 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
 import type { HashSource, KeyValueHash } from "../../mvcc/history-hash.ts";
-import type { PeerClient } from "../../peer/peer-client.ts";
+import type { PeerClient, RemoteHash } from "../../peer/peer-client.ts";
 import { formatId } from "../../peer/peer-protocol.ts";
 import { isDataLoss } from "../../storage/backend.ts";
 import { rangeErrorOf } from "../apply/range-options.ts";
+import { noPeerClient } from "../no-peers.ts";
 import type { Replica } from "../replica-types.ts";
 import {
   agreeingMajority,
   compareCompactionHashes,
   comparePeriodicHashes,
+  differingFrom,
   type PeerHash,
 } from "./corruption-rules.ts";
 import { hashKvIncrementally } from "./incremental-hash.ts";
 
 const firstRetryMs = 100;
+/** A fresh hash may read the whole database, so its timeout allows for this slow a peer. */
+const minHashedBytesPerMs = 10_000;
+
+/** Gets a hash from one of a peer's URLs. */
+type HashRequest = (url: string) => Promise<RemoteHash>;
 
 export interface CorruptionChecksDependencies {
   readonly replica: Replica;
@@ -52,6 +64,8 @@ export class CorruptionChecks {
   readonly #dependencies: CorruptionChecksDependencies;
   /** The newest compaction revision at which all members had the same hash. */
   #checkedRevision = 0;
+  /** The peers whose compaction hash has differed, and whose fresh hash is still missing. */
+  #suspects: bigint[] = [];
 
   constructor(dependencies: CorruptionChecksDependencies) {
     this.#dependencies = dependencies;
@@ -79,7 +93,10 @@ export class CorruptionChecks {
       "local-member-hash": own.hash,
     };
     const hashes = new Map([[replica.memberId, own.hash]]);
-    for (const { id, urls, answer, error } of await this.#peerHashes(own.revision)) {
+    let peers = await this.#peerHashes(this.#at(own.revision));
+    if (differingFrom(own, peers).length > 0)
+      peers = await this.#peerHashes(this.#fresh(own, false));
+    for (const { id, urls, answer, error } of peers) {
       const remote = { "remote-peer-id": formatId(id), "remote-peer-endpoints": urls };
       if (!answer) {
         const message = messageFor(error);
@@ -108,18 +125,25 @@ export class CorruptionChecks {
 
   /** Runs the periodic check on the leader. Rejects if the check could not be completed. */
   async periodic(): Promise<void> {
-    const { replica, log } = this.#dependencies;
-    const id = replica.memberId;
-    const before = await this.#ownHash("digests");
-    const peers = await this.#peerHashes(before.revision);
-    await replica.readIndexAsync();
-    const after = await this.#ownHash("digests");
-    const currentRevision = Math.max(after.revision, replica.store.currentRevision);
-    const findings = comparePeriodicHashes({ id, before, after, currentRevision }, peers);
+    const { log } = this.#dependencies;
+    let { findings, peers } = await this.#compareNow((own) => this.#at(own.revision));
+    if (findings.length > 0)
+      ({ findings, peers } = await this.#compareNow((own) => this.#fresh(own)));
     for (const { message, fields } of findings) log.warn(message, fields);
     if (findings[0]) this.#dependencies.raiseCorrupt(findings[0].id);
     const checked = peers.filter((peer) => peer.answer !== undefined).length;
     log.info("finished peer corruption check", { "number-of-peers-checked": checked });
+  }
+
+  async #compareNow(requestFor: (own: KeyValueHash) => HashRequest) {
+    const { replica } = this.#dependencies;
+    const before = await this.#ownHash("digests");
+    const peers = await this.#peerHashes(requestFor(before));
+    await replica.readIndexAsync();
+    const after = await this.#ownHash("digests");
+    const currentRevision = Math.max(after.revision, replica.store.currentRevision);
+    const own = { id: replica.memberId, before, after, currentRevision };
+    return { findings: comparePeriodicHashes(own, peers), peers };
   }
 
   /**
@@ -139,20 +163,40 @@ export class CorruptionChecks {
     let checked = 0;
     for (const hash of hashes) {
       checked++;
-      const peers = await this.#peerCompactionHashes(hash);
-      if (peers.length > 0 && this.#compare(hash, peers)) break;
+      const peers = await this.#peerHashes(this.#at(hash.revision));
+      const differing = differingFrom(hash, peers);
+      this.#suspects = [...new Set([...this.#suspects, ...differing])];
+      if (differing.length > 0 || (peers.length > 0 && this.#compare(hash, peers))) break;
     }
+    if (this.#suspects.length > 0) await this.#confirm(hashes[0]?.revision ?? 0);
     log.info("finished compaction hash check", { "number-of-hashes-checked": checked });
   }
 
   /**
-   * Fetches the peers' hashes of one compaction. A peer that is still compacting has none yet. If its
-   * hash could show which member is corrupt, it is asked again until the request timeout has passed.
+   * Compares fresh hashes after a mismatch in a compaction up to `revision`. The next check repeats
+   * this if a suspect is unreachable or lags, even if it has lost its cached hash by then.
    */
-  async #peerCompactionHashes(own: KeyValueHash): Promise<PeerHash[]> {
+  async #confirm(revision: number): Promise<void> {
+    const own = await this.#ownHash("digests");
+    const peers = await this.#freshHashesWithoutTie(own);
+    const missing = peers.filter(({ answer }) => answer?.compactRevision !== own.compactRevision);
+    this.#suspects = this.#suspects.filter((id) => missing.some((peer) => peer.id === id));
+    if (differingFrom(own, peers).length > 0) return void this.#compare(own, peers);
+    this.#checkedRevision = Math.max(this.#checkedRevision, revision);
+    const message =
+      "compaction hashes differ, but fresh hashes do not confirm it; raising no alarm";
+    this.#dependencies.log.warn(message, { "peers-to-recheck": this.#suspects.map(formatId) });
+  }
+
+  /**
+   * Fetches the peers' fresh hashes. If a missing one could show which member is corrupt, its peer is
+   * asked again until the request timeout has passed.
+   */
+  async #freshHashesWithoutTie(own: KeyValueHash): Promise<PeerHash[]> {
     const { replica, clock, signal, requestTimeoutMs } = this.#dependencies;
     const deadlineMs = clock.now() + requestTimeoutMs;
-    let peers = await this.#peerHashes(own.revision);
+    const request = this.#fresh(own);
+    let peers = await this.#peerHashes(request);
     for (let waitMs = firstRetryMs; clock.now() < deadlineMs; waitMs *= 2) {
       const { verdict, skipped } = compareCompactionHashes(replica.memberId, own, peers);
       if (verdict.kind !== "different" || verdict.hasQuorum || skipped.length === 0) break;
@@ -160,17 +204,15 @@ export class CorruptionChecks {
       signal.throwIfAborted();
       const missing = new Set(skipped.map(({ id }) => id));
       peers = await Promise.all(
-        peers.map((peer) =>
-          missing.has(peer.id) ? this.#fetchHash(peer.id, peer.urls, own.revision) : peer,
-        ),
+        peers.map((peer) => (missing.has(peer.id) ? this.#fetchHash(peer, request) : peer)),
       );
     }
     return peers;
   }
 
   /**
-   * Compares the hashes of one compaction. Returns false if some peers had no comparable hash, so
-   * that an older compaction should be tried.
+   * Compares the hashes at one revision, and raises the alarm if they differ. Returns false if some
+   * peers had no comparable hash, so that an older compaction should be tried.
    */
   #compare(own: KeyValueHash, peers: readonly PeerHash[]): boolean {
     const { replica, log } = this.#dependencies;
@@ -229,29 +271,59 @@ export class CorruptionChecks {
     return result;
   }
 
-  /** Fetches each peer's hash up to `revision`. Never rejects. */
-  #peerHashes(revision: number): Promise<PeerHash[]> {
+  /** Returns a request for the hash up to `revision`, which a peer may answer from its cache. */
+  #at(revision: number, extraMs = 0): HashRequest {
+    const { replica, peerClient = noPeerClient, requestTimeoutMs } = this.#dependencies;
+    return (url) => peerClient.hashKv(url, replica.clusterId, revision, requestTimeoutMs + extraMs);
+  }
+
+  /**
+   * Returns a request for a hash that the peer computes now. The answer is at the revision of `own`,
+   * or has another compact revision and cannot be compared. With `waitsForPeer`, which needs a quorum,
+   * the peer first applies all committed entries. If it still lacks that revision, it differs.
+   */
+  #fresh(own: KeyValueHash, waitsForPeer = true): HashRequest {
+    const { replica, peerClient, requestTimeoutMs } = this.#dependencies;
+    const extraMs = Math.ceil(replica.store.size().totalBytes / minHashedBytesPerMs);
+    // No member caches the hash for revision 0, which stands for its current revision.
+    const current = this.#at(0, extraMs);
+    return async (url) => {
+      // This is a linearizable read, also on etcd.
+      if (waitsForPeer) await peerClient?.downgradeEnabled(url, requestTimeoutMs);
+      const first = await current(url);
+      const lead = (first.hashRevision || first.currentRevision) - own.revision;
+      if (lead === 0 || (lead < 0 && waitsForPeer)) return first;
+      const past = await this.#at(own.revision, extraMs)(url);
+      // That hash is fresh unless the peer has compacted at its revision in the meantime.
+      const last = await current(url);
+      return last.compactRevision === own.compactRevision ? past : last;
+    };
+  }
+
+  /** Fetches each peer's hash. Never rejects. */
+  #peerHashes(request: HashRequest): Promise<PeerHash[]> {
     const { replica } = this.#dependencies;
     const others = replica.members().filter((member) => member.ID !== replica.memberId);
     return Promise.all(
       others
         .filter((member) => member.peerURLs.length > 0)
-        .map(({ ID, peerURLs }) => this.#fetchHash(ID, peerURLs, revision)),
+        .map(({ ID, peerURLs }) => this.#fetchHash({ id: ID, urls: peerURLs }, request)),
     );
   }
 
-  async #fetchHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
-    const { replica, log, peerClient, requestTimeoutMs } = this.#dependencies;
+  async #fetchHash(
+    { id, urls }: Omit<PeerHash, "answer">,
+    request: HashRequest,
+  ): Promise<PeerHash> {
+    const { replica, log, peerClient } = this.#dependencies;
     let error: unknown;
     for (const url of peerClient ? urls : []) {
       try {
-        const answer = await peerClient?.hashKv(url, replica.clusterId, revision, requestTimeoutMs);
-        return { id, urls, answer };
+        return { id, urls, answer: await request(url) };
       } catch (caught) {
         error = caught;
         log.warn("failed hash kv request", {
           "local-member-id": replica.memberId.toString(16),
-          "requested-revision": revision,
           "remote-peer-endpoint": url,
           error,
         });

@@ -134,7 +134,7 @@ export function compareCompactionHashes(
       skipped.push({ id, reason });
     } else {
       checked++;
-      const group = members.get(answer.hash);
+      const group = members.get(answer.hash === own.uncompactedHash ? own.hash : answer.hash);
       if (group) group.push(id);
       else members.set(answer.hash, [id]);
     }
@@ -150,6 +150,14 @@ export function compareCompactionHashes(
   const corrupt = hasQuorum ? minorities.flatMap((group) => group.members) : [0n];
   const reported = hasQuorum ? minorities : groups;
   return { verdict: { kind: "different", corrupt, groups: reported, hasQuorum }, skipped };
+}
+
+/** Returns the peers whose hash can be compared with `own` and differs from it. */
+export function differingFrom(own: KeyValueHash, peers: readonly PeerHash[]): bigint[] {
+  return peers
+    .filter(({ answer }) => answer?.compactRevision === own.compactRevision)
+    .filter(({ answer }) => answer?.hash !== own.hash && answer?.hash !== own.uncompactedHash)
+    .map(({ id }) => id);
 }
 
 /** Returns the members that have the same hash as a majority of all voters, or none. */

@@ -29,7 +29,7 @@ async function startMaintenance(options: Partial<PeriodicMaintenanceOptions>) {
     compactRevision: -1,
     currentRevision: 1000,
   });
-  const peerClient = { ...noPeerClient, hashKv };
+  const peerClient = { ...noPeerClient, hashKv, downgradeEnabled: async () => false };
   const propose = vi.spyOn(replica, "proposeAsync");
   propose.mockRejectedValue(toStatusError(EtcdErrors.timeout));
   const dependencies = { replica, clock: world.clock, log, peerClient };

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { isShort } from "../../../../test/support/length.ts";
 import type { Backend, TableName, WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
+import type { KeyValueHash } from "../history-hash.ts";
 import { Store } from "../store.ts";
 import { foldedKeyBytes } from "../tables/folded-keys.ts";
 
@@ -128,4 +129,29 @@ test("handles dozens of kilobyte values per step, so that paced steps keep up wi
   let steps = 0;
   for (; store.compactionStep(); steps++) await nextTurn();
   expect(steps).toBeLessThan(400);
+});
+
+async function compact(store: Store, revision = store.currentRevision) {
+  store.compact(revision);
+  await flush(store);
+  await drain(store);
+}
+
+test("a compaction that leaves no key also records the hash of a member that has not compacted", async () => {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  write(store, "lock", "mine");
+  await compact(store);
+  write(store, "lock");
+  const before = store.hashKv(3) as KeyValueHash;
+  await compact(store);
+  expect(store.hashKv(3)).toMatchObject({ compactRevision: 2, uncompactedHash: before.hash });
+  // etcd's two hashes differ too.
+  expect(store.hashKv(3)).not.toMatchObject({ hash: before.hash });
+});
+
+test("a compaction at revision 0 does not become the cached hash of the current revision", async () => {
+  const store = Store.open({}, { backend: new MemoryBackend() });
+  await compact(store, 0);
+  write(store, "key", "value");
+  expect(store.hashKv(0)).toMatchObject({ revision: 2 });
 });

@@ -7,7 +7,6 @@
 // Invariant: the compactor touches only changes that are already in the backend, and never a row
 // that a flush modifies. Its commits and the flushes can therefore interleave in any order.
 
-import type { Steps } from "../../../base/async/steps.ts";
 import { encodeUint64 } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
@@ -16,6 +15,7 @@ import {
   addChanges,
   addDigests,
   HistoryHasher,
+  hashHistory,
   isAnyLive,
   type KeyValueHash,
   startOfHistory,
@@ -131,7 +131,12 @@ export class MvccCompactor {
     const state = this.#state;
     const hasher = new HistoryHasher();
     const digests = new DigestWriter(state.backend, this.#removal);
-    const keepsNone = !(yield* keepsAny(state, revision));
+    const change = changeAt(state, revision);
+    const isEmpty = change !== "put" && !(yield* isAnyLive(state, revision));
+    // A compaction keeps a tombstone at exactly its revision, but HashKV does not count it as kept.
+    const keepsNone = isEmpty && change === undefined;
+    const uncompactedHash =
+      isEmpty && change && (yield* hashHistory(state, revision, previous, "digests"));
     const omits = ({ isTombstone, main }: PastChange) => isTombstone && main === previous;
     if (keepsNone) yield* addChanges(hasher, state, startOfHistory, previous, omits);
     const isRebuilding = !hasDigestsAt(state.backend, previous);
@@ -144,7 +149,8 @@ export class MvccCompactor {
     }
     hasher.addDigest(span);
     const hash = { hash: hasher.finish(), revision, compactRevision: previous };
-    this.hashes = [...this.hashes, hash].slice(-maxHashes);
+    const stored = uncompactedHash ? { ...hash, uncompactedHash } : hash;
+    this.hashes = [...this.hashes, stored].slice(-maxHashes);
     yield* digests.mergePages();
     return !passes.hasStrayTombstone;
   }
@@ -182,15 +188,12 @@ export class MvccCompactor {
   }
 }
 
-/**
- * Returns whether a compaction at `revision` keeps any version. Any change at exactly that revision
- * is kept, whether a put or a delete. Only a new or restored store has no such change.
- */
-function* keepsAny(state: StoreState, revision: number): Steps<boolean> {
-  let hasChange = false;
-  walkHistory(state, revision, revision, () => {
-    hasChange = true;
+/** Returns the kind of the first change at `revision`. Only a new or restored store has none. */
+function changeAt(state: StoreState, revision: number): "put" | "delete" | undefined {
+  let kind: "put" | "delete" | undefined;
+  walkHistory(state, revision, revision, ({ isTombstone }) => {
+    kind = isTombstone ? "delete" : "put";
     return false;
   });
-  return hasChange || (yield* isAnyLive(state, revision));
+  return kind;
 }

@@ -53,7 +53,7 @@ test("repairs the member that differs and ends its alarm, despite a power cut", 
   await cluster.healed();
 });
 
-test("ends an alarm for a difference that a compaction has removed", async () => {
+test("keeps all data if a compaction has removed the difference", async () => {
   const { cluster, leader, odd, raise, repairs } = await diverged(1);
   await cluster.run(leader.replica.proposeAsync(...putCommand("key0", "later")));
   const revision = leader.replica.store.currentRevision;
@@ -63,7 +63,7 @@ test("ends an alarm for a difference that a compaction has removed", async () =>
   expect(odd.replica.store.hashKv(0)).toEqual(leader.replica.store.hashKv(0));
   await raise(odd.id);
   await cluster.until(() => leader.replica.alarms().length === 0);
-  expect(repairs()).toEqual([0, 1, 0]);
+  expect(repairs()).toEqual([0, 0, 0]);
 });
 
 test("repairs a leader that differs although the alarms name its followers", async () => {
@@ -76,7 +76,6 @@ test("repairs a leader that differs although the alarms name its followers", asy
 });
 
 test.each([
-  ["no member differs", 0],
   ["the majority cannot send a database", 1],
   ["no majority agrees", 2],
 ])("keeps the alarm and all data if %s", async (_, count) => {
@@ -126,12 +125,25 @@ test("the initial check repairs only a member that a majority contradicts", asyn
   expect(repairs()).toEqual([0, 1, 0]);
 });
 
-test("a repair of damaged files leaves an operator's alarm in place", async () => {
-  const { cluster, leader, odd, third, raise } = await diverged(0);
+test("ends an alarm that fresh hashes disprove, as soon as the member that it names answers", async () => {
+  const { cluster, leader, odd, third, raise, repairs } = await diverged(0);
+  await third.stop();
+  for (const id of [odd.id, third.id, 0n]) await raise(id);
+  await cluster.pass(4000);
+  expect(leader.replica.alarms().map(({ memberId }) => memberId)).toEqual([third.id, 0n]);
+  await third.start();
+  await cluster.until(() => leader.replica.alarms().length === 0);
+  await cluster.healed();
+  expect(repairs()).toEqual([0, 0, 0]);
+});
+
+test("repairs a member whose values are right but whose digests are not", async () => {
+  const { cluster, odd, raise, repairs } = await diverged(0);
+  const { store } = odd.replica;
+  const hashWalk = store.hashWalk.bind(store);
+  store.hashWalk = (revision, source) =>
+    source === "digests" ? { hash: 1, revision, compactRevision: -1 } : hashWalk(revision, source);
   await raise(odd.id);
-  await cluster.pass(500);
-  await third.damage();
-  await cluster.until(() => third.serving);
-  await cluster.pass(2000);
-  expect(leader.replica.alarms()).toHaveLength(1);
+  await cluster.until(() => odd.status.repaired.hash === 1);
+  expect(repairs()).toEqual([0, 1, 0]);
 });

@@ -2,7 +2,9 @@
 // its repair. The alarm cannot tell, because the periodic check compares with the leader instead of
 // the majority. It does freeze the keys, so members that have applied it must have equal hashes.
 //
-// An alarm that no difference explains, such as one that an operator raised, is left alone.
+// Only fresh hashes at the frozen revision count, never those that compactions have cached. An alarm
+// that they disprove is ended. It does not record its origin, so this includes the alarms of earlier
+// releases, of etcd members and of operators.
 
 import { delay } from "../../../../io/time/delay.ts";
 import { AlarmRequest } from "../../../../wire/generated/rpc.ts";
@@ -69,16 +71,11 @@ export class HashArbiter {
     if (accusedBy(replica).length === 0) return record.update({ endsAlarm: false });
     const own = await hashKvIncrementally(store, 0, signal);
     if ("error" in own) return;
-    let majority = await this.#majorityAt(0, own);
-    // A compaction may have removed the difference that its hash has revealed.
-    const isAccused = accusedBy(replica).includes(memberId);
-    for (const past of isAccused && majority.includes(memberId)
-      ? [...store.compactionHashes]
-      : []) {
-      const agreeing = await this.#majorityAt(past.revision, past);
-      if (agreeing.length > 0 && !agreeing.includes(memberId))
-        majority = majority.filter((id) => id !== memberId);
-    }
+    // The checks use the stored digests, so a wrong digest needs a repair too, or the alarm would return.
+    const digested = await hashKvIncrementally(store, 0, signal, "digests");
+    const isSound = "hash" in digested && digested.hash === own.hash;
+    const hashes = await this.#hashes(isSound ? own : { ...own, hash: -1 });
+    const majority = agreeingMajority(replica.members(), hashes);
     await replica.readIndexAsync();
     const isFrozen = store.currentRevision === own.revision && accusedBy(replica).length > 0;
     if (!isFrozen) return;
@@ -88,11 +85,13 @@ export class HashArbiter {
         ?.named("repair/hash")
         .warn("the CORRUPT alarm stays, because no majority of the voters reports one hash");
     else if (!majority.includes(memberId)) await this.#yieldTo(majority);
-    else if (record.facts.endsAlarm) await this.#acquit(majority);
+    // A member that differs needs the alarm until it has moved it to itself.
+    else if (record.facts.endsAlarm || majority.length === hashes.size)
+      await this.#acquit(majority);
   }
 
-  /** Returns the members that agree with a majority at a compaction's revision, or now if that is 0. */
-  async #majorityAt(revision: number, own: KeyValueHash): Promise<bigint[]> {
+  /** Returns the current revision, compact revision and hash of each member that answers. */
+  async #hashes(own: KeyValueHash): Promise<Map<bigint, string>> {
     const { replica, peerClient = noPeerClient } = this.#dependencies;
     const hashes = new Map([
       [replica.memberId, [own.revision, own.compactRevision, own.hash].join()],
@@ -100,20 +99,14 @@ export class HashArbiter {
     const ask = async (id: bigint, url: string) => {
       // This is a linearizable read, also on etcd, so the peer has applied the alarm afterwards.
       await peerClient.downgradeEnabled(url, this.#options.requestTimeoutMs);
-      const { hash, compactRevision, currentRevision } = await peerClient.hashKv(
-        url,
-        replica.clusterId,
-        revision,
-        hashTimeoutMs,
-      );
-      if (revision === 0 || compactRevision === own.compactRevision)
-        hashes.set(id, [revision || currentRevision, compactRevision, hash].join());
+      const answer = await peerClient.hashKv(url, replica.clusterId, 0, hashTimeoutMs);
+      hashes.set(id, [answer.currentRevision, answer.compactRevision, answer.hash].join());
     };
     const others = replica.members().filter(({ ID }) => ID !== replica.memberId);
     await Promise.allSettled(
       others.map(({ ID, peerURLs }) => firstReply(peerURLs, (url) => ask(ID, url))),
     );
-    return agreeingMajority(replica.members(), hashes);
+    return hashes;
   }
 
   /** Moves the alarm to this member and starts its repair, if the majority can send a database. */
@@ -137,12 +130,15 @@ export class HashArbiter {
     replica.fail(new DataInconsistencyError(memberId, majority));
   }
 
-  /** Ends the alarms of the members in `majority`. An alarm that names no member needs them all. */
+  /** Ends the alarms of the members in `majority`. Any other alarm needs all that have ever started. */
   async #acquit(majority: readonly bigint[]): Promise<void> {
-    const { replica } = this.#dependencies;
-    const isUnanimous = majority.length === replica.members().length;
-    for (const id of accusedBy(replica))
-      if (isUnanimous || majority.includes(id)) await this.#setAlarm(id, false);
+    const { replica, logger } = this.#dependencies;
+    const isUnanimous = replica.members().every(({ ID, name }) => majority.includes(ID) || !name);
+    for (const id of accusedBy(replica).filter((id) => isUnanimous || majority.includes(id))) {
+      await this.#setAlarm(id, false);
+      const text = "ended a CORRUPT alarm, because fresh hashes agree";
+      logger?.named("repair/hash").warn(text, { "member-id": id.toString(16) });
+    }
   }
 
   async #setAlarm(memberID: bigint, isActive: boolean): Promise<void> {
