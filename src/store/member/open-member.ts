@@ -215,6 +215,7 @@ function buildReplica(
       delivery: new WatchDelivery({ watchHub, clock, raw, ...checks }),
       auth,
       membership,
+      knownMembers: state.knownMembers,
       stateMachine,
       metrics,
       ...diskChecks(options, dependencies),

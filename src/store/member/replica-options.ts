@@ -3,6 +3,7 @@
 import type { Logger } from "../../base/log/logger.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import type { Member } from "../../wire/generated/rpc.ts";
 import type { AuthStore } from "../auth/auth-store.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -102,6 +103,8 @@ export interface ReplicaDependencies {
   readonly delivery: WatchDelivery;
   readonly auth: AuthStore;
   readonly membership: Membership;
+  /** The members that a bootstrap has found, which the log may not have provided yet. */
+  readonly knownMembers: readonly Member[];
   readonly stateMachine: StateMachine;
   readonly metrics: MemberMetrics;
   readonly diskMonitor: DiskMonitor;

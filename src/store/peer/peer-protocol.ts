@@ -31,8 +31,11 @@ export const archiveHeader = { name: "x-portal-archive", value: "2" } as const;
  */
 export const pollHeader = { name: "x-portal-poll", value: "1" } as const;
 
-/** The oldest cluster version that this member can join. */
-const minClusterVersion = "3.0.0";
+/**
+ * The oldest etcd with which this member exchanges Raft messages. Both sides enforce it. etcd 3.4
+ * panics on the entries that publish a member, set the cluster version or ask for the auth status.
+ */
+export const minClusterVersion = "3.5.0";
 
 export const rejections = {
   version: "incompatible version",
@@ -102,7 +105,7 @@ export function header(headers: IncomingHttpHeaders, name: string): string | und
   return Array.isArray(value) ? value[0] : value;
 }
 
-const minSupportedVersion = versionNumber(3, 0);
+const minSupportedVersion = versionNumber(3, 5);
 
 function versionNumber(major: number, minor: number): number {
   return major * 100_000 + minor;

@@ -87,7 +87,8 @@ test("rejects invalid stream requests with the expected status and text", async 
   const mismatch = [412, "cluster ID mismatch\n"];
   expect(await statusAndBody(stream({ "X-Etcd-Cluster-ID": "c2" }))).toEqual(mismatch);
   const incompatible = [412, "incompatible version\n"];
-  expect(await statusAndBody(stream({ "X-Server-Version": "2.3.8" }))).toEqual(incompatible);
+  expect(await statusAndBody(stream({ "X-Server-Version": "3.4.23" }))).toEqual(incompatible);
+  expect((await stream({ "X-Server-Version": "3.5.0" })).status).toBe(200);
   expect(await statusAndBody(stream({ "X-Server-Version": "" }))).toEqual(incompatible);
   expect(await statusAndBody(stream({ "X-Server-Version": "latest" }))).toEqual(incompatible);
   expect(await statusAndBody(stream({ "X-Min-Cluster-Version": "3.8.0" }))).toEqual(incompatible);

@@ -193,7 +193,7 @@ test("drops messages to a peer that stops reading and disconnects it without del
       "GET /raft/stream/msgapp/9 HTTP/1.1",
       "Host: x",
       "X-Server-Version: 3.7.3",
-      "X-Min-Cluster-Version: 3.0.0",
+      "X-Min-Cluster-Version: 3.5.0",
       "X-Etcd-Cluster-ID: c1",
       "X-Raft-To: 1",
       "\r\n",

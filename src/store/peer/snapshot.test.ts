@@ -198,7 +198,7 @@ function beginRawSnapshot(member: TestMember, announcedBytes: number): net.Socke
       "Host: x",
       "X-Server-From: 1",
       "X-Server-Version: 3.7.3",
-      "X-Min-Cluster-Version: 3.0.0",
+      "X-Min-Cluster-Version: 3.5.0",
       "X-Etcd-Cluster-ID: c1",
       `Content-Length: ${head.length + announcedBytes}`,
       "\r\n",

@@ -163,6 +163,10 @@ test("Downgrade validates the version as etcd does and proposes the change", asy
   );
   const early = () => undecided.downgrade({ action: 0, version: "3.6" }, context);
   expect(await refused(early)).toEqual(EtcdErrors.clusterVersionUnavailable);
+  const oldest = fakeReplica({ clusterVersion: "3.5.0" }).replica;
+  const tooFar = () =>
+    new MaintenanceService(oldest, silentLogger).downgrade({ action: 0, version: "3.4" }, context);
+  expect(await refused(tooFar)).toEqual(EtcdErrors.invalidDowngradeTargetVersion);
 });
 
 test("a downgrade in progress blocks another one and can be cancelled", async () => {

@@ -20,7 +20,11 @@ import { archiveMetadata } from "../../../wire/snapshot-format.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
 import { reportedAlarms } from "../../member/member-status.ts";
-import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/cluster-version.ts";
+import {
+  clusterVersionOf,
+  downgradeTargetOf,
+  isTooOld,
+} from "../../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import type { SnapshotFormat, SnapshotReader } from "../../member/snapshot/snapshot-files.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
@@ -171,14 +175,14 @@ export class MaintenanceService implements Handlers {
 
 /**
  * Throws unless the cluster can be downgraded to the version in `text`, which must be exactly one
- * minor version lower.
+ * minor version lower, and able to run together with Portal.
  */
 async function checkDowngrade(text: string, replica: Replica): Promise<void> {
   const target = clusterVersionOf(text);
   if (target === undefined) throw toStatusError(EtcdErrors.wrongDowngradeVersionFormat);
   if (replica.clusterVersion === "") throw toStatusError(EtcdErrors.clusterVersionUnavailable);
   await replica.readIndexAsync();
-  if (target !== downgradeTargetOf(replica.clusterVersion)) {
+  if (target !== downgradeTargetOf(replica.clusterVersion) || isTooOld(target)) {
     throw toStatusError(EtcdErrors.invalidDowngradeTargetVersion);
   }
   if (replica.downgrade.enabled) throw toStatusError(EtcdErrors.downgradeInProcess);

@@ -141,6 +141,13 @@ test("a joining member gets its id and the cluster id from the running members",
   expect(bootstrap.members).toEqual(running);
 });
 
+test("a member refuses to join etcd 3.4, but not members that have been upgraded from it", async () => {
+  const join = (server: string) =>
+    begin(joining, remote(running, { server, cluster: "3.4.0" }), names);
+  await expect(join("3.4.23")).rejects.toThrow(/runs etcd 3.4.23.*Upgrade every member/);
+  await expect(join("3.5.9")).resolves.toMatchObject({ memberId: 33n });
+});
+
 test("a member joins even if the DNS lookup for a dead member hangs", async () => {
   const members = [member(11n, "http://dead:2380"), ...running.slice(1)];
   const initialCluster = [{ name: "m1", peerUrls: ["http://dead:2380"] }, ...three.slice(1)];

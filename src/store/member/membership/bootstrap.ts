@@ -10,6 +10,7 @@ import { firstReply, type PeerClient, type RemoteCluster } from "../../peer/peer
 import { BootstrapError } from "./bootstrap-error.ts";
 import { compareVersions } from "./cluster-version.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
+import { refuseOldMembers } from "./peer-versions.ts";
 import { describeUrlMismatch, sameUrls, sameUrlTexts } from "./same-urls.ts";
 
 export interface NamedMember {
@@ -255,7 +256,7 @@ async function assignIds(
 
 /**
  * Returns true if at least one member reports a cluster version that this server supports, and no
- * member reports an unsupported one.
+ * member reports an unsupported one. Rejects if a member runs an etcd that is too old.
  */
 async function isCompatible(
   remotes: readonly Member[],
@@ -268,6 +269,7 @@ async function isCompatible(
       firstReply(peerURLs, (url) => peerClient.versions(url, timeoutMs)).catch(() => undefined),
     ),
   );
+  refuseOldMembers(remotes, versions);
   const isDowngrading = await isDowngradeEnabled(remotes, timeoutMs, peerClient);
   const [major, minor] = version.split(".").map(Number) as [number, number];
   const highest = isDowngrading ? `${major}.${minor + 1}.0` : version;

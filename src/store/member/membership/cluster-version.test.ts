@@ -79,6 +79,12 @@ test("only the leader queries the members and proposes a version", async () => {
   monitor.stop();
 });
 
+test("the leader proposes no version that a member of etcd 3.4 would have to apply", async () => {
+  const { monitor, membership } = watched(new Map([[2n, "3.4.23"]]));
+  await monitor.check();
+  expect(membership.clusterVersion).toBe("");
+});
+
 test("a downgrade ends when all members run the older version", async () => {
   const versions = new Map([[2n, "3.6.1"]]);
   const { monitor, membership, state } = watched(versions);

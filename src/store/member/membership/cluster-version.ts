@@ -7,6 +7,7 @@ import type { Logger } from "../../../base/log/logger.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { RemoteVersions } from "../../peer/peer-client.ts";
+import { minClusterVersion } from "../../peer/peer-protocol.ts";
 import type { DowngradeInfo, Membership } from "./membership.ts";
 
 /** The initial cluster version if some members cannot be reached. */
@@ -41,6 +42,11 @@ export function compareVersions(a: string, b: string): number | undefined {
   const right = partsOf(b);
   if (!left || !right) return undefined;
   return left[0] - right[0] || left[1] - right[1];
+}
+
+/** Returns true for a known version that precedes the oldest etcd that can apply Portal's entries. */
+export function isTooOld(version = ""): boolean {
+  return (compareVersions(version, minClusterVersion) ?? 0) < 0;
 }
 
 /**
@@ -139,7 +145,7 @@ export class VersionMonitor {
     const isHighest = compareVersions(membership.clusterVersion, version) === 0;
     if (isHighest && !membership.downgrade.enabled) return;
     const servers = await this.#queryVersions();
-    if (this.#isStopped || !this.#dependencies.isLeader()) return;
+    if (this.#isStopped || !this.#dependencies.isLeader() || servers.some(isTooOld)) return;
     const next = nextClusterVersion(membership.clusterVersion, servers, membership.downgrade);
     try {
       if (next !== undefined) await this.#dependencies.setClusterVersion(next);

@@ -39,8 +39,8 @@ export function peerCallsOver(client: PeerClient) {
     promote: (urls: readonly string[], id: bigint, timeoutMs: number, token: string | undefined) =>
       firstReply(urls, (url) => client.promote(url, id, timeoutMs, token)).catch(throwStatusError),
     /** Gets a member's versions. Resolves to undefined if the member does not answer. */
-    versions: (urls: readonly string[]) =>
-      firstReply(urls, (url) => client.versions(url, versionTimeoutMs)).catch(() => undefined),
+    versions: (urls: readonly string[], timeoutMs = versionTimeoutMs) =>
+      firstReply(urls, (url) => client.versions(url, timeoutMs)).catch(() => undefined),
   };
 }
 

@@ -9,20 +9,19 @@
 import { StatusError } from "../../../base/status.ts";
 import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import type { LoggedCommand, StateMachine } from "../apply/state-machine.ts";
-import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { RaftLoop } from "../loop/raft-loop.ts";
 import { etcdStorageVersion } from "../member-status.ts";
 import type { MemberAttributes, ReplicaOptions } from "../replica-options.ts";
 import type { Replica } from "../replica-types.ts";
 import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
+import { checkPeerVersions, type PeerVersionsDependencies } from "./peer-versions.ts";
 
-export interface PublishDependencies {
+export interface PublishDependencies extends PeerVersionsDependencies {
   readonly replica: Pick<Replica, "memberId" | "clusterVersion" | "isStopped" | "proposeAsync">;
   readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs" | "requestTimeoutMs">;
   readonly disk: { readonly hasFlushFailed: boolean };
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isSingleMember">;
-  readonly leadership: Pick<LeaderTracker, "leader" | "changed">;
   readonly snapshots: Pick<SnapshotExchange, "onInstalled">;
 }
 
@@ -30,14 +29,15 @@ const retryMs = 200;
 
 /**
  * Resolves when the attributes are applied on this member. A cluster member retries until it has a
- * leader and a quorum. Rejects if the member stops, or if a single member's proposal fails for
- * any reason other than a flush that is still in progress.
+ * leader and a quorum. Rejects if the member stops, if a peer is too old, or if a single member's
+ * proposal fails for any reason other than a flush that is still in progress.
  */
 export async function publishAttributes(
   attributes: MemberAttributes,
   dependencies: PublishDependencies,
 ): Promise<void> {
   const { replica, stateMachine, loop } = dependencies;
+  if (!loop.isSingleMember) await checkPeerVersions(dependencies);
   const commands = stateMachine.publishCommands(replica.memberId, attributes);
   // A single member has no peer versions to wait for, so it sets the cluster version itself.
   if (loop.isSingleMember && replica.clusterVersion === "") {
