@@ -186,11 +186,15 @@ function buildReplica(
     log,
     transport,
     metrics,
+    damage: () => checks.containment.damage,
     trace: dependencies.trace,
   });
   const fail = (error: Error) => replica.fail(error);
+  const catchUps = openCatchUps(options, dependencies, state, raw, storage);
   const checks = damageChecks(options, dependencies, state, {
     raw,
+    storage,
+    catchUps,
     membership,
     stateMachine,
     fail,
@@ -208,7 +212,7 @@ function buildReplica(
       snapshotFiles: files,
       puller: openPuller(options, dependencies, state, raw, () => replica),
       log,
-      catchUps: openCatchUps(options, dependencies, state, raw, storage),
+      catchUps,
       store,
       lessor,
       watchHub,
@@ -254,7 +258,10 @@ function damageChecks(
   options: MemberOptions,
   { clock, disk, logger = silentLogger, repairStatus = new RepairStatus() }: MemberDependencies,
   { store, log }: OpenedState,
-  member: Pick<DamageContainmentDependencies, "raw" | "membership" | "stateMachine" | "fail">,
+  member: Omit<
+    DamageContainmentDependencies,
+    keyof MemberDependencies | keyof OpenedState | "scrubber"
+  >,
 ) {
   const shared = { clock, disk, logger, repairStatus, store, log };
   const scrubber = new Scrubber(options, { ...shared, onLogDamage: member.fail });

@@ -407,7 +407,7 @@ export class MemberReplica implements Replica {
   async #proposeConfChange(change: ConfChangeRequest): Promise<void> {
     if (this.isStopped) throw toStatusError(EtcdErrors.stopped);
     // A new member could not get a snapshot, and the cluster would lose its quorum.
-    if (this.#dependencies.containment.damage) throw this.#dependencies.containment.damage;
+    this.#dependencies.containment.checkConfChange(change);
     this.#loop.queueRun();
     await awaitProposal((proposer) => this.#proposals.addConfChange(change, proposer));
   }

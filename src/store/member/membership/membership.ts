@@ -122,6 +122,11 @@ export class Membership {
     return this.list().filter((member) => !member.isLearner);
   }
 
+  /** Returns true if member `id` is the only voter. There may be learners. */
+  isOnlyVoter(id: bigint): boolean {
+    return this.voters().length === 1 && this.voters()[0]?.ID === id;
+  }
+
   get(id: bigint): Member | undefined {
     return this.#members.get(id);
   }

@@ -1,5 +1,5 @@
-// Keeps a member without peers running with a damaged database. Any other member fails, so that it
-// is repaired.
+// Keeps a cluster's only voter running with a damaged database, unless a learner can supply a sound
+// one. Any other member fails, so that it is repaired.
 //
 // A read that needs a damaged block just fails. The hard case is a committed entry that needs one.
 // Its transaction is rolled back, and what follows depends on whether it can have been applied before:
@@ -13,16 +13,23 @@
 //   becomes read-only and is never flushed again, so the WAL keeps all those entries for a salvage.
 //   Reads fail for the keys that they could have written. Entries that change users, permissions or
 //   members do not depend on keys, and are still applied in memory.
+//
+// A learner would apply a skipped entry and diverge. An entry is therefore skipped only while no learner
+// follows the log, and it is dropped from the log in memory, so that a learner needs a snapshot to get
+// past it. A member that has ever skipped an entry does not ask a learner for its database.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import { ConfChangeKind } from "../../../wire/conf-change.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { UnappliedWrites } from "../../mvcc/unapplied-writes.ts";
+import type { LogStorage } from "../../raft/log-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Entry } from "../../raft/types.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
-import type { StateMachine } from "../apply/state-machine.ts";
+import { MetaKey, type StateMachine } from "../apply/state-machine.ts";
+import type { CatchUps } from "../loop/catch-ups.ts";
 import type { Log } from "../loop/log.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -36,6 +43,8 @@ export interface DamageContainmentDependencies {
   readonly store: Store;
   readonly log: Log;
   readonly raw: RawNode;
+  readonly storage: LogStorage;
+  readonly catchUps: CatchUps;
   readonly membership: Membership;
   readonly stateMachine: StateMachine;
   readonly repairStatus: RepairStatus;
@@ -46,6 +55,8 @@ export interface DamageContainmentDependencies {
 /** The most WAL that is kept for a salvage. */
 export const maxSalvageLogBytes = 1024 ** 3;
 const remedy = "stop the member and run `portal snapshot salvage`";
+const learnerAdvice =
+  ". No learner has supplied a sound copy, and none can be sent one; first start a learner that had caught up, or remove the learners with `portal member remove`";
 
 /** Commands that go through the log although clients need them only to read. */
 const readingCommands: ReadonlySet<number> = new Set([
@@ -63,18 +74,22 @@ export class DamageContainment {
   damage: DatabaseDamagedError | undefined;
   /** The damage that has ended history compaction until the next start. */
   compactionDamage: DatabaseDamagedError | undefined;
-  /** A skipped entry stays in the in-memory log, from which a new member would apply it. */
+  /** A skipped entry stays in the WAL, from which a new member could be served until a restart. */
   #hasSkipped = false;
+  #trustsLearners: boolean;
+  #effect = "";
   readonly #isEnabled: boolean;
   readonly #dependencies: DamageContainmentDependencies;
   readonly #logger: Logger;
   readonly #damagedFiles = new Set<string>();
 
   constructor(
-    options: { readonly autoRepair?: boolean },
+    options: { readonly autoRepair?: boolean; readonly hasAskedLearners?: boolean },
     dependencies: DamageContainmentDependencies,
   ) {
     this.#isEnabled = options.autoRepair !== false;
+    this.#trustsLearners =
+      !options.hasAskedLearners && !dependencies.store.getMeta(MetaKey.skippedEntries);
     this.#dependencies = dependencies;
     this.#logger = dependencies.logger.named("repair/containment");
     dependencies.store.onDamage = (error) => this.#onDamage(error);
@@ -85,17 +100,24 @@ export class DamageContainment {
 
   get isPossible(): boolean {
     const { membership, raw } = this.#dependencies;
-    const members = membership.list();
-    return this.#isEnabled && members.length === 1 && members[0]?.ID === raw.id && !raw.doubt;
+    const hasDonor = this.#trustsLearners && this.#isFollowed();
+    return this.#isEnabled && membership.isOnlyVoter(raw.id) && !raw.doubt && !hasDonor;
   }
 
-  /** Fails a damaged member that has gained a peer, and forgets damage that is gone. */
+  /** Returns true if another member is receiving this leader's entries as they are appended. */
+  #isFollowed(): boolean {
+    const { raw } = this.#dependencies;
+    return raw.status().progress.some(({ id, state }) => id !== raw.id && state === "replicate");
+  }
+
+  /** Fails a damaged member that has gained a donor, and forgets damage that is gone. */
   review(): void {
     if (!this.damage) return;
     const { store, clock, repairStatus, fail } = this.#dependencies;
     if (!this.isPossible) return fail(this.damage);
     const files = store.backend.tableFiles?.();
-    if (store.unapplied || [...this.#damagedFiles].some((path) => files?.has(path))) return;
+    if (store.unapplied || [...this.#damagedFiles].some((path) => files?.has(path)))
+      return void this.#describe(this.damage.finding);
     if (this.#hasSkipped || this.compactionDamage) {
       const status = repairStatus.onFound("database", this.damage.finding, clock.wallNow());
       status.activity = "the damage is gone; restart the member to complete its recovery";
@@ -105,6 +127,11 @@ export class DamageContainment {
     this.#damagedFiles.clear();
     repairStatus.onRepaired("database");
     this.#logger.warn("the damaged files were replaced or are readable again; no data was lost");
+  }
+
+  /** Throws for any membership change of a damaged member, except for the removal of a learner. */
+  checkConfChange({ type }: { readonly type: number }): void {
+    if (this.damage && type !== ConfChangeKind.removeNode) throw this.damage;
   }
 
   /** Returns the error for a command that a read-only member must not propose. */
@@ -123,14 +150,17 @@ export class DamageContainment {
    */
   contain(error: unknown, entry: Entry): Promise<StatusError> {
     if (!(error instanceof DatabaseDamagedError) || !this.isPossible) throw error;
-    const { store, stateMachine, raw, log } = this.#dependencies;
+    const { store, stateMachine, raw, log, storage, catchUps } = this.#dependencies;
     this.#onDamage(error);
     store.openTxn?.rollBack();
-    if (raw.role !== "leader" || entry.term !== raw.term)
+    if (raw.role !== "leader" || entry.term !== raw.term || this.#isFollowed())
       return Promise.resolve(this.#becomeReadOnly(error, entry));
     stateMachine.skip(entry);
     this.#hasSkipped = true;
+    this.#trustsLearners = false;
     const { index, term } = entry;
+    storage.compact(index);
+    catchUps.endAll();
     const confState = encodeConfState(stateMachine.confState);
     return store.flush(index).then(
       async () => {
@@ -166,10 +196,17 @@ export class DamageContainment {
   }
 
   #report(finding: string, effect: string): void {
-    const { repairStatus, clock } = this.#dependencies;
+    this.#effect = effect;
+    this.#logger.error("the database is damaged", { finding, hint: this.#describe(finding) });
+  }
+
+  /** Updates the status, which depends on the membership, and returns its advice. */
+  #describe(finding: string): string {
+    const { repairStatus, clock, membership } = this.#dependencies;
     const status = repairStatus.onFound("database", finding, clock.wallNow());
     status.isBlocked = true;
-    status.activity = `there is no peer to repair from, and ${effect}; ${remedy}`;
-    this.#logger.error("the database is damaged", { finding, hint: status.activity });
+    status.activity = `there is no peer to repair from, and ${this.#effect}; ${remedy}`;
+    if (membership.list().length > 1) status.activity += learnerAdvice;
+    return status.activity;
   }
 }

@@ -85,6 +85,8 @@ class RepairLoop {
   readonly #closed = new AbortController();
   #opened: OpenedMember | undefined;
   #damage: DatabaseDamage | undefined;
+  /** False once the damaged database has failed to open, so that only a peer's can help. */
+  #canServeDamaged = true;
   /** Ends the current phase, which is either a replica or a repair. */
   #phase: { abort(reason: unknown): void } | undefined;
   #running: Promise<void> | undefined;
@@ -182,6 +184,7 @@ class RepairLoop {
     } catch (error) {
       const damage = databaseDamageOf(error);
       if (!damage || !this.#mayRepair() || !(await this.#hadPeers())) throw error;
+      this.#canServeDamaged = false;
       this.#suspend(error as Error, damage);
       return this.#remember(damage.kind === "hash");
     }
@@ -189,6 +192,9 @@ class RepairLoop {
     this.#options = { ...this.#options, ...used, logDamage: undefined };
     if (this.#closed.signal.aborted) return;
     const opened = this.#opened;
+    // A repair that has given up leaves its finding. The replica must find that damage for itself.
+    if (this.#status.damages.some(({ kind }) => kind === "database"))
+      opened.replica.scrub().catch(() => {});
     if (!(await this.#watch(opened))) return;
     this.#opened = undefined;
     // The damage may explain an alarm, unless this member has had the majority's hash under it.
@@ -203,9 +209,18 @@ class RepairLoop {
     ]);
     const { logDamage } = this.#options;
     if (!logDamage) return;
-    // A single member acknowledges only applied writes, so its flushed database holds them all.
-    const { store, isLeader } = opened.replica;
-    if (isLeader && opened.replica.members().length === 1 && !store.isDirty && !store.unapplied)
+    // The only voter's flushed database holds all acknowledged writes. A learner can have applied
+    // any committed entry, so those must be in it too.
+    const { store, isLeader, membership, memberId, appliedIndex } = opened.replica;
+    const isAhead =
+      membership.list().length === 1 || opened.replica.raftStatus().commit <= appliedIndex;
+    if (
+      isLeader &&
+      membership.isOnlyVoter(memberId) &&
+      isAhead &&
+      !store.isDirty &&
+      !store.unapplied
+    )
       this.#options = { ...this.#options, acceptsLogLoss: true };
     this.#record.checkLimit(logDamage.finding);
     await this.#record.countRepair();
@@ -225,7 +240,8 @@ class RepairLoop {
         const damage = isSingle ? undefined : databaseDamageOf(error);
         const logDamage = isLogDamage(error) ? error : undefined;
         if (!(damage || logDamage) || !this.#mayRepair()) return reject(error);
-        this.#options = { ...this.#options, logDamage };
+        const hasAskedLearners = damage !== undefined || this.#options.hasAskedLearners === true;
+        this.#options = { ...this.#options, logDamage, hasAskedLearners };
         this.#suspend(error, damage);
         resolve(true);
       };
@@ -265,6 +281,8 @@ class RepairLoop {
 
   async #repair(damage: DatabaseDamage): Promise<void> {
     const { clock, logger, diskMonitor, databases } = this.#dependencies;
+    const { membership, facts } = this.#record;
+    const isOnlyVoter = membership.isOnlyVoter(BigInt(facts.ids?.[0] ?? 0));
     this.#record.checkLimit(damage.finding);
     this.#onStarted?.();
     const repair = new DatabaseRepair(this.#options, {
@@ -275,18 +293,22 @@ class RepairLoop {
       damage,
       progress: this.#status.onFound(damage.kind, damage.finding, clock.wallNow()),
       repairLog: this.#log,
+      mayGiveUp: isOnlyVoter && this.#canServeDamaged && damage.kind === "database",
       onRemoved: () => this.#handler.onRemoved(),
     });
     this.#phase = repair;
     try {
       // An earlier attempt may have run out of space after its commit point.
-      if (!(await this.#replacement.finish())) await repair.run();
+      const isRepaired = (await this.#replacement.finish()) || (await repair.run());
+      this.#damage = undefined;
+      if (!isRepaired) return;
     } catch (error) {
       if (!isLogDamage(error) || this.#options.logDamage) throw error;
       this.#options = { ...this.#options, logDamage: error };
       return;
     }
-    this.#damage = undefined;
+    this.#canServeDamaged = true;
+    this.#options = { ...this.#options, hasAskedLearners: false };
     this.#status.onRepaired(damage.kind);
   }
 

@@ -54,6 +54,8 @@ export interface SnapshotExchangeDependencies {
   readonly log: Log;
   readonly transport: Transport;
   readonly metrics: MemberMetrics;
+  /** Returns the damage that the member lives with. Every transfer would run into it. */
+  readonly damage?: () => Error | undefined;
   /** Receives a log line for each failure that will be retried. */
   readonly trace?: ((line: string) => void) | undefined;
 }
@@ -221,6 +223,8 @@ export class SnapshotExchange {
   }
 
   async #send(message: Message): Promise<void> {
+    const damage = this.#dependencies.damage?.();
+    if (damage) throw damage;
     if (await this.#dependencies.transport.invite?.(message)) return;
     const file = await this.#fileFor(message);
     file.receivers.add(message.to);

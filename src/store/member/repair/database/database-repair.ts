@@ -44,6 +44,8 @@ export interface DatabaseRepairDependencies extends MemberDependencies {
   readonly damage: DatabaseDamage;
   readonly progress: Damage;
   readonly repairLog: Logger;
+  /** True for the only voter, which rather serves with the damage than waits for a learner. */
+  readonly mayGiveUp: boolean;
   onRemoved(): void;
 }
 
@@ -71,6 +73,7 @@ export class DatabaseRepair {
   #witness: Witness | undefined;
   #recheck = { atMs: 0, waitMs: minRetryMs };
   #hasShrunk = false;
+  #hasGivenUp = false;
 
   constructor(options: MemberOptions, dependencies: DatabaseRepairDependencies) {
     this.#options = options;
@@ -80,8 +83,11 @@ export class DatabaseRepair {
     this.#part = new DatabaseDownload(this.#memberFolder, dependencies);
   }
 
-  /** Resolves when a sound database is in place. Rejects if the witness fails or no peer can ever help. */
-  async run(): Promise<void> {
+  /**
+   * Resolves to true when a sound database is in place, and to false if it has given up. Rejects if
+   * the witness fails or no peer can ever help.
+   */
+  async run(): Promise<boolean> {
     const { replacement, record, repairLog } = this.#dependencies;
     const peers = await this.#join();
     try {
@@ -91,12 +97,14 @@ export class DatabaseRepair {
       const outcome = fetched
         ? `the damaged files are in ${replacement.quarantine}`
         : "its own files are readable again";
-      repairLog.warn(`repaired the database; ${outcome}`);
-      await record.countRepair();
+      if (this.#hasGivenUp) this.#report("given up, because no learner can send a database", true);
+      else repairLog.warn(`repaired the database; ${outcome}`);
+      if (!this.#hasGivenUp) await record.countRepair();
     } catch (error) {
       return closeAndThrow(error, () => this.#witness?.close());
     }
     await this.#witness?.close();
+    return !this.#hasGivenUp;
   }
 
   abort(reason: unknown): void {
@@ -202,9 +210,9 @@ export class DatabaseRepair {
       await writeVoteRecord(disk, this.#logFolder, { ...record, term, vote: 0n });
   }
 
-  /** Resolves to undefined if no peer has a database, but the local one has proved to be sound. */
+  /** Resolves to undefined if no peer sends a database, and the member continues with its own. */
   async #fetch(peers: DonorSearch): Promise<Fetched | undefined> {
-    const { clock, disk, damage, record } = this.#dependencies;
+    const { clock, disk, damage, record, mayGiveUp } = this.#dependencies;
     const { signal } = this.#abort;
     await this.#part.recover(signal);
     for (let waitMs = minRetryMs; ; waitMs = Math.min(2 * waitMs, maxRetryMs)) {
@@ -214,6 +222,9 @@ export class DatabaseRepair {
       const outdated = this.#outdated;
       const donor = await this.#choose(candidates, peers.eligible(candidates, this.#part));
       if (!donor && (await this.#hasRecovered())) return undefined;
+      // The backoff reaches its maximum after several failed downloads.
+      this.#hasGivenUp = mayGiveUp && !this.#hasShrunk && (!donor || waitMs === maxRetryMs);
+      if (this.#hasGivenUp) return undefined;
       this.#checkSupported(candidates);
       // A peer whose log ends before the snapshot record may still have an older position.
       if (!donor && this.#outdated !== outdated)

@@ -72,6 +72,7 @@ export class Donor {
   #checkHealthy(): void {
     const { memberId, store, isStopped, diskMonitor } = this.#replica;
     if (isStopped) throw unavailable("it is stopping");
+    if (this.#dependencies.containment.damage) throw unavailable("its database is damaged");
     if (diskMonitor.state === "hung") throw unavailable("its disk hangs");
     // The periodic check names a follower even if the leader is the member that differs.
     const isVerified = this.verifiedRevision === store.currentRevision;
