@@ -57,6 +57,15 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
+  test("names the secrets that a rollback would restore", async () => {
+    await create("keyed", "true", { count: 0, secrets: { API_KEY: "secrets/leaked" } });
+    await scheduler.portal("worker", "set", "keyed", "--secret", "API_KEY=secrets/fresh");
+    const page = await open("workers/keyed?tab=history");
+    await page.getByRole("button", { name: "Roll back to this generation" }).click();
+    expect(await page.getByRole("dialog").innerText()).toContain("the secrets API_KEY");
+    await page.context().close();
+  });
+
   test("runs a schedule now", async () => {
     await create("yearly", "true", { kind: "job", schedule: { cron: "@yearly" } });
     const page = await open("workers/yearly");
