@@ -52,7 +52,7 @@ test.skipIf(!canMount)(
 
     unlinkSync(filler);
     await recover(client);
-    await put(client, 100_000);
+    await expect.poll(() => put(client, 100_000)).toBeDefined();
     client.close();
     await server.kill();
 

@@ -11,6 +11,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 import { DatabaseDamagedError } from "../storage/errors.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
+import type { DiskHeadroom } from "./disk-headroom.ts";
 
 /**
  * Longer than LogWriter's retry interval, so that the disk is not probed while retries keep failing
@@ -25,7 +26,7 @@ const reminderMs = 60_000;
 const snapshotQuietMs = 60_000;
 
 const freeSpaceHint =
-  "free space on that disk; no data is lost, and the member resumes automatically";
+  "free space on that disk, or delete keys and compact; no data is lost, and the member resumes automatically";
 const problems = {
   logFull: { text: "the disk is full: no space left for the log", hint: freeSpaceHint },
   databaseFull: { text: "the disk is full: no space left for the database", hint: freeSpaceHint },
@@ -47,11 +48,12 @@ export const hungDiskError: EtcdError = {
 };
 
 type Problem = keyof typeof problems;
-type Component = "log" | "database" | "snapshot";
+type Component = "log" | "database" | "snapshot" | "disk";
 
 export class DiskHealth {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #headroom: Pick<DiskHeadroom, "shortage"> | undefined;
   readonly #loggedMs = new Map<Problem, number>();
   /** Components for which a problem has been logged, but not yet its recovery. */
   readonly #unresolved = new Set<Component>();
@@ -60,7 +62,12 @@ export class DiskHealth {
   #flushProblem: Problem | undefined;
   #snapshotRefusedMs: number | undefined;
 
-  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor({
+    clock,
+    logger,
+    headroom,
+  }: { clock: Clock; logger: Logger; headroom?: DiskHeadroom }) {
+    this.#headroom = headroom;
     this.#clock = clock;
     this.#logger = logger.named("node/disk");
   }
@@ -70,9 +77,14 @@ export class DiskHealth {
    * has space.
    */
   get fullDisk(): string | undefined {
-    if (this.#logRefusal instanceof WalFullError) return problems.logFull.text;
-    if (this.isDatabaseFull) return problems.databaseFull.text;
+    const shortage = this.#headroom?.shortage;
+    if (this.isLogFull || shortage === "log") return problems.logFull.text;
+    if (this.isDatabaseFull || shortage) return problems.databaseFull.text;
     return this.#snapshotRefusedMs === undefined ? undefined : problems.snapshotFull.text;
+  }
+
+  get isLogFull(): boolean {
+    return this.#logRefusal instanceof WalFullError;
   }
 
   /** True if the last flush failed for lack of space. */
@@ -123,6 +135,9 @@ export class DiskHealth {
       this.#snapshotRefusedMs = undefined;
     }
     this.#probeLog();
+    const shortage = this.#headroom?.shortage;
+    if (shortage) this.#logProblem("disk", `${shortage}Full`, undefined);
+    else this.#logRecovery("disk");
   }
 
   /**

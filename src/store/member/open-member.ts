@@ -23,6 +23,7 @@ import type { LogPosition } from "../raft/raft-log.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { logDiscard } from "../wal/log-discard.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
+import { DiskHeadroom } from "./disk-headroom.ts";
 import { DiskProbe } from "./disk-probe.ts";
 import { CatchUps } from "./loop/catch-ups.ts";
 import { WatchDelivery } from "./maintenance/watch-delivery.ts";
@@ -223,6 +224,7 @@ function buildReplica(
       stateMachine,
       metrics,
       ...diskChecks(options, dependencies),
+      headroom: new DiskHeadroom(options, { clock, disk, store }),
       ...checks,
     },
   );

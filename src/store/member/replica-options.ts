@@ -13,6 +13,7 @@ import type { LogStorage } from "../raft/log-storage.ts";
 import type { RawNode } from "../raft/raw-node.ts";
 import type { HardState } from "../raft/types.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
+import type { DiskHeadroom } from "./disk-headroom.ts";
 import type { DiskProbe } from "./disk-probe.ts";
 import type { ApplierOptions } from "./loop/applier.ts";
 import type { CatchUps } from "./loop/catch-ups.ts";
@@ -109,6 +110,7 @@ export interface ReplicaDependencies {
   readonly metrics: MemberMetrics;
   readonly diskMonitor: DiskMonitor;
   readonly diskProbe: DiskProbe;
+  readonly headroom: DiskHeadroom;
   readonly scrubber: Scrubber;
   readonly containment: DamageContainment;
   /** Logs the member's background work. */

@@ -175,16 +175,26 @@ describe("a restart", () => {
     expect(world.all()).toHaveLength(20);
   });
 
-  it("fails with an error when the disk is already full", async () => {
+  it("serves reads when the WAL's disk is full, and keeps the database behind the WAL", async () => {
     const world = await openWorld();
     await world.put("a", "1");
     await world.crash();
     world.disk.fault = (operation, path) =>
       operation === "write" ? systemError("ENOSPC", path) : undefined;
-    await expect(world.open()).rejects.toThrow(/space|ENOSPC|full/i);
+    for (const stop of ["crash", "close", undefined] as const) {
+      const replica = await world.open();
+      const { consistentIndex } = replica.store;
+      await world.pass(3000);
+      expect([replica.canReadNow(), world.get("a")]).toEqual([true, "1"]);
+      await expect(world.put("b", "2")).rejects.toThrow("space exceeded");
+      expect(replica.store.consistentIndex).toBe(consistentIndex);
+      if (stop) await world[stop]();
+    }
     world.disk.fault = () => undefined;
-    await world.open();
-    expect(world.get("a")).toBe("1");
+    await world.pass(3000);
+    await world.put("c", "3");
+    await world.reopen();
+    expect(["a", "b", "c"].map((key) => world.get(key))).toEqual(["1", undefined, "3"]);
   });
 });
 

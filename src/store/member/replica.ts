@@ -179,7 +179,7 @@ export class MemberReplica implements Replica {
    * member resolves immediately.
    */
   async start(peers: readonly KnownPeer[] = []): Promise<void> {
-    await this.#dependencies.scrubber.start();
+    await Promise.all([this.#dependencies.scrubber.start(), this.#dependencies.headroom.measure()]);
     if (this.#failure) throw this.#failure;
     this.#bridge.start(peers);
     const { heartbeatMs, flushIntervalMs } = this.#options;
@@ -443,10 +443,9 @@ export class MemberReplica implements Replica {
    */
   #onLogRefused(error: WalRefusedError): boolean {
     const isFull = error instanceof WalFullError;
-    if (!this.#isStarted) {
-      // A member that cannot write its WAL during startup fails immediately, so that the caller
-      // sees the error.
-      this.fail(isFull ? new Error("no space for the log") : error);
+    if (!this.#isStarted && (!isFull || this.#loop.isSingleMember)) {
+      // The start would wait for this write, so it fails instead and the caller sees the error.
+      this.fail(error);
       return false;
     }
     this.#housekeeping.disk.onLogRefused(error);

@@ -1,6 +1,6 @@
-// Admission control for writes. Before a command is proposed, this checks the space quota and the
-// memory limits for leases, long keys and unflushed changes. Commands that other members proposed
-// are applied regardless.
+// Admission control for writes. Before a command is proposed, this checks the space quota, the
+// free disk space and the memory limits for leases, long keys and unflushed changes. Commands that
+// other members proposed are applied regardless.
 
 import { latin1 } from "../../base/bytes.ts";
 import { Status } from "../../base/status.ts";
@@ -8,7 +8,7 @@ import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 import { type AlarmSet, AlarmType } from "./apply/alarm-set.ts";
-import { Quota } from "./apply/quota.ts";
+import { costOf, Quota } from "./apply/quota.ts";
 import { writesOf } from "./apply/written-keys.ts";
 import type { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
@@ -38,6 +38,7 @@ export class WriteAdmission {
   readonly #maxLeases: number;
   readonly #alarms: AlarmSet;
   readonly #housekeeping: Housekeeping;
+  readonly #headroom: ReplicaDependencies["headroom"];
   readonly #containment: ReplicaDependencies["containment"];
 
   constructor(
@@ -55,6 +56,7 @@ export class WriteAdmission {
     );
     this.#alarms = dependencies.stateMachine.alarms;
     this.#housekeeping = housekeeping;
+    this.#headroom = dependencies.headroom;
     this.#containment = dependencies.containment;
   }
 
@@ -77,6 +79,10 @@ export class WriteAdmission {
       return this.#containment.compactionDamage;
     if (!this.#quota.fits(field, message, start, end)) {
       if (!this.#alarms.has(AlarmType.noSpace)) this.#housekeeping.raiseNoSpace();
+      return EtcdErrors.noSpace;
+    }
+    if (!this.#headroom.admit(end - start) && costOf(field, message, start, end) > 0) {
+      this.#headroom.onRefused();
       return EtcdErrors.noSpace;
     }
     if (field === CommandField.leaseGrant && this.#lessor.size >= this.#maxLeases) {

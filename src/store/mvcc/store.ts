@@ -72,6 +72,8 @@ export class Store {
    * command's revision is the current one by then, and `eventsSince` reads its events in bounded pieces.
    */
   onLargeRevision: (() => void) | undefined;
+  /** Returns the error with which a flush must be rejected at present, if any. */
+  flushRefusal: (() => Error | undefined) | undefined;
   /** Called after `adopt`, so that state derived from the database can be reloaded. */
   onAdopted: ((backend: Backend) => void) | undefined;
   /**
@@ -455,7 +457,8 @@ export class Store {
    */
   flush(index: number): Promise<number> {
     assert(!this.#txn.isOpen, "cannot flush during a write transaction");
-    return this.#flusher.flush(index);
+    const refusal = this.flushRefusal?.();
+    return refusal ? Promise.reject(refusal) : this.#flusher.flush(index);
   }
 
   get isFlushing(): boolean {

@@ -99,6 +99,10 @@ export class LogStorage {
     return this.#baseIndex + this.#entries.length - this.#compactedSlots;
   }
 
+  hasConfChangeAfter(index: number): boolean {
+    return this.#entries.some((entry) => entry.index > index && entry.type !== 0);
+  }
+
   /** The total payload size of the stored entries. */
   get entryBytes(): number {
     return this.#entryBytes;

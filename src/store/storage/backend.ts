@@ -170,6 +170,12 @@ export interface Backend {
    */
   reclaim?(): void;
 
+  /**
+   * Returns the free disk space that the backend needs to commit `unflushedBytes`, and then to delete
+   * any part of the data and reclaim its space.
+   */
+  headroomBytes?(unflushedBytes: number): number;
+
   /** Fills an empty database from an archive. Rejects with a StatusError. */
   readArchive?(path: string, signal?: AbortSignal): Promise<void>;
 

@@ -26,7 +26,7 @@ const maxHoleBytes = 8 * 1024 * 1024;
 /** The file is extended when less than this is preallocated ahead of the log. */
 export const aheadBytes = maxHoleBytes / 2;
 /** With less free space, zeros stay just ahead of the log, or they would fill a snapshot's reserve. */
-const minFreeBytes = 256 * 1024 * 1024;
+export const minFreeBytes = 256 * 1024 * 1024;
 const zeros = Buffer.alloc(chunkBytes);
 
 export class SegmentFile {

@@ -45,6 +45,12 @@ export class SpareSegment {
     return (await this.#takePrepared()) ?? this.#create();
   }
 
+  /** Resolves to whether the spare file exists, after an attempt to create it. */
+  async isAvailable(): Promise<boolean> {
+    this.#prepared = Promise.resolve(await this.take().catch(() => undefined));
+    return (await this.#prepared) !== undefined;
+  }
+
   async close(): Promise<void> {
     const file = await this.#takePrepared();
     if (file !== undefined) await this.#remove(file);

@@ -27,7 +27,7 @@ import {
 import { logTornWrite } from "./log-discard.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import { listSegments, type WalContents, type WalRecovered, type WalTail } from "./recover.ts";
-import { SegmentFile } from "./segment-file.ts";
+import { minFreeBytes, SegmentFile } from "./segment-file.ts";
 import { SpaceProbe } from "./space-probe.ts";
 import { SpareSegment } from "./spare-segment.ts";
 
@@ -71,6 +71,9 @@ const minSparseAppendBytes = 32 * 1024;
 /** Weight of the latest append in the moving average of their sizes. */
 const appendWeight = 1 / 64;
 
+/** Free space is measured whenever the log has grown by this much. No segment is cut shorter. */
+const measuredBytes = 1024 * 1024;
+
 export class Wal {
   readonly #disk: Disk;
   readonly #logger: Logger | undefined;
@@ -92,6 +95,8 @@ export class Wal {
   #lastCall = Promise.resolve();
   #pendingCalls = 0;
   #averageAppendBytes = 0;
+  #freeBytes = Number.POSITIVE_INFINITY;
+  #unmeasuredBytes = measuredBytes;
   readonly #spare: SpareSegment;
   #finishing: Promise<void> = Promise.resolve();
   #failure: WalFailedError | undefined;
@@ -275,13 +280,14 @@ export class Wal {
   /**
    * Removes the segments that are not needed to read from `index`, or from the latest snapshot
    * record if that is earlier. Keeps at least `#maxWals` segments, or all of them if that is 0.
+   * A nearly full disk keeps no segment that is not needed.
    */
   async release(index: number): Promise<void> {
     if (this.#maxWals === 0) return;
     const limit = Math.min(index, this.#snapshotIndex);
     let removed = 0;
     while (
-      this.#segments.length > this.#maxWals &&
+      this.#segments.length > (this.#freeBytes < minFreeBytes ? 1 : this.#maxWals) &&
       (this.#segments[1] as SegmentName).firstIndex <= limit
     ) {
       const { sequence, firstIndex } = this.#segments.shift() as SegmentName;
@@ -329,7 +335,12 @@ export class Wal {
   async #write(batch: Batch): Promise<void> {
     const { entries = [], hardState = this.#deferredState, snapshot, isAtomic = false } = batch;
     const records = this.#records;
-    const startsSegment = isAtomic || this.#position >= this.#segmentBytes;
+    // Only a completed segment can be released, so segments are short on a nearly full disk.
+    const isLarge = this.#position >= Math.max(measuredBytes, this.#freeBytes / 4);
+    const startsSegment =
+      isAtomic ||
+      this.#position >= this.#segmentBytes ||
+      (isLarge && this.#maxWals > 0 && (await this.#spare.isAvailable()));
     records.reset(this.#crc);
     if (startsSegment) {
       records.openingCrc();
@@ -358,6 +369,13 @@ export class Wal {
     this.#deferredState = undefined;
     this.#averageAppendBytes += (records.length - this.#averageAppendBytes) * appendWeight;
     this.#preallocate();
+    this.#unmeasuredBytes += records.length;
+    if (this.#unmeasuredBytes >= measuredBytes) void this.#measure();
+  }
+
+  async #measure(): Promise<void> {
+    this.#unmeasuredBytes = 0;
+    this.#freeBytes = (await this.#disk.freeBytes?.(this.#folder)) ?? this.#freeBytes;
   }
 
   /** Encodes `entries` and returns the last index that the WAL will have after they are written. */

@@ -22,7 +22,10 @@ interface MethodCodecs<Request, Response> {
   readonly responseType: Pick<MessageType<Response>, "decode">;
 }
 
-export type AuthReplica = Pick<Replica, "auth" | "header" | "proposeAsync" | "readIndexAsync">;
+export type AuthReplica = Pick<
+  Replica,
+  "auth" | "header" | "proposeAsync" | "readIndexAsync" | "canReadNow" | "appliedIndex" | "fullDisk"
+>;
 
 export interface AuthServiceOptions {
   readonly bcryptCost: number;
@@ -167,8 +170,19 @@ export class AuthService implements Handlers {
         password: "",
         simpleToken,
       }).finish();
-      const reply = await replica.proposeAsync(CommandField.authenticate, entry, undefined);
+      // A single member need not replicate a login, and a full disk must not lock out its readers.
+      const isLocal = () => replica.fullDisk !== undefined && replica.canReadNow();
+      const reply = isLocal()
+        ? undefined
+        : await replica
+            .proposeAsync(CommandField.authenticate, entry, undefined)
+            .catch((error: unknown) => (isLocal() ? undefined : Promise.reject(error)));
       if (checkedRevision !== replica.auth.revision) continue;
+      if (reply === undefined) {
+        const token = `${simpleToken}.${replica.appliedIndex - 1}`;
+        replica.auth.onTokenAssigned?.(name, token);
+        return { header: replica.header(), token: await tokens.issue(name, token) };
+      }
       const response = rpc.AuthenticateResponse.decode(reply);
       return { ...response, token: await tokens.issue(name, response.token) };
     }

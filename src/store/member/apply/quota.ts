@@ -43,7 +43,12 @@ export class Quota {
  * Returns etcd's estimate of the bytes that a command adds to the database. It is 0 for a command
  * that only reads or deletes.
  */
-function costOf(field: CommandField, message: Uint8Array, start: number, end: number): number {
+export function costOf(
+  field: CommandField,
+  message: Uint8Array,
+  start: number,
+  end: number,
+): number {
   switch (field) {
     case CommandField.put:
       return keyOverheadBytes + (end - start);

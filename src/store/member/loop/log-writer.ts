@@ -4,6 +4,12 @@
 // If the disk is full, the writer retries until space is available. It never skips or reorders a
 // message, because other members may already have those entries. Only a single member may drop the
 // unwritten messages instead.
+//
+// A single member must also start on a full disk, and it serves reads only once it has elected
+// itself. Its term, its vote and the empty entry of that term are therefore reported as written, and
+// are written in front of the next batch. This is safe because they change no data and no other
+// member has seen them: after a crash, the member elects itself again over the same durable entries.
+// The database must not be flushed meanwhile, or it would be ahead of the WAL.
 
 import { type ArmedFailpoint, failpoints } from "../../../base/failpoint.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
@@ -30,6 +36,8 @@ export interface LogWriterHandler {
    * has discarded the unwritten entries, or false to retry the write later.
    */
   onRefused(error: WalRefusedError): boolean;
+  /** Returns true if this member is alone, and remains so when it applies the rest of its log. */
+  staysAlone?(): boolean;
   /** Called when the WAL has failed permanently. */
   onFailed(error: Error): void;
 }
@@ -43,6 +51,8 @@ export class LogWriter {
   readonly #clock: Clock;
   readonly #handler: LogWriterHandler;
   #queued: Message[] = [];
+  /** Messages that were reported as written, but are not. */
+  #postponed: readonly Message[] = [];
   #writing: readonly Message[] | undefined;
   #startedMs = 0;
   #retry: Timer | undefined;
@@ -98,6 +108,10 @@ export class LogWriter {
     return this.#queued.length >= maxQueuedMessages;
   }
 
+  get hasPostponed(): boolean {
+    return this.#postponed.length > 0;
+  }
+
   get isIdle(): boolean {
     return !this.isBusy && this.#queued.length === 0;
   }
@@ -119,6 +133,8 @@ export class LogWriter {
   addWithoutWrite(message: Message): boolean {
     if (message.entries.length > 0 || hasSnapshot(message) || !this.isIdle || this.#failed)
       return false;
+    // The commit index may refer to the postponed entry.
+    if (this.hasPostponed) return false;
     if (failpoints.raftBeforeSave !== undefined || failpoints.raftAfterSave !== undefined)
       return false;
     const hardState = hardStateOf(message);
@@ -164,9 +180,11 @@ export class LogWriter {
       // Without a snapshot, the append starts synchronously. The disk then writes this batch while
       // the loop applies the previous one.
       if (snapshotAt >= 0) await this.#install(batch, snapshotAt);
-      const { entries, hardState, bytes } = combine(batch, Math.max(0, snapshotAt));
+      const messages = this.hasPostponed ? [...this.#postponed, ...batch] : batch;
+      const { entries, hardState, bytes } = combine(messages, Math.max(0, snapshotAt));
       const mustSync = entries.length > 0 || this.#hasNewTermOrVote(hardState);
       await this.#log.append(entries, hardState, mustSync);
+      if (this.hasPostponed) this.#postponed = [];
       if (hardState !== undefined) this.#hardState = hardState;
       if (failpoints.raftAfterSave !== undefined)
         await this.#waitAtFailpoint(failpoints.raftAfterSave);
@@ -226,8 +244,14 @@ export class LogWriter {
       this.#fail(error as Error);
       return;
     }
-    this.#queued = [...batch, ...this.#queued];
     this.#lacksSpace = error instanceof WalFullError;
+    const isElection = batch.every(({ entries }) => entries.every(({ data }) => data.length === 0));
+    if (this.#lacksSpace && isElection && this.#handler.staysAlone?.()) {
+      this.#postponed = [...this.#postponed, ...batch];
+      this.#onWritten(batch, 0);
+      return;
+    }
+    this.#queued = [...batch, ...this.#queued];
     if (this.#handler.onRefused(error)) {
       this.#queued = [];
       return;

@@ -1,6 +1,7 @@
 // Creates the components that carry a request from submission to result, and connects them to each
 // other. raft-loop.ts describes how a write moves through them.
 
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { SlowDiskHandover } from "../leadership/slow-disk-handover.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 import { AppliedPoll } from "./applied-poll.ts";
@@ -76,6 +77,9 @@ export function createPipeline(
       onRunDone: () => drain.check(),
     },
   });
+  dependencies.headroom.pendingBytes = () => proposals.pendingBytes;
+  store.flushRefusal = () =>
+    loop.isElectionUnwritten ? toStatusError(EtcdErrors.noSpace) : undefined;
   const drain = new ProposalDrain(options, { clock, loop, proposals });
   const ticker = new Ticker(options.heartbeatMs, {
     clock,

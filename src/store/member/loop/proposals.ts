@@ -71,7 +71,8 @@ export class Proposals {
   /** Position in `#awaited` of the proposal that is expected to be applied next. */
   #next = 0;
   #pending = 0;
-  #pendingBytes = 0;
+  /** Total size of the pending proposals. */
+  pendingBytes = 0;
 
   constructor(limits: ProposalLimits, dependencies: ProposalsDependencies) {
     this.#limits = limits;
@@ -93,7 +94,7 @@ export class Proposals {
   get hasCapacity(): boolean {
     const { maxPendingProposals, maxPendingBytes } = this.#limits;
     const items = Math.max(this.#pending, this.#queue.length);
-    return items < maxPendingProposals && this.#pendingBytes < maxPendingBytes;
+    return items < maxPendingProposals && this.pendingBytes < maxPendingBytes;
   }
 
   /**
@@ -224,14 +225,14 @@ export class Proposals {
     }
     this.#awaited.push(proposal);
     this.#pending++;
-    this.#pendingBytes += data.length;
+    this.pendingBytes += data.length;
   }
 
   #finish(proposal: OwnProposal): Proposer | undefined {
     const { proposer } = proposal;
     if (proposer === undefined) return undefined;
     this.#pending--;
-    this.#pendingBytes -= proposal.data.length;
+    this.pendingBytes -= proposal.data.length;
     proposal.proposer = undefined;
     proposal.data = noData;
     return proposer;

@@ -182,6 +182,11 @@ export class RaftLoop {
         await this.#handler.installSnapshot(snapshot, hardState);
       },
       onRefused: (error) => this.#onLogRefused(error),
+      // A follower with an outdated membership may take itself for a single member.
+      staysAlone: () =>
+        this.#raw.role !== "follower" &&
+        this.isSingleMember &&
+        !this.#storage.hasConfChangeAfter(this.#raw.applied),
       onFailed: (error) => this.#fail(error),
     });
   }
@@ -194,6 +199,11 @@ export class RaftLoop {
   /** True while the WAL cannot be written because the disk is full. */
   get isLogFull(): boolean {
     return this.#writer.isFull;
+  }
+
+  /** True while the WAL lacks this member's election, as log-writer.ts explains. */
+  get isElectionUnwritten(): boolean {
+    return this.#writer.hasPostponed;
   }
 
   /** True if the other members have committed entries that this one is still waiting to write. */

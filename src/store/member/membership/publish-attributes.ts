@@ -17,9 +17,12 @@ import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
 import { checkPeerVersions, type PeerVersionsDependencies } from "./peer-versions.ts";
 
 export interface PublishDependencies extends PeerVersionsDependencies {
-  readonly replica: Pick<Replica, "memberId" | "clusterVersion" | "isStopped" | "proposeAsync">;
+  readonly replica: Pick<
+    Replica,
+    "memberId" | "clusterVersion" | "isStopped" | "proposeAsync" | "canReadNow"
+  >;
   readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs" | "requestTimeoutMs">;
-  readonly disk: { readonly hasFlushFailed: boolean };
+  readonly disk: { readonly hasFlushFailed: boolean; readonly isLogFull?: boolean };
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isSingleMember">;
   readonly snapshots: Pick<SnapshotExchange, "onInstalled">;
@@ -30,7 +33,10 @@ const retryMs = 200;
 /**
  * Resolves when the attributes are applied on this member. A cluster member retries until it has a
  * leader and a quorum. Rejects if the member stops, if a peer is too old, or if a single member's
- * proposal fails for any reason other than a flush that is still in progress.
+ * proposal fails for any reason other than a full disk or a flush that is still in progress.
+ *
+ * A single member has applied its whole log already. If its disk is full, this resolves at once and
+ * the attributes are published when there is space.
  */
 export async function publishAttributes(
   attributes: MemberAttributes,
@@ -43,13 +49,20 @@ export async function publishAttributes(
   if (loop.isSingleMember && replica.clusterVersion === "") {
     commands.push(stateMachine.versionCommand(etcdStorageVersion));
   }
-  for (const command of commands) await proposeUntilApplied(command, dependencies);
+  await new Promise<void>((resolve, reject) => {
+    const onFullDisk = () => replica.canReadNow() && resolve();
+    const publishAll = async () => {
+      for (const command of commands) await proposeUntilApplied(command, dependencies, onFullDisk);
+    };
+    publishAll().then(resolve, reject);
+  });
 }
 
 /** Repeats a proposal until any attempt is applied. Only the latest attempt can cause a repeat. */
 async function proposeUntilApplied(
   [field, message]: LoggedCommand,
   dependencies: PublishDependencies,
+  onFullDisk: () => void,
 ): Promise<void> {
   const { replica, loop, leadership, snapshots, disk } = dependencies;
   let isApplied = false;
@@ -59,14 +72,21 @@ async function proposeUntilApplied(
     endLatestAttempt();
   };
   while (!isApplied) {
+    // Each attempt would only be discarded, with a warning.
+    while (loop.isSingleMember && disk.isLogFull && !replica.isStopped) {
+      onFullDisk();
+      await leadership.changed(retryMs);
+    }
     await new Promise<void>((endAttempt, reject) => {
       endLatestAttempt = endAttempt;
       replica.proposeAsync(field, message).then(onApplied, (error: unknown) => {
         // The replay can leave so many unflushed changes that writes are refused until a flush.
         const isBusy =
           error instanceof StatusError && isEtcdError(error, EtcdErrors.tooManyRequests);
-        if (replica.isStopped || (loop.isSingleMember && (!isBusy || disk.hasFlushFailed)))
-          reject(error);
+        const isFull = error instanceof StatusError && isEtcdError(error, EtcdErrors.noSpace);
+        if (isFull && loop.isSingleMember) onFullDisk();
+        const isFinal = !isFull && (!isBusy || disk.hasFlushFailed);
+        if (replica.isStopped || (loop.isSingleMember && isFinal)) reject(error);
         else void leadership.changed(retryMs).then(endAttempt);
       });
       // An installed snapshot may include the entry, whose result is then never reported.

@@ -173,7 +173,8 @@ export class MemberSnapshots implements SnapshotFiles {
     const { store, disk, databases, memberFolder: folder } = this.#dependencies;
     // An archive copies whole files, including the rows that a merge has yet to drop.
     const estimatedBytes = store.size()[format === "archive" ? "totalBytes" : "inUseBytes"];
-    const freeBytes = () => databases.freeBytes(folder);
+    const headroomBytes = store.backend.headroomBytes?.(store.memtableBytes) ?? 0;
+    const freeBytes = async () => Math.max(0, (await databases.freeBytes(folder)) - headroomBytes);
     const queue = this.#diskWrites;
     // The file is useless after a crash, and syncing all of it would delay the log's writes.
     return diskWithReserve(diskWithoutSync(disk), { folder, estimatedBytes, freeBytes, queue });

@@ -41,7 +41,7 @@ interface PendingRun {
 }
 
 export class BatchWriter {
-  readonly #tuning: Tuning;
+  #tuning: Tuning;
   readonly #versions: VersionSet;
   readonly #file: FileWriter;
   readonly #clock: Clock;
@@ -69,7 +69,8 @@ export class BatchWriter {
    * Writes the batch to files named after `number`, and returns the edit for `VersionSet.change`.
    * Calls must not overlap.
    */
-  async write(batch: WriteBatch, number: number): Promise<Edit> {
+  async write(batch: WriteBatch, number: number, tuning = this.#tuning): Promise<Edit> {
+    this.#tuning = tuning;
     const pace = new TimeSlicer(this.#clock);
     this.#runs = [];
     this.#fileBytes = new Map();

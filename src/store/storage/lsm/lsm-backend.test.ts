@@ -366,11 +366,11 @@ test("a large history SSTable is moved without rewriting, however much its commi
 });
 
 test("a compaction fails before it fills the disk", async () => {
-  const { backend, databases } = await inMemory();
+  const { backend, databases, disk } = await inMemory();
   await write(backend, 0, 2000, 2048);
   await write(backend, 1000, 1001, 2048);
-  let freeBytes = 3_000_000;
-  vi.spyOn(databases, "freeBytes").mockImplementation(async () => (freeBytes -= 900_000));
+  disk.capacityBytes = backend.size().totalBytes + 3_000_000;
+  vi.spyOn(databases, "freeBytes").mockImplementation(async () => disk.availableBytes(1e9));
   await expect(backend.defragment()).rejects.toThrow("LSM compaction would fill the disk");
   expect(countRows(backend)).toBe(2000);
 });

@@ -244,6 +244,10 @@ export class LsmBackend implements Backend {
     void this.#compactor.reclaim();
   }
 
+  headroomBytes(unflushedBytes: number): number {
+    return this.#compactor.headroomBytes(unflushedBytes);
+  }
+
   noteLatency(ms: number): void {
     this.#compactor.noteLatency(ms);
   }
@@ -291,7 +295,7 @@ export class LsmBackend implements Backend {
     await this.versions.change(
       async (number) => {
         failpoints.afterStartDBTxn?.reachSync();
-        const edit = await this.#writer.write(batch, number);
+        const edit = await this.#writer.write(batch, number, this.#compactor.tuning);
         failpoints.beforeCommit?.reachSync();
         return edit;
       },
@@ -303,7 +307,7 @@ export class LsmBackend implements Backend {
         failpoints.afterWritebackBuf?.reachSync();
       },
     );
-    this.#compactor.maybeSchedule();
+    void this.#compactor.afterCommit();
   }
 
   async #defragment(signal: AbortSignal | undefined): Promise<void> {

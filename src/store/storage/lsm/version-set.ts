@@ -32,6 +32,7 @@ import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
+import { isNoSpace } from "../../../io/disk/no-space.ts";
 import { damageBehind, readUncached, withFile } from "../../../io/disk/with-file.ts";
 import { type Manifest, ManifestEncoder } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
@@ -117,7 +118,7 @@ export class VersionSet {
       this.#pendingNumbers.delete(number);
     } catch (error) {
       this.#pendingNumbers.delete(number);
-      await this.removeUnused();
+      await this.removeUnused(isNoSpace(error));
       throw error;
     }
   }
@@ -137,10 +138,10 @@ export class VersionSet {
 
   /**
    * Removes the files that no version or pending change uses. Never rejects, because the next call
-   * finds any leftovers.
+   * finds any leftovers. With `isUrgent`, their space is free when this resolves.
    */
-  removeUnused(): Promise<void> {
-    return this.#removals.run(() => this.#removeUnused()).catch(() => {});
+  removeUnused(isUrgent = false): Promise<void> {
+    return this.#removals.run(() => this.#removeUnused(isUrgent)).catch(() => {});
   }
 
   /** Resolves to the problem if the manifest that this instance wrote last has changed on disk. */
@@ -228,7 +229,7 @@ export class VersionSet {
     this.#inDoubt.clear();
   }
 
-  async #removeUnused(): Promise<void> {
+  async #removeUnused(isUrgent: boolean): Promise<void> {
     if (this.#frozenReason) return;
     const names = await this.#disk.list(this.folder);
     const used = filesOf([this.current, ...this.#pinned].flatMap(allRuns));
@@ -237,8 +238,10 @@ export class VersionSet {
     for (const name of names.filter((one) => !used.has(one) && !isPending(numberOf(one)))) {
       await this.files.close([name]);
       const path = join(this.folder, name);
-      await (this.#disk.removeGently?.(path) ?? this.#disk.remove(path));
+      await ((!isUrgent && this.#disk.removeGently?.(path)) || this.#disk.remove(path));
     }
+    // A journaling file system reuses the blocks only after it has committed the removal.
+    if (isUrgent) await this.#disk.syncFolder(this.folder);
   }
 }
 

@@ -22,6 +22,7 @@ import {
 } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import type { MergeInput, MergeOutput } from "./merge-runs.ts";
+import type { Sparing } from "./spared-sstables.ts";
 
 export interface TableCompaction extends MergeInput {
   readonly table: TableName;
@@ -59,7 +60,7 @@ const tierRatio = 1.5;
  * byte that is freed. The share for a nearly full disk costs twelve.
  */
 const maxGarbageShare = 1 / 3;
-const maxScarceShare = 0.08;
+export const maxScarceShare = 0.08;
 /**
  * The garbage threshold during a series of deletes. Each compaction then halves the data, so all of
  * them together copy it only once.
@@ -113,6 +114,19 @@ export function pickL0Compaction({ version, busy, tuning }: PickerState): TableC
     const end = runs.findIndex((run) => !joins(run));
     return compactionOf(version, table, end < 0 ? runs : runs.slice(0, end));
   });
+}
+
+/**
+ * Picks one step of reclaiming space on a nearly full disk (see headroom.ts). It includes the L0
+ * compaction, because files in L0 are shared between tables. No compaction may be in progress.
+ */
+export function pickStep(state: PickerState, sparing: Sparing): TableCompaction[] {
+  const { version, busy } = state;
+  const end = version.history.findIndex((run) => busy.has(run));
+  const runs = end < 0 ? version.history : version.history.slice(0, end);
+  const others = pickL0Compaction(state).filter(({ table }) => table !== "history");
+  if (runs.length === 0) return others;
+  return [{ ...compactionOf(version, "history", runs), sparing, isUrgent: true }, ...others];
 }
 
 /** Picks the next compaction of runs outside L0. Returns undefined if none is worthwhile. */

@@ -47,7 +47,7 @@ async function setUp() {
     await reopened.close();
     expect(found).toEqual([...model].sort(([a], [b]) => a - b));
   };
-  return { backend, databases, write, runs, rewritten, checkAfterRestart };
+  return { disk, backend, databases, write, runs, rewritten, checkAfterRestart };
 }
 
 test.each([1e9, 400_000])(
@@ -73,6 +73,29 @@ test.each([1e9, 400_000])(
     await checkAfterRestart();
   },
 );
+
+test.each([
+  ["deleted", undefined],
+  ["rewritten", 1],
+])("frees rows that are %s all over a disk that has only its headroom left", async (_, byte) => {
+  const { disk, backend, databases, write, runs, checkAfterRestart } = await setUp();
+  const { totalBytes } = backend.size();
+  disk.capacityBytes = 1e9;
+  // The manifest is large in relation to these tiny files, and two changes may be writing one.
+  const manifestBytes = 3 * 200 * filesOf(runs()).size;
+  disk.capacityBytes += backend.headroomBytes(0) + manifestBytes - disk.availableBytes(1e9);
+  vi.spyOn(databases, "freeBytes").mockImplementation(
+    async () => disk.availableBytes(1e9) - manifestBytes,
+  );
+  expect(backend.headroomBytes(0)).toBeLessThan(totalBytes / 4);
+  backend.deferReclaim();
+  for (const from of range(0, 2400, 48)) await write(range(from, from + 48, 2), byte);
+  backend.reclaim();
+  await expect
+    .poll(() => backend.size().totalBytes, { interval: 2 })
+    .toBeLessThan((byte ? 1.15 : 0.65) * totalBytes);
+  await checkAfterRestart();
+});
 
 test("a tier that includes scattered deletes keeps the SSTables that they shadow", async () => {
   const { write, runs, rewritten, checkAfterRestart } = await setUp();

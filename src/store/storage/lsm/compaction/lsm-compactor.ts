@@ -8,18 +8,23 @@
 //
 // A run with a damaged block stays as it is, and the runs on either side are still merged.
 //
+// On a nearly full disk, `history` is compacted in steps that need little space (see headroom.ts).
+//
 // Invariant: no run is an input of two compactions at the same time.
 
 import { basename } from "node:path";
+import { SerialQueue } from "../../../../base/async/serial-queue.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
 import type { Disk } from "../../../../io/disk/disk.ts";
 import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
+import { isNoSpace } from "../../../../io/disk/no-space.ts";
 import type { Clock, Timer } from "../../../../io/time/clock.ts";
 import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { filterBytesFor } from "../format/bloom-filter.ts";
 import {
   allRuns,
+  filesOf,
   garbageOf,
   type SortedRun,
   type SSTable,
@@ -36,14 +41,17 @@ import {
   isCleaningDue,
   isL0CompactionDue,
   isWorthFullCompaction,
+  maxScarceShare,
   type PickerState,
   pickAnyTier,
   pickCompaction,
   pickFullCompactions,
   pickL0Compaction,
+  pickStep,
   type TableCompaction,
 } from "./compaction-picker.ts";
 import type { CompactionWorker } from "./compaction-worker.ts";
+import { baseOf, headroomOf, maxFileBytesFor } from "./headroom.ts";
 import {
   bytesToCopy,
   type MergeDependencies,
@@ -71,11 +79,17 @@ const maxConcurrentCompactions = 2;
 const maxHealthyRuns = 28;
 /** Space is scarce if less than this multiple of the database's size is free. */
 const minFreeRatio = 2;
+/** Other compactions of `history` leave this multiple of the headroom free. Below it, steps take over. */
+const tightRatio = 2;
+/** Below this multiple of the headroom, steps remove even sparse garbage. */
+const thoroughRatio = 1.5;
 const minBackoffMs = 500;
 const maxBackoffMs = 60_000;
 
 export class LsmCompactor {
-  readonly #tuning: Tuning;
+  /** The configured tuning, with a smaller file size if the disk is small. */
+  tuning: Tuning;
+  readonly #maxFileBytes: number;
   readonly #dependencies: LsmCompactorDependencies;
   readonly #budget = new CompactionBudget();
   readonly #throttle: Throttle;
@@ -93,7 +107,11 @@ export class LsmCompactor {
    */
   readonly #compactions = new Set<Promise<void>>();
   #l0Compaction: Promise<void> | undefined;
-  #isCompactingAll = false;
+  readonly #exclusiveWork = new SerialQueue();
+  #isExclusive = false;
+  /** Whether steps are running in the background, and whether another one is needed. */
+  #isStepping = false;
+  #isStepDue = false;
   #isDeleting = false;
   #isSpaceScarce = false;
   #wastedSinceSchedule = 0;
@@ -101,7 +119,8 @@ export class LsmCompactor {
   #backoffMs = minBackoffMs;
 
   constructor(tuning: Tuning, dependencies: LsmCompactorDependencies) {
-    this.#tuning = tuning;
+    this.tuning = tuning;
+    this.#maxFileBytes = tuning.targetFileBytes;
     this.#dependencies = dependencies;
     this.#throttle = new Throttle(dependencies.clock);
   }
@@ -114,7 +133,7 @@ export class LsmCompactor {
   noteWaste(table: TableName, rows: number): void {
     this.#wasted.set(table, (this.#wasted.get(table) ?? 0) + rows);
     this.#wastedSinceSchedule += rows;
-    if (this.#wastedSinceSchedule < this.#tuning.minWastedRows) return;
+    if (this.#wastedSinceSchedule < this.tuning.minWastedRows) return;
     this.#wastedSinceSchedule = 0;
     this.maybeSchedule();
   }
@@ -132,11 +151,23 @@ export class LsmCompactor {
    * error of a compaction that fails in the meantime.
    */
   async whenWritable(): Promise<void> {
+    // If no step helps, the commit may still fit, and it may be the one that creates garbage.
+    while ((await this.#measure()) < this.headroomBytes() / 2)
+      if (!(await this.#step().catch(() => false))) break;
     while (this.#debt() >= 3) {
       this.#startDue();
       if (this.#inProgress.length === 0) return;
       await Promise.race(this.#inProgress);
     }
+  }
+
+  headroomBytes(unflushedBytes = 0): number {
+    return headroomOf(this.#dependencies.versions.current, this.tuning, unflushedBytes);
+  }
+
+  async afterCommit(): Promise<void> {
+    this.maybeSchedule();
+    if ((await this.#measure()) < tightRatio * this.headroomBytes()) await this.#runSteps();
   }
 
   deferReclaim(): void {
@@ -168,17 +199,24 @@ export class LsmCompactor {
   }
 
   /**
-   * Compacts each table's current runs into a single run without garbage. Calls must not overlap.
+   * Compacts each table's current runs into a single run without garbage. If the disk is too
+   * full for that, it removes the garbage of `history` in steps.
    */
   async compactAll(signal: AbortSignal | undefined): Promise<void> {
-    this.#isCompactingAll = true;
     try {
-      await Promise.allSettled(this.#inProgress);
-      await (this.#l0Compaction ?? this.#startL0Compaction());
-      await this.#startCompaction(pickFullCompactions(this.#pickerState()), signal);
-    } finally {
-      this.#isCompactingAll = false;
-      this.maybeSchedule();
+      await this.#exclusively(async () => {
+        await (this.#l0Compaction ?? this.#startL0Compaction());
+        await this.#startCompaction(pickFullCompactions(this.#pickerState()), signal);
+      });
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      while (await this.#step(true)) signal?.throwIfAborted();
+      await this.#exclusively(() => {
+        const others = pickFullCompactions(this.#pickerState()).filter(
+          (one) => one.table !== "history",
+        );
+        return this.#startCompaction(others, signal);
+      });
     }
   }
 
@@ -188,6 +226,61 @@ export class LsmCompactor {
     this.#backoffTimer?.cancel();
     await Promise.allSettled(this.#inProgress);
     await this.#dependencies.worker?.close();
+  }
+
+  /** Resolves to the free space, and adapts the file size to it. */
+  async #measure(): Promise<number> {
+    const { versions, freeBytes } = this.#dependencies;
+    const bytes = await freeBytes(versions.folder);
+    const maxBytes = maxFileBytesFor(bytes + sumOf(allRuns(versions.current), "bytes"));
+    this.tuning = { ...this.tuning, targetFileBytes: Math.min(this.#maxFileBytes, maxBytes) };
+    return bytes;
+  }
+
+  /** Runs `work` after the compactions in progress. Only L0 compactions can start meanwhile. */
+  #exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.#exclusiveWork.run(async () => {
+      this.#isExclusive = true;
+      try {
+        await Promise.allSettled(this.#inProgress);
+        return await work();
+      } finally {
+        this.#isExclusive = false;
+        this.maybeSchedule();
+      }
+    });
+  }
+
+  /** Runs steps in the background until they free nothing more. `#onFailed` logs a failure. */
+  async #runSteps(): Promise<void> {
+    this.#isStepDue = true;
+    if (this.#isStepping) return;
+    this.#isStepping = true;
+    while (this.#isStepDue) {
+      this.#isStepDue = false;
+      if (await this.#step().catch(() => false)) this.#isStepDue = true;
+    }
+    this.#isStepping = false;
+  }
+
+  /** Runs one step. Resolves to true if it has rewritten a part of the base, so that more may follow. */
+  #step(isThorough = false): Promise<boolean> {
+    const { versions } = this.#dependencies;
+    return this.#exclusively(async () => {
+      const [freeBytes, headroomBytes] = [await this.#measure(), this.headroomBytes()];
+      while (this.#l0Compaction) await Promise.allSettled([this.#l0Compaction]);
+      const isShort = isThorough || freeBytes < thoroughRatio * headroomBytes;
+      const base = baseOf(versions.current.history, this.tuning);
+      const inputs = pickStep(this.#pickerState(), {
+        minShare: isShort ? Number.MIN_VALUE : maxScarceShare,
+        wantedBytes: Number.POSITIVE_INFINITY,
+        maxChosenBytes: (freeBytes - headroomBytes) / 2,
+      });
+      // A step may use the headroom, and leaves only a little space for the WAL.
+      await this.#startL0Compaction(inputs, Math.min(freeBytes / 4, 4 * this.tuning.smallBytes));
+      const files = filesOf(versions.current.history);
+      return base.some(({ file }) => !files.has(file));
+    });
   }
 
   get #inProgress(): Promise<void>[] {
@@ -203,7 +296,7 @@ export class LsmCompactor {
     const runs = Math.max(...Object.values(version).map(({ length }) => length));
     return Math.max(
       runs / maxHealthyRuns,
-      countL0Commits(version) / (2 * this.#tuning.l0CompactionCommits),
+      countL0Commits(version) / (2 * this.tuning.l0CompactionCommits),
     );
   }
 
@@ -217,7 +310,7 @@ export class LsmCompactor {
       sparedBytes: this.#sparedBytes,
       isDeleting: this.#isDeleting,
       isSpaceScarce: this.#isSpaceScarce,
-      tuning: this.#tuning,
+      tuning: this.tuning,
     };
   }
 
@@ -230,7 +323,7 @@ export class LsmCompactor {
     // Files that are combined during a series of deletes would soon be rewritten.
     const isUrgent = isBehind || this.#isDeleting;
     const maxCompactions = maxConcurrentCompactions + (isBehind ? 1 : 0);
-    while (this.#compactions.size < maxCompactions && !this.#isCompactingAll) {
+    while (this.#compactions.size < maxCompactions && !this.#isExclusive) {
       const isExtra = this.#compactions.size === maxConcurrentCompactions;
       const compaction = isExtra ? pickAnyTier(state) : pickCompaction(state);
       if (compaction === undefined) return;
@@ -238,14 +331,13 @@ export class LsmCompactor {
     }
   }
 
-  #startL0Compaction(): Promise<void> {
-    this.#l0Compaction = this.#start(
-      pickL0Compaction(this.#pickerState()),
-      this.#stop.signal,
-      () => {
-        this.#l0Compaction = undefined;
-      },
-    );
+  #startL0Compaction(
+    inputs = pickL0Compaction(this.#pickerState()),
+    spareBytes?: number,
+  ): Promise<void> {
+    this.#l0Compaction = this.#start(inputs, spareBytes, this.#stop.signal, () => {
+      this.#l0Compaction = undefined;
+    });
     return this.#l0Compaction;
   }
 
@@ -253,7 +345,9 @@ export class LsmCompactor {
     const combinedSignal = signal
       ? AbortSignal.any([signal, this.#stop.signal])
       : this.#stop.signal;
-    const done: Promise<void> = this.#start(compactions, combinedSignal, () =>
+    const hasHistory = compactions.some(({ table }) => table === "history");
+    const spareBytes = hasHistory ? tightRatio * this.headroomBytes() : undefined;
+    const done: Promise<void> = this.#start(compactions, spareBytes, combinedSignal, () =>
       this.#compactions.delete(done),
     );
     this.#compactions.add(done);
@@ -262,6 +356,7 @@ export class LsmCompactor {
 
   #start(
     compactions: readonly TableCompaction[],
+    spareBytes: number | undefined,
     signal: AbortSignal,
     onEnd: () => void,
   ): Promise<void> {
@@ -272,7 +367,7 @@ export class LsmCompactor {
       if (!this.#due.delete(compaction.table))
         this.#compactedGarbageBytes += garbageOf(compaction.runs);
     }
-    const done = this.#run(compactions, signal)
+    const done = this.#run(compactions, spareBytes, signal)
       .catch(async (error: unknown) => {
         if (error instanceof DatabaseDamagedError) await this.#setAside(error, compactions);
         throw error;
@@ -293,14 +388,18 @@ export class LsmCompactor {
     return done;
   }
 
-  async #run(inputs: readonly TableCompaction[], signal: AbortSignal): Promise<void> {
+  async #run(
+    inputs: readonly TableCompaction[],
+    spareBytes: number | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
     signal.throwIfAborted();
     if (inputs.length === 0) return;
     const { versions } = this.#dependencies;
     let outputs: MergeOutput[] = [];
     await versions.change(async (number) => {
       outputs = await this.#merge(
-        { folder: versions.folder, number, inputs, tuning: this.#tuning },
+        { folder: versions.folder, number, inputs, spareBytes, tuning: this.tuning },
         signal,
       );
       return (version) =>
@@ -311,12 +410,13 @@ export class LsmCompactor {
     });
     const oldest = outputs[inputs.findIndex((one) => one.isOldest && one.table === "history")];
     if (oldest) this.#sparedBytes = oldest[1] ? garbageOf(versions.current.history.slice(-2)) : 0;
-    await versions.removeUnused();
+    // The next step needs the space that this one has freed.
+    await versions.removeUnused(inputs[0]?.sparing?.maxChosenBytes !== undefined);
   }
 
   async #merge(job: MergeJob, signal: AbortSignal): Promise<MergeOutput[]> {
     const { worker, disk, diskMonitor, freeBytes } = this.#dependencies;
-    const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
+    const isSmall = bytesToCopy(job) < 4 * this.tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
     await diskMonitor?.whenResponsive();
     return mergeRuns(job, {
@@ -358,6 +458,7 @@ export class LsmCompactor {
   #onFailed(error: unknown): void {
     const { clock, logger } = this.#dependencies;
     if (this.#backoffTimer !== undefined) return;
+    if (isNoSpace(error)) void this.#runSteps();
     if (!(error instanceof DatabaseDamagedError))
       logger.warn("LSM compaction failed and will be retried", { error });
     const retry = () => {

@@ -39,6 +39,8 @@ export interface MergeJob {
   /** Prefix for the names of the output files: NUMBER-0, NUMBER-1 and so on. */
   readonly number: number;
   readonly inputs: readonly MergeInput[];
+  /** The free space that the job must leave. By default, it is a share of the space at its start. */
+  readonly spareBytes?: number | undefined;
   readonly tuning: Tuning;
 }
 
@@ -98,7 +100,7 @@ export function bytesToCopy({ inputs, tuning }: MergeJob): number {
   return bytes;
 }
 
-function isWorthMoving(sstable: SSTable, input: MergeInput, tuning: Tuning): boolean {
+export function isWorthMoving(sstable: SSTable, input: MergeInput, tuning: Tuning): boolean {
   if (sstable.bytes < sstable.fileBytes * (1 - maxDeadShare)) return false;
   if (input.isOldest && sstable.tombstones > 0) return false;
   const { targetFileBytes, maxSSTableRows } = tuning;
@@ -213,7 +215,7 @@ export class Merge {
    */
   async #requireFreeSpace(): Promise<void> {
     const freeBytes = await this.#freeBytes(this.#job.folder);
-    this.#spareBytes ??= Math.min(maxSpareBytes, freeBytes / 4);
+    this.#spareBytes ??= this.#job.spareBytes ?? Math.min(maxSpareBytes, freeBytes / 4);
     // Root can still write when no space is reported, so a job that began that way continues.
     if (Math.max(0, freeBytes - this.#file.bufferedBytes) >= this.#spareBytes) return;
     throw Object.assign(new Error("LSM compaction would fill the disk"), { code: "ENOSPC" });

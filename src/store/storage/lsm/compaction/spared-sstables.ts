@@ -16,6 +16,8 @@ export interface Sparing {
   readonly minShare: number;
   /** SSTables are chosen in descending order of that share until they would free this many bytes. */
   readonly wantedBytes: number;
+  /** Limits the total size of the chosen SSTables. The first one is chosen whatever its size. */
+  readonly maxChosenBytes?: number;
 }
 
 export interface SparingDependencies {
@@ -27,7 +29,7 @@ export interface SparingDependencies {
 /** Resolves to the SSTables to spare, in key order. `runs` are given newest first. */
 export async function chooseSpared(
   runs: readonly SortedRun[],
-  { minShare, wantedBytes }: Sparing,
+  { minShare, wantedBytes, maxChosenBytes = Number.POSITIVE_INFINITY }: Sparing,
   { isLargeEnough, countRows }: SparingDependencies,
 ): Promise<SSTable[]> {
   const candidates: { sstable: SSTable; share: number }[] = [];
@@ -39,9 +41,11 @@ export async function chooseSpared(
     }
   }
   const spared: SSTable[] = [];
-  let freedBytes = 0;
+  let [freedBytes, chosenBytes] = [0, 0];
   for (const { sstable, share } of candidates.sort((a, b) => b.share - a.share)) {
-    if (share >= minShare && freedBytes < wantedBytes) freedBytes += share * sstable.bytes;
+    chosenBytes += sstable.bytes;
+    const fits = freedBytes === 0 || chosenBytes <= maxChosenBytes;
+    if (share >= minShare && freedBytes < wantedBytes && fits) freedBytes += share * sstable.bytes;
     else spared.push(sstable);
   }
   return spared.sort(byKey);
@@ -63,7 +67,7 @@ export function gapOf(spared: readonly SSTable[], key: Uint8Array): number | und
   return next && compareKeys(next.firstKey, key) <= 0 ? undefined : index;
 }
 
-function overlaps(run: readonly SSTable[], { firstKey, lastKey }: SSTable): boolean {
+export function overlaps(run: readonly SSTable[], { firstKey, lastKey }: SSTable): boolean {
   const next = run[sstableIndexOf(run, firstKey)];
   return next !== undefined && compareKeys(next.firstKey, lastKey) <= 0;
 }

@@ -1,0 +1,95 @@
+// Refuses writes that add data before they fill the disk. Freeing space itself takes space: deletes
+// and MVCC compaction are logged and flushed, and LSM compaction copies live rows before it removes
+// a file. A member that used its last byte could therefore never recover.
+//
+// Free space is measured in the background, and each admitted write is charged against the last
+// measurement. Only this member's own clients are limited. A user quota is not visible here.
+
+import { join } from "node:path";
+import type { Disk } from "../../io/disk/disk.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import type { Store } from "../mvcc/store.ts";
+
+export interface DiskHeadroomDependencies {
+  readonly clock: Clock;
+  readonly disk: Pick<Disk, "freeBytes">;
+  readonly store: Store;
+}
+
+const measureMs = 1000;
+/** Space on the WAL's disk for deletes, compactions and elections. */
+const logHeadroomBytes = 1024 * 1024;
+/** An upper estimate of the bytes that a command takes besides its message. */
+const commandBytes = 256;
+
+export class DiskHeadroom {
+  /** The part of the member that lacks space, or undefined while writes are admitted. */
+  shortage: "log" | "database" | undefined;
+  /** Returns the size of the proposals that are admitted but not yet applied. */
+  pendingBytes = (): number => 0;
+  readonly #folders: readonly string[];
+  readonly #dependencies: DiskHeadroomDependencies;
+  #tightest: "log" | "database" = "database";
+  #spareBytes = Number.POSITIVE_INFINITY;
+  /** Bytes admitted since the last measurement began. */
+  #chargedBytes = 0;
+  #measuredIndex = -1;
+  #measureAtMs = 0;
+  #isMeasuring = false;
+
+  constructor(
+    {
+      dataDir,
+      walDir,
+    }: { readonly dataDir?: string | undefined; readonly walDir?: string | undefined },
+    dependencies: DiskHeadroomDependencies,
+  ) {
+    const folder = dataDir && join(dataDir, "member");
+    this.#folders = folder ? [folder, walDir ?? join(folder, "wal")] : [];
+    this.#dependencies = dependencies;
+  }
+
+  /** Charges a command, or returns false if it would use the headroom. */
+  admit(messageBytes: number): boolean {
+    // The command is written to the WAL and again to the database.
+    const chargedBytes = this.#chargedBytes + 2 * messageBytes + commandBytes;
+    if (this.shortage || chargedBytes > this.#spareBytes) return false;
+    this.#chargedBytes = chargedBytes;
+    if (chargedBytes > this.#spareBytes / 8) void this.measure();
+    return true;
+  }
+
+  /** Records that a write was refused. All further ones are too, until a measurement finds space. */
+  onRefused(): void {
+    this.shortage ??= this.#tightest;
+  }
+
+  /** A member that applies nothing and has space needs no measurement. */
+  tick(appliedIndex: number): void {
+    const isIdle = appliedIndex === this.#measuredIndex && !this.shortage;
+    if (isIdle || this.#dependencies.clock.now() < this.#measureAtMs) return;
+    this.#measuredIndex = appliedIndex;
+    void this.measure();
+  }
+
+  async measure(): Promise<void> {
+    const { clock, disk, store } = this.#dependencies;
+    if (this.#isMeasuring || !disk.freeBytes || this.#folders.length === 0) return;
+    this.#isMeasuring = true;
+    const [earlierBytes, pendingBytes] = [this.#chargedBytes, this.pendingBytes()];
+    const headroomBytes = store.backend.headroomBytes?.(store.memtableBytes) ?? 0;
+    const [dataBytes = 0, logBytes = 0] = await Promise.all(
+      this.#folders.map((folder) => disk.freeBytes?.(folder)),
+    );
+    // The margin keeps the member from alternating between the two states.
+    const factor = this.shortage ? 9 / 8 : 1;
+    const logSpareBytes = logBytes - factor * logHeadroomBytes;
+    this.#tightest = logSpareBytes < 0 || logBytes < dataBytes - headroomBytes ? "log" : "database";
+    this.#spareBytes =
+      Math.min(logSpareBytes, dataBytes - factor * headroomBytes) - 2 * pendingBytes;
+    this.#chargedBytes -= earlierBytes;
+    this.shortage = this.#spareBytes < 0 ? this.#tightest : undefined;
+    this.#measureAtMs = clock.now() + measureMs;
+    this.#isMeasuring = false;
+  }
+}
