@@ -17,7 +17,10 @@ async function openMember() {
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/m");
   const databases = new LsmDatabaseFiles({}, { disk });
-  const store = Store.open({}, { backend: await databases.open("/m/db") });
+  // The database measures the free space too, which must not consume the mocked answers.
+  const backend = await new LsmDatabaseFiles({}, { disk }).open("/m/db");
+  const headroomBytes = vi.spyOn(backend, "headroomBytes").mockReturnValue(0);
+  const store = Store.open({}, { backend });
   onTestFinished(() => store.close());
   const txn = store.begin();
   txn.put(Buffer.from("key"), Buffer.from("value"), 0n, false);
@@ -25,7 +28,7 @@ async function openMember() {
   const folders = { memberFolder: "/m", tempFolder: "/m/snap" };
   const dependencies = { clock, disk, databases, store, appliedIndex: () => 1, ...folders };
   const freeBytes = vi.spyOn(databases, "freeBytes");
-  return { disk, store, freeBytes, snapshots: new MemberSnapshots(dependencies) };
+  return { disk, store, freeBytes, headroomBytes, snapshots: new MemberSnapshots(dependencies) };
 }
 
 test("the estimate for an archive includes the garbage that it copies", async () => {
@@ -37,6 +40,14 @@ test("the estimate for an archive includes the garbage that it copies", async ()
   await expect(snapshots.write("/m/for-peer", undefined, "archive")).rejects.toThrow(
     "needs 200 MiB",
   );
+});
+
+test("a snapshot leaves the database's headroom free", async () => {
+  const { freeBytes, headroomBytes, snapshots } = await openMember();
+  freeBytes.mockResolvedValue(50 * mebibyte);
+  await (await snapshots.open(signal, "etcd")).close();
+  headroomBytes.mockReturnValue(49 * mebibyte);
+  await expect(snapshots.open(signal, "etcd")).rejects.toThrow("It has 1 MiB left");
 });
 
 test.each(["etcd", "archive"] as const)(
