@@ -90,6 +90,38 @@ test("corrected code gets the settings of the deploys that failed before it", as
   expect((await worker("exec", "shop", "--remote", "--", "cat", "db/schema")).out).toBe("pw 1\n");
 });
 
+test("a restored secret is reported until it is set, and that value overrides the failed deploy", async () => {
+  const secret = (value: string) => {
+    writeTree(root, { "till.env": `KEY=${value}` });
+    return ["--secret-file", join(root, "till.env")];
+  };
+  const short = (migrate: string, ...flags: string[]) => {
+    writeTree(root, { "till/migrate": migrate });
+    return worker("deploy", "till", join(root, "till"), ...flags);
+  };
+  const settings = ["--release", "sh migrate", "update.healthyMs=0", "--", "sleep", "600"];
+  await short("", ...secret("good"), ...settings);
+  const warning = /secrets KEY\. .*worker set till --secret-file/;
+  expect((await short("test $KEY = good", ...secret("typo"))).exitCode).toBe(1);
+  expect.soft((await worker("list")).err).toMatch(warning);
+  expect.soft((await worker("show", "till")).out).toMatch(warning);
+  await worker("set", "till", ...secret("good"), "--wait");
+  expect((await worker("show", "till")).out).not.toMatch(warning);
+  expect((await short("test $KEY = good")).exitCode).toBe(0);
+
+  // No deploy holds the value of a failed `set`, so confirming the secret starts no generation.
+  const failing = ["--release", "false", "--wait"];
+  for (const confirm of [
+    ["set", "till"],
+    ["deploy", "till", join(root, "till")],
+  ]) {
+    await worker("set", "till", ...secret("typo"), ...failing);
+    expect((await worker("list")).err).toMatch(warning);
+    expect((await worker(...confirm, ...secret("good"))).out).toContain("unchanged");
+    expect((await worker("list")).err).not.toMatch(warning);
+  }
+});
+
 test("an agent restart repeats a build from fresh code, but not a release command", async () => {
   const step = (name: string) =>
     `mkdir ${name} && echo ${name} >>$ROOT/runs && until [ -e $ROOT/${name} ]; do sleep 0.05; done`;

@@ -88,7 +88,7 @@ export async function deploy(run: CommandRun, all: string[], flags: DeployFlags)
     const author = { ...user, sources: new Map([[name, local?.source]]) };
     const release = `release ${releaseId(artifact)}`;
     const changed = found
-      ? await update(run, author, name, plan)
+      ? await update(run, author, name, plan, Object.keys(secrets.secrets))
       : await createWorker(author, spec);
     const size = stored ? ` (${humanBytes(stored.bytes)})` : "";
     const { stopped, generation } = changed.record;
@@ -201,12 +201,13 @@ async function update(
   author: Author,
   name: string,
   plan: (current: WorkerSpec) => ReturnType<typeof planDeploy>,
+  givenSecrets: readonly string[],
 ): Promise<Changed> {
   let note: string | undefined;
   const changed = await changeWorker(author, name, undefined, async ({ spec }) => {
     const next = await plan(spec);
     note = next.note;
-    return next;
+    return { ...next, givenSecrets };
   });
   if (note && changed.isNew) run.cli.note(note);
   if (changed.isNew || changed.record.stopped) return changed;

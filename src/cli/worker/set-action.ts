@@ -6,8 +6,9 @@ import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { check } from "../../scheduler/control/check.ts";
 import { prepareSecrets, type SecretImport } from "../../scheduler/control/import-secrets.ts";
+import { editWorker } from "../../scheduler/control/roll-back.ts";
 import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
-import { editWorker, findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
 import type { Fields } from "../../scheduler/import/draft.ts";
 import { applyEdits, type Edit, variableFields } from "../../scheduler/model/spec-edits.ts";
 import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
@@ -59,7 +60,7 @@ export async function set(run: CommandRun, all: string[], flags: SetFlags): Prom
     const changed = await editWorker(author, name, (spec) => {
       const applied = change.apply(spec);
       fields = applied.fields;
-      return applied.spec;
+      return applied;
     });
     const done = changed.isNew ? `changed ${fields.join(", ")}` : "unchanged";
     await reportChanges(run, author, [[changed, done]], flags);

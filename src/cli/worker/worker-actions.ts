@@ -216,6 +216,8 @@ export async function list(run: CommandRun): Promise<void> {
   const { workers, unreadable } = found;
   if (unreadable)
     run.cli.note(`The records of these workers cannot be read: ${unreadable.join(", ")}`);
+  for (const { name, warning } of workers)
+    if (warning) run.cli.note(spelled(run, `Warning: ${name}: ${warning}`));
   if (workers.length > 0 || unreadable) return run.cli.print(workerTable(workers, run.screen));
   run.cli.note(
     run.cli.spell(
@@ -232,7 +234,8 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
     if (run.isJson) return run.printJson(worker);
     const isSettled = ["running", "done", "scheduled", "stopped"].includes(worker.status);
     const why = isSettled ? undefined : await readWhy(store, name, Date.now());
-    const reasons = (why?.reasons ?? []).map((reason) => spelled(run, reason));
+    const all = new Set([...(why?.reasons ?? []), ...(worker.warning ? [worker.warning] : [])]);
+    const reasons = [...all].map((reason) => spelled(run, reason));
     await run.cli.print(workerText(worker, reasons, run.screen));
   });
 }

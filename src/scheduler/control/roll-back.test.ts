@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { PlanWorld, type TestSpec } from "../planner/testing/plan-world.ts";
-import { latestDeploy, rollBackWorker } from "./roll-back.ts";
+import { editWorker, latestDeploy, rollBackWorker } from "./roll-back.ts";
+import { replaceWorker, restartWorker } from "./worker-changes.ts";
 
 const code = (digit: number) => ({
   artifact: { sha256: String(digit).repeat(64), url: "https://example.com/app.tgz" },
@@ -64,20 +65,79 @@ test("repeated rollbacks go further back, and skip code that never succeeded", a
   await expect(rollBack()).rejects.toThrow("no earlier code");
 });
 
-test("a rollback abandons an update in progress, but not the replacement of a secret", async () => {
-  const { world, change, rollBack } = open();
+const unsuccessful = {
+  secret: { secrets: { KEY: "typo" } },
+  variable: { environment: { A: "typo" } },
+  deploy: { ...code(3), secrets: { KEY: "typo" } },
+};
+
+test.each(
+  Object.entries(unsuccessful).flatMap(([what, fields]) => [
+    [what, "starting", fields] as const,
+    [what, "failed", fields] as const,
+  ]),
+)("a rollback undoes only a %s that is %s", async (_what, outcome, fields) => {
+  const update = { healthyMs: 0, order: "start-first", rollBack: false } as const;
+  const { world, spec, change, rollBack } = open({ update, secrets: { KEY: "good" } });
   change(code(2));
-  change({ environment: { A: "1" } }, "starting");
-  expect(await rollBack()).toMatchObject(code(2));
+  const [running, placed] = [spec(), world.placed];
+  change(fields, outcome);
+  expect(await rollBack()).toEqual(running);
+  expect(world.placed).toEqual(placed);
+});
+
+test("a rollback of an unfinished deploy keeps a secret that was replaced after it", async () => {
+  const { change, rollBack } = open({ secrets: { KEY: "leaked" } });
+  change(code(2), "starting");
   change({ secrets: { KEY: "fresh" } }, "starting");
   expect(await rollBack()).toMatchObject({ ...code(1), secrets: { KEY: "fresh" } });
-  expect(world.placed).toEqual(["web/0@a:6"]);
 });
 
 test("an automatic rollback names the secret that it restores", () => {
   const { world, change } = open({ secrets: { KEY: "leaked" } });
   change({ secrets: { KEY: "fresh" } }, "failed");
   expect(world.events.join()).toContain("the rollback reverts secrets.KEY");
+});
+
+test("a worker warns about a restored secret until that secret changes", async () => {
+  const { world, spec, change } = open({ secrets: { KEY: "leaked", OTHER: "same" } });
+  const warning = expect.stringMatching(/secrets KEY\. .*worker set web --secret-file/);
+  change({ ...code(2), secrets: { KEY: "fresh", OTHER: "same" } }, "failed");
+  expect(world.view("web")).toMatchObject({ status: "running", warning });
+  await restartWorker(world.author, "web");
+  world.run();
+  expect(world.view("web")?.problems).toEqual([warning]);
+  world.outcomes.set("web/5", "failed");
+  await replaceWorker(world.author, { ...spec(), environment: { A: "1" } });
+  world.run();
+  expect(world.view("web")).toMatchObject({ generation: 6, warning });
+  await replaceWorker(world.author, { ...spec(), secrets: { KEY: "fresh" } });
+  world.run();
+  expect(world.view("web")?.problems).toEqual([]);
+});
+
+test("setting a running value overrides a failed deploy, and restarts nothing", async () => {
+  const { world, change, wanted } = open({ secrets: { KEY: "good" }, environment: { A: "1" } });
+  change(
+    { ...code(2), keep: ["data"], secrets: { KEY: "typo", A: "a" }, environment: {} },
+    "failed",
+  );
+  const { placed } = world;
+  const set = (fields: string[], others = {}) =>
+    editWorker(world.author, "web", (spec) => ({ spec: { ...spec, ...others }, fields }));
+  expect((await set(["secrets.KEY"])).isNew).toBe(true);
+  expect((await set(["secrets.KEY"])).isNew).toBe(false);
+  world.run();
+  expect(world.placed).toEqual(placed);
+  expect(world.view("web")).toMatchObject({ status: "running", problems: [] });
+  await set(["environment.A", "priority"], { priority: 7 });
+  const { keep, secrets, environment, priority } = await wanted();
+  expect([keep, secrets, environment, priority]).toEqual([
+    ["data"],
+    { KEY: "good" },
+    { A: "1" },
+    7,
+  ]);
 });
 
 test("the settings of a failed deploy yield to later changes, unless those fail too", async () => {

@@ -2,10 +2,12 @@
 //
 // Deployed code and the settings that it needs belong together. A rollback removes both, and the
 // next deploy brings both back. Secrets belong to the present, because an earlier value may have
-// been revoked. Only a request for a specific generation restores them.
+// been revoked. A rollback restores them only if it names a generation, or if it abandons the
+// unsuccessful update that has changed them.
 //
-// Everything is derived from the history. A revision's `reason` identifies rollbacks and deploys
-// of unchanged code, because planners and Transfers of earlier releases drop fields that they do not know.
+// Everything is derived from the history. A revision's `reason` identifies rollbacks, deploys of
+// unchanged code and overridden settings, because planners and Transfers of earlier releases drop
+// fields that they do not know.
 
 import { keys, prefixes } from "../model/keys.ts";
 import {
@@ -66,6 +68,29 @@ export function rollBackWorker(
   });
 }
 
+/** Returns the changed specification, and the names of the fields that it has set or removed. */
+type Editor = (spec: WorkerSpec) => { spec: WorkerSpec; fields: readonly string[] };
+
+/**
+ * Applies `edit`, which is called again after a concurrent change. Its fields override a deploy
+ * that was rolled back, even where they equal the running values. The history can record that only
+ * as a generation, which keeps the instances if nothing else differs.
+ */
+export function editWorker(author: Author, name: string, edit: Editor): Promise<Changed> {
+  return change(author, name, undefined, async ({ spec: current }) => {
+    const { spec, fields } = edit(current);
+    const isSet = (path: string) =>
+      fields.some((field) => `${path}.`.startsWith(`${field}.`) || field.startsWith(`${path}.`));
+    const givenSecrets = Object.keys(spec.secrets).filter((it) => isSet(`secrets.${it}`));
+    const { spec: latest, revisions } = await latestDeploy(author.store, current);
+    const lost = editsBetween(current, latest).map(([path]) => path.join("."));
+    if (!lost.some(isSet)) return { spec, givenSecrets };
+    const reason = `changed, overriding ${lost.filter(isSet).join(", ")}`;
+    const restored = needsGeneration(spec, current) ? undefined : revisions.at(-1);
+    return { spec, givenSecrets, again: true, reason, restored };
+  });
+}
+
 /** Names the secrets to which a change gives another value, or which it defines again. */
 export function restoredSecrets(before: WorkerSpec, { secrets }: WorkerSpec): string[] {
   return Object.keys(secrets).filter((name) => secrets[name] !== before.secrets[name]);
@@ -90,7 +115,10 @@ export async function latestDeploy(store: Store, current: WorkerSpec) {
       if (restored) spec = revision.restores ? restored : withSecretsOf(spec, restored);
       isComplete &&= before.generation === revision.generation - 1;
     } else if (before && hasSameCode(before, revision) && revision.reason !== redeployed) {
+      const overridden = /^changed, overriding (.*)/.exec(revision.reason)?.[1]?.split(", ");
+      const isOverridden = ([path]: Edit) => overridden?.includes(path.join("."));
       spec = withEdits(spec, editsBetween(before.spec, revision.spec));
+      spec = withEdits(spec, editsBetween(spec, revision.spec).filter(isOverridden));
     } else {
       [spec, isComplete] = [revision.spec, target === undefined];
       wanted.clear();
@@ -99,14 +127,14 @@ export async function latestDeploy(store: Store, current: WorkerSpec) {
   }
   // The history does not record a count, or a change that another program has made to the record.
   const unrecorded = editsBetween(revisions.at(-1)?.spec ?? current, current);
-  return { spec: { ...withEdits(spec, unrecorded), count: current.count }, isComplete };
+  return { spec: { ...withEdits(spec, unrecorded), count: current.count }, isComplete, revisions };
 }
 
 /**
  * Chooses the generation for a rollback of deployed code, and returns it with the specification to
- * run. An update that has not succeeded is abandoned. Otherwise the latest deploy is undone, and
- * the settings that were changed after it stay. A worker that never had other code loses its
- * latest change. The secrets stay in every case.
+ * run. An update that has not succeeded is abandoned with its secrets, which may be its fault.
+ * Otherwise the secrets stay and the latest deploy is undone. The settings that were changed after
+ * a deploy stay. A worker that never had other code loses its latest change.
  */
 function previousCode(
   record: WorkerRecord,
@@ -120,7 +148,8 @@ function previousCode(
   const otherCode = usable.filter((revision) => !hasSameCode(revision, record));
   const differs = ({ spec }: RevisionRecord) =>
     needsGeneration(withSecretsOf(current, spec), current);
-  const good = usable.find((one) => one.generation === deployment?.goodGeneration && differs(one));
+  const last = usable.find(({ generation }) => generation === deployment?.goodGeneration);
+  const good = last && needsGeneration(last.spec, current) ? last : undefined;
   const target =
     good ??
     otherCode.find(({ generation }) => outcomes.get(generation) !== "replaced") ??
@@ -136,7 +165,8 @@ function previousCode(
   const later =
     deployed && !hasSameCode(target, record) ? editsBetween(deployed.spec, current) : [];
   const kept = later.filter(([[field = ""]]) => !codeFields.includes(field));
-  const spec = withSecretsOf(current, withEdits(target.spec, kept));
+  const earlier = withEdits(target.spec, kept);
+  const spec = good ? earlier : withSecretsOf(current, earlier);
   return { generation: target.generation, spec: check(workerSpecSchema, spec, "The rollback") };
 }
 

@@ -64,7 +64,9 @@ export interface Next {
   /** Starts a new generation even if the specification is unchanged. */
   readonly again?: boolean;
   /** The target of a rollback. Its running instances are kept if `spec` has the same settings. */
-  readonly restored?: RevisionRecord;
+  readonly restored?: RevisionRecord | undefined;
+  /** The secrets that the user has set, even to their present values. They are no longer reverted. */
+  readonly givenSecrets?: readonly string[];
 }
 
 export interface ReplaceOptions {
@@ -144,17 +146,6 @@ export function replaceWorker(
     again,
     reason: again && !needsGeneration(requested, spec) ? "restarted" : "changed",
   }));
-}
-
-/**
- * Applies `edit` to the worker's specification. `edit` is called again after a concurrent change.
- */
-export function editWorker(
-  author: Author,
-  name: string,
-  edit: (spec: WorkerSpec) => WorkerSpec,
-): Promise<Changed> {
-  return change(author, name, undefined, ({ spec }) => ({ spec: edit(spec) }));
 }
 
 export function scaleWorker(
@@ -276,14 +267,18 @@ export async function change(
     const isSame =
       !startsGeneration && stopped === before.stopped && !specsDiffer(spec, before.spec);
     const source = author.sources?.get(name);
-    const exclude = source && { exclude: source.exclude };
+    const revertedSecrets = before.revertedSecrets?.filter(
+      (it) => spec.secrets[it] === before.spec.secrets[it] && !next.givenSecrets?.includes(it),
+    );
+    const notes = { ...(source && { exclude: source.exclude }), revertedSecrets };
     const changes = startsGeneration
       ? []
       : await relabelGeneration(author.store, before, source?.commit);
     if (isSame) {
-      const record = { ...before, ...exclude };
-      const hasSameExclusions = isDeepStrictEqual(record.exclude ?? [], before.exclude ?? []);
-      if (hasSameExclusions && changes.length === 0) return { ...found, isNew: false };
+      const record = { ...before, ...notes };
+      const notesOf = (it: WorkerRecord) => [it.exclude ?? [], it.revertedSecrets];
+      const hasSameNotes = isDeepStrictEqual(notesOf(record), notesOf(before));
+      if (hasSameNotes && changes.length === 0) return { ...found, isNew: false };
       changes.push(putWorker(record));
       const noted = await author.store.commit([{ key, modRevision: revision }], changes);
       if (noted.committed) return { record, revision: noted.revision, isNew: false };
@@ -294,7 +289,7 @@ export async function change(
     const isExact = restored && !needsGeneration(restored.spec, next.spec ?? spec);
     const record: WorkerRecord = {
       ...before,
-      ...exclude,
+      ...notes,
       spec,
       generation,
       stopped,

@@ -36,6 +36,8 @@ export const workerRecordSchema = z.object({
   sameAs: generation.optional(),
   /** Set by a rollback: `sameAs`, and the generations that it restored if it was a rollback too. */
   restores: z.array(generation).optional(),
+  /** The secrets whose earlier values an automatic rollback has restored, until a user sets them. */
+  revertedSecrets: z.array(z.string()).optional(),
   /** Whether the artifact is stored as shared chunks, which earlier agents cannot read. */
   hasSharedCode: z.boolean().optional(),
   /** The patterns that the next deploy of a directory omits. */
@@ -73,7 +75,8 @@ export const revisionRecordSchema = z.object({
   by: z.string(),
   /**
    * Free-text description of the change, such as "created", "changed", "restarted" or "rolled back
-   * to 3". control/roll-back.ts recognizes "rolled back to N" and "redeployed", so both must stay.
+   * to 3". control/roll-back.ts recognizes "rolled back to N", "redeployed" and "changed,
+   * overriding FIELDS", so these must stay.
    */
   reason: z.string(),
   commit: gitCommitSchema.optional(),

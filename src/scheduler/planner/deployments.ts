@@ -338,6 +338,9 @@ function rollBack(
     sameAs,
     restores,
     hasSharedCode,
+    revertedSecrets: Object.keys(spec.secrets).filter(
+      (it) => spec.secrets[it] !== record.spec.secrets[it] || record.revertedSecrets?.includes(it),
+    ),
   };
   const reason = `rolled back to ${good.generation}: ${why.message}`;
   const revision: RevisionRecord = {

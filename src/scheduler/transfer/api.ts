@@ -248,6 +248,8 @@ export const workerViewSchema = z
      * rollback comes last. Empty if the worker is healthy.
      */
     problems: z.array(z.string()),
+    /** The entry of `problems` that names the secrets that an automatic rollback has restored. */
+    warning: z.string().optional(),
     /**
      * The entries of `problems` that are about instances in `backoff`, for clients that show a
      * countdown. `index` is the position in `problems`, and `text` is that entry without the delay.

@@ -136,12 +136,17 @@ function viewOf(
   const status = statusOf(cluster, worker, record, view);
   const lastWords =
     lastWordsIn(worker, generation) ?? deployment?.lastWords ?? lastWordsOfRuns(view);
-  // Add the rollback note after computing the status, because a completed rollback does not degrade
-  // the worker.
+  // Add the notes about a rollback after computing the status, because a completed rollback does
+  // not degrade the worker.
+  const reverted = Object.keys(spec.secrets).filter((it) => record.revertedSecrets?.includes(it));
+  const warning =
+    reverted[0] &&
+    `An automatic rollback has restored earlier values of the secrets ${reverted.join(", ")}. To replace or confirm them, run \`portal worker set ${name} --secret-file FILE\`.`;
   return {
     ...view,
     status,
-    problems: [...view.problems, ...rollBackNote(view)],
+    problems: [...view.problems, ...(warning ? [warning] : []), ...rollBackNote(view)],
+    ...(warning && { warning }),
     ...(lastWords && { lastWords }),
   };
 }
