@@ -20,8 +20,8 @@ export interface PortalOptions {
   readonly memory?: boolean;
   /**
    * Address (host:port) to listen on for clients. The default, "127.0.0.1:0", picks a free port,
-   * which `endpoints` reports, and refuses requests from web pages. With another address, set the
-   * flags `cors` and `host-whitelist` for that protection.
+   * which `endpoints` reports, and refuses requests from web pages. With another address or the
+   * flag `cors`, set both `cors` and `host-whitelist` for that protection.
    */
   readonly listen?: string;
   /** Name of the member. The default is "default". */

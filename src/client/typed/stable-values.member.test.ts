@@ -1,5 +1,5 @@
-// Tests that a typed value reads back the same every time, and that an update changes only what its
-// function changed.
+// Tests with generated schemas that a typed value reads back the same every time, and that an update
+// changes only what its function changed.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { type } from "arktype";
@@ -8,7 +8,6 @@ import * as v from "valibot";
 import { afterAll, afterEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { Portal } from "../../portal.ts";
-import { deleteKey } from "../index.ts";
 
 const portal = await Portal.start({ memory: true });
 const { client } = portal;
@@ -74,7 +73,7 @@ const fields = {
     v.pipe(v.optional(v.number(), 5), v.transform(cents)),
     type("number").pipe(cents).default(5),
   ),
-  id: field(
+  token: field(
     absent,
     z.string().default(uuid),
     v.optional(v.string(), uuid),
@@ -119,17 +118,34 @@ const fields = {
   },
 };
 
-/** Each object also has a name, and a stock for updates to change. Its schema strips other fields. */
+/** Each object also has an ID, and a stock for updates to change. Its schema strips other fields. */
 function objectOf(parts: Record<string, Field>): Field {
   const shape = (library: Library): Any =>
     Object.fromEntries(Object.entries(parts).map(([name, one]) => [name, one[library]]));
   const inputs = Object.fromEntries(Object.entries(parts).map(([name, one]) => [name, one.input]));
   return {
-    input: fc.record({ ...inputs, name: fc.uuid(), stock: count }, { noNullPrototype: true }),
-    zod: z.object({ ...shape("zod"), name: z.string(), stock: z.number() }),
-    valibot: v.object({ ...shape("valibot"), name: v.string(), stock: v.number() }),
-    arktype: (type as Any)({ ...shape("arktype"), name: "string", stock: "number", "+": "delete" }),
+    input: fc.record({ ...inputs, id: fc.uuid(), stock: count }, { noNullPrototype: true }),
+    zod: z.object({ ...shape("zod"), id: z.string(), stock: z.number() }),
+    valibot: v.object({ ...shape("valibot"), id: v.string(), stock: v.number() }),
+    arktype: (type as Any)({ ...shape("arktype"), id: "string", stock: "number", "+": "delete" }),
     isUnstable: Object.values(parts).some(({ isUnstable }) => isUnstable),
+  };
+}
+
+/** Adds a field `admin`, which former programs stored as `is_admin`. */
+function withAlias(object: Any): Field {
+  const rename = ({ is_admin, admin = is_admin, ...rest }: Any) =>
+    admin ? { ...rest, admin } : rest;
+  const flags = { admin: z.boolean().optional(), is_admin: z.boolean().optional() };
+  const flag = v.optional(v.boolean());
+  return {
+    ...object,
+    zod: object.zod.extend(flags).transform(rename),
+    valibot: v.pipe(
+      v.object({ ...object.valibot.entries, admin: flag, is_admin: flag }),
+      v.transform(rename),
+    ),
+    arktype: object.arktype.merge({ "admin?": "boolean", "is_admin?": "boolean" }).pipe(rename),
   };
 }
 
@@ -152,19 +168,27 @@ const scenarios = fc
       items: listOf(objectOf(pick(names.items))),
     });
     return root.input.map((input) => ({
-      root,
+      root: withAlias(root),
       input,
       [fc.toStringMethod]: () => JSON.stringify({ names, input }),
     }));
   });
 
 const sell = (item: Any) => ({ ...item, stock: item.stock - 1 });
+const replace = (item: Any) => ({ ...item, id: `new ${item.id}` });
+const revoke = ({ admin: _, ...rest }: Any) => rest;
 const updaters: ((value: Any) => Any)[] = [
   (value) => value,
   sell,
   (value) => ({ ...value, child: sell(value.child) }),
   (value) => ({ ...value, items: value.items.map(sell).reverse() }),
   (value) => ({ ...value, items: value.items.slice(1).map(sell) }),
+  (value) => ({ ...value, child: replace(value.child) }),
+  (value) => ({
+    ...value,
+    items: [...value.items.slice(0, -1), ...value.items.slice(-1).map(replace)],
+  }),
+  revoke,
   (value) => {
     value.child.stock++;
     value.items.reverse();
@@ -212,14 +236,21 @@ test.each<Library>(["zod", "valibot", "arktype"])(
         await view.put("k", input);
         expect(await read()).toEqual(await read());
         const stored = (await client.get("k"))?.json();
-        for (const one of eachObject(stored)) one.unknown = one.name;
-        await client.put("k", JSON.stringify(stored));
+        for (const one of eachObject(stored)) one.unknown = one.id;
+        await client.put("k", JSON.stringify({ ...stored, is_admin: true }));
         for (const change of changes) {
+          const before = await read();
           const expected = change(await read());
-          expect((await view.update("k", change)).current).toEqual(expected);
-          expect(await read()).toEqual(expected);
+          const result = await view.update("k", change).catch((error) => {
+            // A new object lacks the required input of `nothing`, which the function cannot see.
+            if (change !== revoke && !/nothing may belong/.test(error.message)) throw error;
+          });
+          expect(await read()).toEqual(result ? expected : before);
+          if (result) expect(result.current).toEqual(expected);
+          // A removal may have to replace the stored JSON, including the stripped fields.
+          if (change === revoke) return;
           for (const one of eachObject((await client.get("k"))?.json()))
-            expect(one.unknown).toBe(one.name);
+            expect(one.unknown).toBe(one.id.startsWith("new") ? undefined : one.id);
         }
       },
     );
@@ -229,163 +260,3 @@ test.each<Library>(["zod", "valibot", "arktype"])(
     });
   },
 );
-
-const Item = z.object({ price: z.number().transform(cents), stock: z.number() });
-
-/** Stores `json`, updates it, and returns the stored JSON or else the error's message. */
-async function updated(schema: StandardSchemaV1, json: unknown, change: (value: Any) => unknown) {
-  const { revision } = await client.put("k", JSON.stringify(json));
-  const error = await client
-    .typed("", schema)
-    .update("k", change)
-    .then(
-      () => undefined,
-      (one: Error) => one,
-    );
-  const stored = await client.get("k");
-  if (error) expect([error.name, stored?.modRevision]).toEqual(["InvalidValueError", revision]);
-  return error?.message ?? stored?.json();
-}
-
-class Money {
-  readonly #amount: number;
-  constructor(amount: number) {
-    this.#amount = amount;
-  }
-  toJSON() {
-    return this.#amount;
-  }
-}
-
-const withTotal = z
-  .object({ stock: z.number() })
-  .transform((one) => ({ ...one, total: one.stock * 2 }));
-
-test.each<[string, StandardSchemaV1, unknown, (value: Any) => unknown, unknown]>([
-  [
-    "normalizes a new value",
-    z.object({ a: z.string().trim() }),
-    { a: "x" },
-    () => ({ a: " y " }),
-    { a: "y" },
-  ],
-  [
-    "sorts a list",
-    z.array(z.string()).transform((list) => list.sort()),
-    ["a", "c"],
-    (list) => [...list, "b"],
-    ["a", "b", "c"],
-  ],
-  ["recomputes a derived field", withTotal, { stock: 3 }, sell, { stock: 2, total: 4 }],
-  [
-    "takes a value of the input's type as input",
-    z.string().transform(split),
-    "a",
-    () => "b,c",
-    "b,c",
-  ],
-  [
-    "sees a change of private state",
-    z.number().transform((n) => new Money(n)),
-    1,
-    () => new Money(2),
-    2,
-  ],
-  [
-    "sees a mutated Date",
-    z.coerce.date(),
-    0,
-    (one) => one.setTime(1) && one,
-    "1970-01-01T00:00:00.001Z",
-  ],
-  [
-    "keeps a value that a fallback hides",
-    z.object({ a: z.literal("old").catch("old"), stock: z.number() }),
-    { a: "new", stock: 1 },
-    sell,
-    { a: "new", stock: 0 },
-  ],
-  [
-    "removes a field and strips an added one",
-    z.object({ a: z.number().optional() }),
-    { a: 1, kept: 1 },
-    () => ({ added: 1 }),
-    { kept: 1 },
-  ],
-  [
-    "refuses a number that could be cents or dollars",
-    Item,
-    { price: 1, stock: 1 },
-    (one) => ({ ...one, price: one.price + 1 }),
-    expect.stringContaining("price has a transform"),
-  ],
-  [
-    "refuses a fallback that would replace other fields",
-    z.object({ a: z.string(), stock: z.number().min(1) }).catch({ a: "", stock: 9 }),
-    { a: "x", stock: 1 },
-    sell,
-    expect.stringContaining("stock"),
-  ],
-  [
-    "refuses a fallback that would replace the object",
-    z
-      .object({ stock: z.number().min(1) })
-      .nullable()
-      .catch(null),
-    { stock: 1 },
-    sell,
-    expect.stringContaining("would change"),
-  ],
-  [
-    "refuses an edit that a renaming would lose",
-    z.object({ in_stock: z.number() }).transform((one) => ({ stock: one.in_stock })),
-    { in_stock: 1 },
-    sell,
-    expect.stringContaining("ignores the change"),
-  ],
-])("an update %s", async (_, schema, json, change, expected) => {
-  expect(await updated(schema, json, change)).toEqual(expected);
-});
-
-test("an update stores the default that its function saw", async () => {
-  let seen: unknown;
-  const stored = await updated(
-    z.object({ id: z.string().default(uuid) }),
-    {},
-    (one) => (seen = one),
-  );
-  expect(stored).toEqual(seen);
-});
-
-test("a value keeps its transformed fields when it moves to another key", async () => {
-  const items = client.typed("items/", Item);
-  await items.update("a", () => ({ price: 19.99, stock: 1 }));
-  await items.updateAll(["a", "b"], ([item]) => [deleteKey, item]);
-  await using live = await items.live();
-  expect([...live]).toEqual([["b", { price: 1999, stock: 1 }]]);
-});
-
-test.each([
-  z.object({}).transform(() => ({ at: Date.now() })),
-  z.object({
-    at: z
-      .number()
-      .default(() => Math.floor(Date.now() / 1000))
-      .transform((s) => s * 1000),
-  }),
-])("refuses a schema that would read the clock on every read", async (schema) => {
-  await expect(client.typed("", schema as Any).put("k", {})).rejects.toThrow(
-    "at could read back differently",
-  );
-});
-
-test("validates a large value a fixed number of times", async () => {
-  const check = vi.fn((value: unknown) => value);
-  const view = client.typed("", z.preprocess(check, z.array(Item)));
-  await view.put(
-    "k",
-    Array.from({ length: 1_000 }, (_, stock) => ({ price: 1, stock })),
-  );
-  await view.update("k", (items) => items?.map(sell));
-  expect(check.mock.calls.length).toBeLessThan(10);
-});

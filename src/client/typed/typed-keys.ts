@@ -30,8 +30,10 @@ import type { DeleteOptions, PutOptions } from "../kv/write-requests.ts";
 import { ClientKeySource, type KeyAccess } from "../watch/key-source.ts";
 import { type LiveMap, type LiveOptions, openLiveMap } from "../watch/live-map.ts";
 import type { Watcher, WatchOptions } from "../watch/watcher.ts";
+import { digitRestorer } from "./large-integers.ts";
+import { addOrigins, type Origins } from "./merge-update.ts";
 import { checkedValue, run, type Steps, ValueEncoder } from "./value-encoder.ts";
-import { isRecord, isSame } from "./value-tree.ts";
+import { isRecord } from "./value-tree.ts";
 
 export interface TypedOptions {
   /** Makes `list`, `watch` and `live` report an invalid stored value here and skip it. */
@@ -165,7 +167,8 @@ export class TypedKeys<Value, Input = Value> {
 
   /**
    * Changes one value atomically. See `Kv.update`. The parts that `updater` returns unchanged keep
-   * their stored JSON, and so do the fields that the schema strips.
+   * their stored JSON. The fields that the schema strips are kept too, except in a nested object
+   * that is an edited copy without an `id`.
    */
   async update(
     key: string,
@@ -193,8 +196,11 @@ export class TypedKeys<Value, Input = Value> {
             this.#encode(kv.keyText, this.#encoder.base(parseJson(kv.value), values[at] as Value)),
         ),
       );
+      const origins: Origins = new Map();
+      for (const [at, base] of bases.entries()) if (base) addOrigins(origins, values[at], base);
       const changes = await updater(values);
       checkChanges(changes, pairs.length);
+      const restoreDigits = digitRestorer(pairs.map((kv) => kv?.text).join());
       const texts: Change<string>[] = [];
       for (const [at, key] of keys.entries()) {
         const change = changes?.[at];
@@ -202,14 +208,9 @@ export class TypedKeys<Value, Input = Value> {
           texts[at] = change === undefined ? undefined : deleteKey;
           current[at] = change === undefined ? await this.#valueOf(pairs[at]) : undefined;
         } else {
-          // The function may have moved or copied the value of another key.
-          const base =
-            [bases[at], ...bases].find((one) => one && isSame(one.read, change)) ?? bases[at];
-          const steps = bases.some(Boolean)
-            ? this.#encoder.update(base ?? { stored: undefined, read: undefined }, change)
-            : this.#encoder.put(change);
+          const steps = this.#encoder.update({ bases, origins }, at, change);
           const { text, value } = await this.#encode(key, steps);
-          texts[at] = text;
+          texts[at] = restoreDigits(text, this.#prefix + key);
           current[at] = value;
         }
       }

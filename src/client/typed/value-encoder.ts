@@ -15,7 +15,7 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { isThenable, toJson } from "../../base/encoding/strict-json.ts";
 import { validValue } from "../../base/options/check-message.ts";
 import { Status } from "../../base/status.ts";
-import { type Base, mergeUpdate } from "./merge-update.ts";
+import { type Base, type Merged, mergeUpdate, type Origins } from "./merge-update.ts";
 import {
   at,
   type Difference,
@@ -23,12 +23,18 @@ import {
   isRecord,
   isSame,
   kindOf,
+  leavesOf,
+  nameOf,
   type Path,
+  prefixesOf,
+  show,
 } from "./value-tree.ts";
 
 type Encoded<Value> = { readonly text: string; readonly value: Value };
 type Settled<Value> = { encoded: Encoded<Value>; unpinned: Difference[] };
 type Pinned = { json: unknown; read: unknown; kept?: ReadonlySet<Difference> };
+/** The values that an update's function received, for all of its keys. */
+type Received = { readonly bases: readonly (Base | undefined)[]; readonly origins: Origins };
 export type Steps<Result> = Generator<unknown, Result, never>;
 
 export class ValueEncoder<Value> {
@@ -57,36 +63,73 @@ export class ValueEncoder<Value> {
     return { stored: json, read };
   }
 
-  /** Encodes `next`, which an update's function computed from the output of `base`. */
-  *update(base: Base, next: unknown): Steps<Encoded<Value>> {
-    const edits = new Map<string, unknown>();
-    const draft = mergeUpdate(base, next, (path, former) => edits.set(nameOf(path), former));
+  /** Encodes `next`, which an update's function returned for the key at `index`. */
+  *update(received: Received, index: number, next: unknown): Steps<Encoded<Value>> {
+    if (!received.bases.some(Boolean)) return yield* this.put(next);
+    try {
+      return yield* this.#merge(received, index, next);
+    } catch (error) {
+      // The stored JSON may be in the way, for example in a former format. The result can replace it
+      // if the schema only completes, sorts or shortens it, and then accepts its own output.
+      const result = yield* this.#attempt(next);
+      if (!result) throw error;
+      const changes = differences(next, result.value);
+      const isKept = ({ given, read }: Difference) =>
+        given === undefined || (Array.isArray(given) && Array.isArray(read) && read.length > 0);
+      if (!changes.every(isKept) && !holdsAll(result.value, next)) throw error;
+      const draft: unknown = JSON.parse(toJson(next));
+      const pins = differences(draft, result.value);
+      const { encoded, unpinned } = yield* this.#settle(draft, result.value, pins);
+      if (changes.some(({ given }) => given !== undefined) && unpinned.some(hasOneKind))
+        throw error;
+      return encoded;
+    }
+  }
+
+  /** Applies the function's changes to the stored JSON, and throws if that has other effects. */
+  *#merge({ bases, origins }: Received, index: number, next: unknown): Steps<Encoded<Value>> {
+    const own = bases[index];
+    // The function may have copied the value of another key.
+    const copied = own && isRecord(next) ? own : bases.find((one) => one && isSame(one.read, next));
+    const base = own && isSame(own.read, next) ? own : (copied ?? own);
+    const isOwn = base === own && isSame(at(own?.read, ["id"]), at(next, ["id"]));
+    const merge = mergeUpdate(origins, base ?? { stored: undefined, read: undefined }, next, isOwn);
+    const { draft } = merge;
     const value = checkedValue(yield* this.#validate(draft));
     const all = differences(draft, value);
-    const edited = new Set(
-      all.filter(({ path }) => prefixesOf(path).some((one) => edits.has(one))),
-    );
-    const drifted = all.filter((one) => !edited.has(one) && !isSame(at(next, one.path), one.read));
+    const surprises = differences(next, value);
+    const isEdited = ({ path }: Difference) => isWithin(path, merge.edits);
+    const drifted = surprises.filter((one) => !isEdited(one));
     // Only a field that the schema computes may follow an edit. It ignores its input, so the edits
     // settle without it. The other fields of an object that a fallback has replaced do not.
-    const { encoded, unpinned } = yield* this.#settle(draft, value, [...edited]);
-    for (const { path, given, read } of unpinned)
-      if (kindOf(given) === kindOf(read)) throw refusal(path, isAmbiguous);
-    for (const { path, given } of drifted)
-      if (isRecord(given) || (given !== undefined && !isSame(given, at(next, path))))
+    for (const { path, given } of drifted) {
+      const kept = at(draft, path);
+      if (isRecord(kept) || (kept !== undefined && !isSame(kept, given)))
         throw refusal(path, wouldChange);
-    // A schema that renames fields ignores an edit under the new name, and reads the old one.
-    const hiding = new Set(
-      all.flatMap(({ path, read }) => (read === undefined ? parentOf(path) : [])),
-    );
-    for (const { path, given, read } of edited) {
-      const isUndone =
-        given !== undefined && read !== undefined && isSame(read, edits.get(nameOf(path)));
-      if (isUndone && hiding.has(parentOf(path))) throw refusal(path, isIgnored);
     }
-    return drifted.length === 0
-      ? encoded
-      : (yield* this.#settle(draft, value, [...edited, ...drifted])).encoded;
+    const hidden = all.filter(({ path, read }) => (read ?? at(next, path)) === undefined);
+    if (hidden.length > 0 && surprises.length > 0) {
+      // Pins would sort the visible fields of the items, and leave the hidden ones behind.
+      const moved = surprises.find(({ given }) => given !== undefined);
+      if (moved && holdsAll(value, next)) throw refusal(moved.path, wouldChange);
+      // A hidden field, such as a former name, may override an edit or bring a removed field back.
+      const bare = (yield* this.#attempt(withPins(draft, hidden)))?.value;
+      for (const { path, given, read } of surprises.filter(isEdited)) {
+        const isUndone = isSame(read, merge.edits.get(nameOf(path)));
+        if (isUndone ? !isSame(read, at(bare, path)) : bare && isSame(given, at(bare, path)))
+          throw refusal(path, isIgnored);
+      }
+    }
+    const pins = all.filter((one) => isEdited(one) || isWithin(one.path, merge.borrowed));
+    const { encoded, unpinned } = yield* this.#settle(draft, value, pins);
+    const unclear = unpinned.filter((one) => hasOneKind(one) && isEdited(one));
+    const fresh = unclear.length > 0 ? freshParts(merge, bases) : new Set<string>();
+    for (const { path } of unclear) if (!isWithin(path, fresh)) throw refusal(path, isAmbiguous);
+    for (const one of unpinned)
+      if (one.read === undefined && !isEdited(one)) throw refusal(one.path, isBorrowed);
+    if (drifted.length === 0) return encoded;
+    const computed = drifted.map((one) => ({ ...one, given: at(draft, one.path) }));
+    return (yield* this.#settle(draft, value, [...pins, ...computed])).encoded;
   }
 
   /** Pins what it can, and throws unless the result reads back as `value`. */
@@ -131,6 +174,15 @@ export class ValueEncoder<Value> {
     return { json: draft, read: checkedValue(yield* this.#validate(draft)) };
   }
 
+  /** Returns the schema's output, or undefined if the schema refuses the value or throws. */
+  *#attempt(json: unknown): Steps<{ value: Value } | undefined> {
+    try {
+      return { value: checkedValue(yield* this.#validate(json)) };
+    } catch {
+      return undefined;
+    }
+  }
+
   /** Validates a fresh copy of the JSON, because a schema may mutate or return its input. */
   *#validate(value: unknown): Steps<StandardSchemaV1.Result<Value>> {
     return yield this.#schema["~standard"].validate(JSON.parse(toJson(value)));
@@ -141,6 +193,8 @@ const usePut = "Write the whole value with put, or convert it outside the schema
 const isAmbiguous = `has a transform, so its new value could be input or output. ${usePut}`;
 const wouldChange = `would change, although the function did not change it. ${usePut}`;
 const isIgnored = `would keep its former value, because the schema ignores the change. ${usePut}`;
+const isBorrowed =
+  "may belong to an object that was replaced. Change the object in place, or use put";
 const isUnstable =
   "could read back differently. Make the schema accept its own output as JSON, as z.coerce.date() does";
 const yearMs = 365 * 24 * 60 * 60 * 1000;
@@ -184,16 +238,34 @@ function holdsRecentTime(value: unknown): boolean {
   );
 }
 
-function nameOf(path: Path): string {
-  return JSON.stringify(path);
+/** Returns true if `value` has every leaf of `other`, possibly in other items of its arrays. */
+function holdsAll(value: unknown, other: unknown): boolean {
+  const wanted = leavesOf(other).map(show).sort().reverse();
+  for (const leaf of leavesOf(value).map(show).sort()) if (leaf === wanted.at(-1)) wanted.pop();
+  return wanted.length === 0;
 }
 
-function prefixesOf(path: Path): string[] {
-  return [nameOf(path), ...path.map((_, length) => nameOf(path.slice(0, length)))];
+/**
+ * Returns the added parts that can only be input. A part that shares a string or the result of a
+ * transform with a received value may be a copy, and so may hold output.
+ */
+function freshParts({ added }: Merged, bases: Received["bases"]): Set<string> {
+  const marks = bases.flatMap((base) => [
+    ...leavesOf(base?.read).filter(([, leaf]) => typeof leaf === "string"),
+    ...leavesOf(differences(base?.stored, base?.read).map(({ read }) => read)),
+  ]);
+  const known = new Set(marks.map(([, leaf]) => show(leaf)));
+  const isFresh = (part: unknown) => leavesOf(part).every(([, leaf]) => !known.has(show(leaf)));
+  const copies = new Set(added.filter(([, part]) => !isFresh(part)).map(([path]) => nameOf(path)));
+  return new Set(added.filter(([path]) => !isWithin(path, copies)).map(([path]) => nameOf(path)));
 }
 
-function parentOf(path: Path): string {
-  return nameOf(path.slice(0, -1));
+function hasOneKind({ given, read }: Difference): boolean {
+  return kindOf(given) === kindOf(read);
+}
+
+function isWithin(path: Path, names: ReadonlySet<string> | ReadonlyMap<string, unknown>): boolean {
+  return names.size > 0 && prefixesOf(path).some((one) => names.has(one));
 }
 
 function pathOf({ path = [] }: StandardSchemaV1.Issue): Path {
