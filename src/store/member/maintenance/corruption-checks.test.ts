@@ -91,6 +91,12 @@ test.each([
     same,
     [2n],
   ],
+  [
+    "a peer with a revision that the leader lacks",
+    { ...different, 0: { ...ahead, revision: 100 }, 12: cached },
+    same,
+    [2n],
+  ],
   ["a peer that has lost a revision", { ...different, 0: { ...ahead, revision: 11 } }, same, [2n]],
   ["no difference", same, compacting, []],
   ["a wrong cached hash", wrongCache, same, []],

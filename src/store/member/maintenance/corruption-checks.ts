@@ -281,7 +281,8 @@ export class CorruptionChecks {
   /**
    * Returns a request for a hash that the peer computes now. The answer is at the revision of `own`,
    * or has another compact revision and cannot be compared. With `waitsForPeer`, which needs a quorum,
-   * the peer first applies all committed entries. If it still lacks that revision, it differs.
+   * both members first apply all committed entries. If one still lacks a revision of the other, they
+   * differ.
    */
   #fresh(own: KeyValueHash, waitsForPeer = true): HashRequest {
     const { replica, peerClient, requestTimeoutMs } = this.#dependencies;
@@ -292,8 +293,12 @@ export class CorruptionChecks {
       // This is a linearizable read, also on etcd.
       if (waitsForPeer) await peerClient?.downgradeEnabled(url, requestTimeoutMs);
       const first = await current(url);
-      const lead = (first.hashRevision || first.currentRevision) - own.revision;
-      if (lead === 0 || (lead < 0 && waitsForPeer)) return first;
+      const revision = first.hashRevision || first.currentRevision;
+      if (revision === own.revision) return first;
+      if (waitsForPeer) {
+        await replica.readIndexAsync();
+        if (revision < own.revision || revision > replica.store.currentRevision) return first;
+      }
       const past = await this.#at(own.revision, extraMs)(url);
       // That hash is fresh unless the peer has compacted at its revision in the meantime.
       const last = await current(url);
