@@ -144,7 +144,7 @@ test("a joining member gets its id and the cluster id from the running members",
 test("a member refuses to join etcd 3.4, but not members that have been upgraded from it", async () => {
   const join = (server: string) =>
     begin(joining, remote(running, { server, cluster: "3.4.0" }), names);
-  await expect(join("3.4.23")).rejects.toThrow(/runs etcd 3.4.23.*Upgrade every member/);
+  await expect(join("3.4.23")).rejects.toThrow(/runs etcd 3.4.23.*upgrade every member/);
   await expect(join("3.5.9")).resolves.toMatchObject({ memberId: 33n });
 });
 

@@ -62,7 +62,7 @@ test.each([
   peers[3] = old;
   await clock.pass(2000);
   expect(replica.proposeAsync).not.toHaveBeenCalled();
-  expect(await outcome).toMatch(/member m3 runs etcd 3.4.23.*Upgrade every member/);
+  expect(await outcome).toMatch(/member m3 runs etcd 3.4.23.*upgrade every member/);
 });
 
 test("waits while the leader's version is unknown, and ends when the member stops", async () => {

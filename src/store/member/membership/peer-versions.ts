@@ -64,7 +64,7 @@ export function refuseOldMembers(
   if (at < 0) return;
   throw new StatusError(
     Status.FAILED_PRECONDITION,
-    `Cannot join the cluster: ${nameOf(members[at] as Member)} runs etcd ${answers[at]?.server}, which would crash on Portal's log entries. Upgrade every member to etcd 3.5 or later first, or stop all members and then convert them in place.`,
+    `Cannot join the cluster: ${nameOf(members[at] as Member)} runs etcd ${answers[at]?.server}, which would crash on Portal's log entries. If you added this member, remove it with \`etcdctl member remove\`, or start etcd in its place if the cluster needs its vote. Then upgrade every member to etcd 3.5 or later, or stop all members and convert them in place.`,
   );
 }
 
