@@ -25,6 +25,8 @@ const commandBytes = 256;
 export class DiskHeadroom {
   /** The part of the member that lacks space, or undefined while writes are admitted. */
   shortage: "log" | "database" | undefined;
+  /** The last measurement, as log fields. */
+  figures: Record<string, number> = {};
   /** Returns the size of the proposals that are admitted but not yet applied. */
   pendingBytes = (): number => 0;
   readonly #folders: readonly string[];
@@ -77,14 +79,20 @@ export class DiskHeadroom {
     if (this.#isMeasuring || !disk.freeBytes || this.#folders.length === 0) return;
     this.#isMeasuring = true;
     const [earlierBytes, pendingBytes] = [this.#chargedBytes, this.pendingBytes()];
-    const headroomBytes = store.backend.headroomBytes?.(store.memtableBytes) ?? 0;
+    const { memtableBytes } = store;
     const [dataBytes = 0, logBytes = 0] = await Promise.all(
       this.#folders.map((folder) => disk.freeBytes?.(folder)),
     );
+    const headroomBytes = store.backend.headroomBytes?.(memtableBytes, dataBytes) ?? 0;
     // The margin keeps the member from alternating between the two states.
     const factor = this.shortage ? 9 / 8 : 1;
     const logSpareBytes = logBytes - factor * logHeadroomBytes;
     this.#tightest = logSpareBytes < 0 || logBytes < dataBytes - headroomBytes ? "log" : "database";
+    const isLog = this.#tightest === "log";
+    this.figures = {
+      "free-bytes": isLog ? logBytes : dataBytes,
+      "headroom-bytes": Math.ceil(factor * (isLog ? logHeadroomBytes : headroomBytes)),
+    };
     this.#spareBytes =
       Math.min(logSpareBytes, dataBytes - factor * headroomBytes) - 2 * pendingBytes;
     this.#chargedBytes -= earlierBytes;

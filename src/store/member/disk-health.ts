@@ -53,7 +53,7 @@ type Component = "log" | "database" | "snapshot" | "disk";
 export class DiskHealth {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #headroom: Pick<DiskHeadroom, "shortage"> | undefined;
+  readonly #headroom: Pick<DiskHeadroom, "shortage" | "figures"> | undefined;
   readonly #loggedMs = new Map<Problem, number>();
   /** Components for which a problem has been logged, but not yet its recovery. */
   readonly #unresolved = new Set<Component>();
@@ -161,7 +161,7 @@ export class DiskHealth {
     this.#loggedMs.set(problem, nowMs);
     this.#unresolved.add(component);
     const { text, hint } = problems[problem];
-    this.#logger.error(text, { error, hint });
+    this.#logger.error(text, { error, hint, ...(component === "disk" && this.#headroom?.figures) });
   }
 
   /**

@@ -172,9 +172,10 @@ export interface Backend {
 
   /**
    * Returns the free disk space that the backend needs to commit `unflushedBytes`, and then to delete
-   * any part of the data and reclaim its space.
+   * data and reclaim its space. `freeBytes` limits the part for deletes, and defaults to the backend's
+   * last measurement.
    */
-  headroomBytes?(unflushedBytes: number): number;
+  headroomBytes?(unflushedBytes: number, freeBytes?: number): number;
 
   /** Fills an empty database from an archive. Rejects with a StatusError. */
   readArchive?(path: string, signal?: AbortSignal): Promise<void>;

@@ -244,8 +244,8 @@ export class LsmBackend implements Backend {
     void this.#compactor.reclaim();
   }
 
-  headroomBytes(unflushedBytes: number): number {
-    return this.#compactor.headroomBytes(unflushedBytes);
+  headroomBytes(unflushedBytes: number, freeBytes?: number): number {
+    return this.#compactor.headroomBytes(unflushedBytes, freeBytes);
   }
 
   noteLatency(ms: number): void {

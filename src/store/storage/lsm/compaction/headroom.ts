@@ -33,9 +33,19 @@ const minFileBytes = 2 * 1024 * 1024;
 const commitRatio = 48;
 /** Deleting all keys and compacting writes up to this multiple of the size of the `current` table. */
 const deleteRatio = 4;
+/**
+ * The space for deletes raises the headroom to at most this share of the capacity, so that a mostly
+ * free disk is not reported as full. Many small keys may then have to be deleted in several parts.
+ */
+const maxDeleteShare = 1 / 3;
 
 /** Returns the headroom of `version`, including the space to flush `unflushedBytes`. */
-export function headroomOf(version: Version, tuning: Tuning, unflushedBytes: number): number {
+export function headroomOf(
+  version: Version,
+  tuning: Tuning,
+  unflushedBytes: number,
+  freeBytes: number,
+): number {
   const segments = baseOf(version.history, tuning);
   const overlayBytes = sumOf(version.history, "bytes") - sumOf([{ segments }], "bytes");
   const fileBytes = segments.reduce((max, one) => Math.max(max, one.bytes), tuning.targetFileBytes);
@@ -49,7 +59,8 @@ export function headroomOf(version: Version, tuning: Tuning, unflushedBytes: num
   for (const one of version.current.flatMap((run) => run.segments))
     deleteBytes +=
       (one.rows - 2 * one.tombstones) * Math.max(one.firstKey.length, one.lastKey.length);
-  return unflushedBytes + 2 * stepBytes + Math.max(0, deleteBytes);
+  const maxDeleteBytes = maxDeleteShare * (freeBytes + totalBytes) - 2 * stepBytes;
+  return unflushedBytes + 2 * stepBytes + Math.max(0, Math.min(deleteBytes, maxDeleteBytes));
 }
 
 /** Returns the SSTables that a step can spare. */

@@ -101,6 +101,7 @@ export class LsmCompactor {
   /** Garbage that full compactions have removed since the last call of `reclaim`. */
   #compactedGarbageBytes = 0;
   #sparedBytes = 0;
+  #freeBytes = Number.POSITIVE_INFINITY;
   /**
    * The compactions in progress, except for the L0 compaction. A promise rejects if its compaction
    * fails.
@@ -161,8 +162,8 @@ export class LsmCompactor {
     }
   }
 
-  headroomBytes(unflushedBytes = 0): number {
-    return headroomOf(this.#dependencies.versions.current, this.tuning, unflushedBytes);
+  headroomBytes(unflushedBytes = 0, freeBytes = this.#freeBytes): number {
+    return headroomOf(this.#dependencies.versions.current, this.tuning, unflushedBytes, freeBytes);
   }
 
   async afterCommit(): Promise<void> {
@@ -232,6 +233,7 @@ export class LsmCompactor {
   async #measure(): Promise<number> {
     const { versions, freeBytes } = this.#dependencies;
     const bytes = await freeBytes(versions.folder);
+    this.#freeBytes = bytes;
     const maxBytes = maxFileBytesFor(bytes + sumOf(allRuns(versions.current), "bytes"));
     this.tuning = { ...this.tuning, targetFileBytes: Math.min(this.#maxFileBytes, maxBytes) };
     return bytes;
