@@ -85,6 +85,28 @@ test("delays writes without reporting a full disk when file descriptors run out"
   expect(world.all()).toHaveLength(3);
 });
 
+test.each(["its flush", "its own commit"])(
+  "a physical compaction fails with the space to free if %s does not fit",
+  async (blocked) => {
+    const { world } = await openWorld();
+    for (let i = 0; i < 200; i++) await world.put("a", `v${i}`);
+    const fill = () => (world.database.commitError = systemError("ENOSPC", "db"));
+    if (blocked === "its flush") fill();
+    await world.compact(201);
+    if (blocked === "its own commit") await world.replica.store.flush(world.replica.appliedIndex);
+    fill();
+    let failure: unknown;
+    world.replica.whenCompacted().catch((error) => (failure = error));
+    await world.pass(8000);
+    expect(failure).toMatchObject({ message: EtcdErrors.noSpace.message });
+    expect(world.replica.fullDisk).toMatch(/^the disk is full: .* free at least \d+ MiB/);
+    world.database.commitError = undefined;
+    await world.pass(15_000);
+    expect(world.replica.store.pendingCompactions).toBe(0);
+    expect(world.replica.fullDisk).toBeUndefined();
+  },
+);
+
 test("reports a lack of space for snapshots until one is saved or none has failed for a minute", async () => {
   const clock = new ManualClock();
   const logger = createLogger({ level: "warn", format: "json", write() {}, now: () => 0 });

@@ -9,6 +9,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { EtcdError } from "../../wire/errors.ts";
+import type { Store } from "../mvcc/store.ts";
 import { DatabaseDamagedError } from "../storage/errors.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 import type { DiskHeadroom } from "./disk-headroom.ts";
@@ -24,13 +25,18 @@ const reminderMs = 60_000;
  * no longer needs one.
  */
 const snapshotQuietMs = 60_000;
+/** A compaction that has lacked space for this long is blocked. LSM compaction may free some sooner. */
+const maxStallMs = 3000;
+/** Room for the WAL and for the commits of a compaction, in addition to the unflushed changes. */
+const compactionMiB = 8;
 
-const freeSpaceHint =
-  "free space on that disk, or delete keys and compact; no data is lost, and the member resumes automatically";
+const resumeHint = "no data is lost, and the member resumes automatically";
+const freeSpaceHint = `free space on that disk, or delete keys and compact; ${resumeHint}`;
 const problems = {
   logFull: { text: "the disk is full: no space left for the log", hint: freeSpaceHint },
   databaseFull: { text: "the disk is full: no space left for the database", hint: freeSpaceHint },
   snapshotFull: { text: "the disk is full: no space left for a snapshot", hint: freeSpaceHint },
+  compactionFull: { text: "the disk is full: no space left for the compaction", hint: resumeHint },
   noDescriptors: {
     text: "too many open files: the log cannot create its next segment",
     hint: "raise the limit (ulimit -n, LimitNOFILE); writes wait until a descriptor is free",
@@ -61,12 +67,17 @@ export class DiskHealth {
   #probeAtMs = 0;
   #flushProblem: Problem | undefined;
   #snapshotRefusedMs: number | undefined;
+  readonly #store: Store | undefined;
+  /** When the compaction first lacked space, and how many versions it had removed by then. */
+  #stall: { sinceMs: number; versions: number | undefined; isBlocked?: boolean } | undefined;
 
   constructor({
     clock,
     logger,
     headroom,
-  }: { clock: Clock; logger: Logger; headroom?: DiskHeadroom }) {
+    store,
+  }: { clock: Clock; logger: Logger; headroom?: DiskHeadroom; store?: Store }) {
+    this.#store = store;
     this.#headroom = headroom;
     this.#clock = clock;
     this.#logger = logger.named("node/disk");
@@ -77,6 +88,7 @@ export class DiskHealth {
    * has space.
    */
   get fullDisk(): string | undefined {
+    if (this.#stall?.isBlocked) return `${problems.compactionFull.text}; ${this.#remedy}`;
     const shortage = this.#headroom?.shortage;
     if (this.isLogFull || shortage === "log") return problems.logFull.text;
     if (this.isDatabaseFull || shortage) return problems.databaseFull.text;
@@ -109,7 +121,17 @@ export class DiskHealth {
     this.#logProblem("database", this.#flushProblem, error);
   }
 
+  /** Records a failed write that a compaction waits for. Returns true if the compaction is blocked. */
+  onCompactionFailed(error: unknown): boolean {
+    if (!lacksSpace(error)) return false;
+    this.#stall ??= { sinceMs: this.#clock.now(), versions: this.#store?.compactedVersions };
+    this.#stall.isBlocked = this.#clock.now() - this.#stall.sinceMs >= maxStallMs;
+    if (this.#stall.isBlocked) this.#logProblem("database", "compactionFull", error);
+    return this.#stall.isBlocked;
+  }
+
   onFlushed(): void {
+    if (this.hasFlushFailed) this.#stall = undefined;
     this.#flushProblem = undefined;
     this.#logRecovery("database");
   }
@@ -135,9 +157,16 @@ export class DiskHealth {
       this.#snapshotRefusedMs = undefined;
     }
     this.#probeLog();
+    if (!this.#store?.pendingCompactions || this.#stall?.versions !== this.#store.compactedVersions)
+      this.#stall = undefined;
     const shortage = this.#headroom?.shortage;
     if (shortage) this.#logProblem("disk", `${shortage}Full`, undefined);
     else this.#logRecovery("disk");
+  }
+
+  get #remedy(): string {
+    const unflushedMiB = Math.ceil((this.#store?.memtableBytes ?? 0) / 2 ** 20);
+    return `free at least ${unflushedMiB + compactionMiB} MiB on that disk, or enlarge it`;
   }
 
   /**
@@ -160,7 +189,11 @@ export class DiskHealth {
     if (nowMs - (this.#loggedMs.get(problem) ?? Number.NEGATIVE_INFINITY) < reminderMs) return;
     this.#loggedMs.set(problem, nowMs);
     this.#unresolved.add(component);
-    const { text, hint } = problems[problem];
+    // Deletes and compaction cannot help once the member's own writes fail.
+    const isExhausted = this.isLogFull || this.isDatabaseFull || this.#stall?.isBlocked;
+    const { text, hint: usualHint } = problems[problem];
+    const hint =
+      isExhausted && problem.endsWith("Full") ? `${this.#remedy}; ${resumeHint}` : usualHint;
     this.#logger.error(text, { error, hint, ...(component === "disk" && this.#headroom?.figures) });
   }
 

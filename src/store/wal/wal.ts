@@ -123,6 +123,8 @@ export class Wal {
     this.#lastIndex = state.recovered?.lastIndex ?? 0;
     this.#snapshotIndex = state.recovered?.snapshot.index ?? 0;
     this.#hardState = state.recovered?.hardState;
+    // On a full disk no write may succeed, but `release` needs the measurement.
+    if (this.#segments.length > 1) void this.#measure();
   }
 
   /** Returns whether the directory contains a WAL. */

@@ -22,10 +22,12 @@ const timerResolutionMs = 1;
 
 export class CompactionPacer {
   isRunning = false;
+  /** Called when a commit has failed. The commit is retried. */
+  onFailed: ((error: Error) => void) | undefined;
   readonly #dependencies: PacerDependencies;
   readonly #pauseMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
-  readonly #waiters: (() => void)[] = [];
+  readonly #waiters: { resolve(): void; reject(error: Error): void }[] = [];
   #isStopped = false;
   #seenRevision = 0;
   /** The cold data that the next step reads. */
@@ -49,7 +51,12 @@ export class CompactionPacer {
 
   /** Resolves when the current work finishes. Call it only while `isRunning` is true. */
   whenDone(): Promise<void> {
-    return new Promise((resolve) => this.#waiters.push(resolve));
+    return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
+  }
+
+  /** Rejects the pending calls of `whenDone`. The work continues. */
+  rejectWaiters(error: Error): void {
+    for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
 
   stop(): void {
@@ -67,9 +74,10 @@ export class CompactionPacer {
       (error === undefined && !this.#slice(reporter, pausedMs))
     ) {
       this.isRunning = false;
-      for (const done of this.#waiters.splice(0)) done();
+      for (const { resolve } of this.#waiters.splice(0)) resolve();
       return;
     }
+    if (error) this.onFailed?.(error);
     if (error)
       logger
         .named("mvcc/compaction")

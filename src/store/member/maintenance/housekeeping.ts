@@ -2,6 +2,7 @@
 // releasing the WAL behind each flush, compacting history and expiring leases.
 
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
@@ -66,6 +67,7 @@ export class Housekeeping {
     this.#leases = new LeaseExpirer(replica, dependencies);
     this.#expiryBurst = new ExpiryBurstDetector(options, dependencies);
     this.#compaction = new CompactionPacer(options, dependencies);
+    this.#compaction.onFailed = (error) => this.#onCompactionFailed(error);
     this.#store.runSteps = (steps) =>
       new TimeSlicer(dependencies.clock).run(steps, () => this.#store.prefetcher.whenResponsive());
   }
@@ -199,6 +201,8 @@ export class Housekeeping {
         // No data is lost. The changes stay in the WAL and in the memtable, and the next tick
         // retries.
         this.disk.onFlushFailed(error);
+        if (this.#compaction.isRunning) this.#onCompactionFailed(error);
+        if (this.disk.isDatabaseFull) await this.#logRelease.onFull(this.#store.consistentIndex);
         return;
       }
       this.disk.onLogRefused(error);
@@ -206,7 +210,15 @@ export class Housekeeping {
     this.disk.onFlushed();
   }
 
-  /** Resolves when all compactions requested so far have finished and been flushed. */
+  #onCompactionFailed(error: unknown): void {
+    if (this.disk.onCompactionFailed(error))
+      this.#compaction.rejectWaiters(toStatusError(EtcdErrors.noSpace));
+  }
+
+  /**
+   * Resolves when all compactions requested so far have finished and been flushed. Rejects if a full
+   * disk blocks them. They then continue when there is space.
+   */
   async whenCompacted(): Promise<void> {
     if (this.#compaction.isRunning) {
       // A compaction starts only after it has been flushed.

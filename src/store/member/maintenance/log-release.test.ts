@@ -4,7 +4,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { recover } from "../../wal/recover.ts";
 import { Wal } from "../../wal/wal.ts";
 import { type Log, MemoryLog } from "../loop/log.ts";
@@ -110,4 +110,17 @@ test("the number of entries in etcd's WAL does not finish a takeover", () => {
   const takeover = { isFinished: false, finish: async () => {}, undo: async () => {} };
   const { release } = createRelease(new TakeoverLog(new MemoryLog(), takeover), 1_000_000);
   expect(release.isDue(1_000_000)).toBe(false);
+});
+
+test("a member that cannot flush releases the segments that its database already holds", async () => {
+  const world = await openWorld({ maxWals: 0 });
+  for (let i = 0; i < 20; i++) await world.put("key", value);
+  expect(await segmentsAfterSettling(world)).toBe(11);
+  world.database.commitError = systemError("ENOSPC", "db");
+  for (let i = 0; i < 6; i++) await world.put(`unflushed${i}`, value);
+  Object.assign(world.options, { maxWals: 1 });
+  await world.reopen();
+  expect(await segmentsAfterSettling(world)).toBe(5);
+  await world.reopen();
+  expect(world.all()).toHaveLength(7);
 });

@@ -59,6 +59,14 @@ export class LogRelease {
     logger.named("node/housekeeping").info("saved snapshot", { "snapshot-index": index });
   }
 
+  /**
+   * Called when a flush lacks space, with the index that the database durably holds. Segments from
+   * before the start may be what fills the disk. Never rejects, because the next failed flush retries.
+   */
+  onFull(index: number): Promise<void> {
+    return this.#release(index).catch(() => {});
+  }
+
   #isInNewSegment(index: number): boolean {
     const { log } = this.#dependencies;
     return log.bytesAfter(index) < log.bytesAfter(this.#snapshotIndex);
@@ -72,15 +80,15 @@ export class LogRelease {
    * last flush, which can be earlier than the applied index. Nothing more is therefore released
    * until the core has reached the record.
    */
-  #limit(): number {
+  #limit(flushedIndex = this.#snapshotIndex): number {
     const { raw, catchUps, log, keepsForSalvage } = this.#dependencies;
     if (keepsForSalvage?.() && log.bytesAfter(0) < maxSalvageLogBytes) return this.#releasedIndex;
-    if (raw.applied < this.#snapshotIndex) return this.#releasedIndex;
-    return Math.min(this.#snapshotIndex, catchUps.retainedIndex);
+    if (raw.applied < flushedIndex) return this.#releasedIndex;
+    return Math.min(flushedIndex, catchUps.retainedIndex);
   }
 
-  async #release(): Promise<void> {
-    const index = this.#limit();
+  async #release(flushedIndex?: number): Promise<void> {
+    const index = this.#limit(flushedIndex);
     if (index <= this.#releasedIndex) return;
     await this.#dependencies.log.release(index);
     this.#releasedIndex = index;
