@@ -138,12 +138,14 @@ async function keepsEtcdOut() {
       `--data-dir=${other.dataDir}`,
     ],
   ];
-  const tryAll = (files) => {
+  const tryAll = (files, { mayWait = false } = {}) => {
     const before = files().map((file) => [file, sha256Of(file)]);
     for (const [name, ...args] of attempts) {
       rmSync(other.dataDir, { recursive: true, force: true });
-      const { status } = spawnSync(binary(name), args, { stdio: "ignore", timeout: 60_000 });
-      same([name, args[0], status > 0], [name, args[0], true]);
+      const options = { stdio: "ignore", timeout: mayWait ? 2_000 : 60_000, killSignal: "SIGKILL" };
+      const { status, error } = spawnSync(binary(name), args, options);
+      const isKeptOut = status > 0 || (mayWait && error?.code === "ETIMEDOUT");
+      same([name, args[0], isKeptOut], [name, args[0], true]);
     }
     same(
       files().map((file) => [file, sha256Of(file)]),
@@ -154,7 +156,8 @@ async function keepsEtcdOut() {
   await onPortal(location, async (endpoint) => {
     await load(endpoint);
     wanted = await stateOf(endpoint);
-    tryAll(() => [placeholder]);
+    // A running member locks the file, as etcd does, and bbolt waits for that lock.
+    tryAll(() => [placeholder], { mayWait: true });
   });
   tryAll(() =>
     readdirSync(location.dataDir, { recursive: true, withFileTypes: true })
