@@ -235,7 +235,7 @@ test.each<Library>(["zod", "valibot", "arktype"])(
         }
         await view.put("k", input);
         expect(await read()).toEqual(await read());
-        const stored = (await client.get("k"))?.json();
+        const stored = (await client.get("k"))?.json() as object;
         for (const one of eachObject(stored)) one.unknown = one.id;
         await client.put("k", JSON.stringify({ ...stored, is_admin: true }));
         for (const change of changes) {

@@ -13,6 +13,9 @@ function setUp() {
     auth: world.auth,
     header: vi.fn(),
     readIndexAsync: vi.fn(),
+    canReadNow: () => false,
+    appliedIndex: 0,
+    fullDisk: undefined,
     proposeAsync: vi.fn(async () => Buffer.alloc(0)),
   };
   const passwords = {
