@@ -39,7 +39,8 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   await Promise.all(closers.splice(0).map((close) => close()));
-  await rm(folder, { recursive: true });
+  // The receiver of an aborted transfer may still be renaming or removing its file.
+  await rm(folder, { recursive: true, force: true, maxRetries: 5 });
 });
 
 async function startTwo(options = {}): Promise<[TestMember, TestMember]> {
