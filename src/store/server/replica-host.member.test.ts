@@ -169,7 +169,8 @@ test("a watch and a keep-alive move to the other member", async () => {
   const { revision } = (await member.client.maintenance.status()).header;
   const events = client.watch("a", { startRevision: revision })[Symbol.asyncIterator]();
   await events.next();
-  await client.leases.grant({ ttlMs: 3000 });
+  // The lease must outlast the election that follows the damage, also on a busy machine.
+  await client.leases.grant({ ttlMs: 9000 });
   member.hold = new Promise(() => {});
   await member.damage();
   await member.client.maintenance.scrub();
