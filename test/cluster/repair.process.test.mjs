@@ -32,10 +32,8 @@ test("a leader under load repairs a flipped bit without a restart or a wrong ans
   await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(100);
   const leader = await cluster.leader();
   await damageTable(leader);
-  expect(await runPortal(leader, "endpoint", "scrub")).toMatchObject({
-    status: 1,
-    output: expect.stringMatching(/damaged/),
-  });
+  // A client's read can reach the damaged block before the scrub does.
+  await revealDamage(leader);
 
   await expect
     .poll(() => readRepairs(leader))
@@ -58,7 +56,10 @@ test("a member that is killed during a repair completes it after its restart", a
     cluster.network.separate(name, victim.name, "open");
     cluster.network.setRule(name, victim.name, { maxBytes: 5_000_000 });
   }
-  await revealDamage(victim);
+  expect(await runPortal(victim, "endpoint", "scrub")).toMatchObject({
+    status: 1,
+    output: expect.stringMatching(/damaged/),
+  });
   await expect
     .poll(async () => (await readRepairs(victim)).damages[0].doneBytes)
     .toBeGreaterThan(0);
