@@ -1,4 +1,4 @@
-// Starts Portal on a real etcd's data directory, as an operator does who replaces only the binary.
+// Starts Portal on a real etcd's data directory, as after an operator has replaced only the binary.
 // The cases cover a clean stop, kill -9, a WAL that is ahead of the database, and a directory that
 // etcdutl restored. Prints "N passed, N failed".
 
