@@ -49,6 +49,8 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
     case MessageType.unreachable:
       // The pipelined appends were probably lost.
       if (progress.state === "replicate") progress.becomeProbe();
+      // This leader may stop before its first quorum check, as in the shutdown of a whole cluster.
+      if (progress.match === 0) recordAbsence(core, progress);
       break;
     case MessageType.transferLeader:
       transferLeadership(core, progress, message.index);
@@ -59,6 +61,9 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
 
 /** Steps down if the leader has not heard from a quorum since the last check. */
 export function checkQuorum(core: RaftCore): void {
+  for (const progress of core.tracker.all) {
+    if (!progress.recentActive) recordAbsence(core, progress);
+  }
   if (!core.tracker.isQuorumActive()) {
     core.config.trace?.("stepping down: the leader has not heard from a quorum");
     core.becomeFollower(core.term, 0n);
@@ -67,6 +72,10 @@ export function checkQuorum(core: RaftCore): void {
     if (progress.id === core.id) continue;
     progress.recentActive = false;
   }
+}
+
+function recordAbsence(core: RaftCore, { id, match, isLearner }: Progress): void {
+  if (core.config.absences && !isLearner) core.absences.onSilent(core.term, id, match);
 }
 
 /**

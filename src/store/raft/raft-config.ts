@@ -3,6 +3,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Random } from "../../base/random.ts";
+import type { Absences } from "./doubt/absences.ts";
 import type { LogDoubt } from "./doubt/doubt.ts";
 import type { LogStorage } from "./log-storage.ts";
 import { isLocalThread } from "./make-message.ts";
@@ -79,6 +80,16 @@ export interface RaftConfig {
   readonly omitsRedundantMessages?: boolean;
   /** Set this if `storage` may lack a vote or an entry that the member has acknowledged. */
   readonly doubt?: LogDoubt | undefined;
+  /**
+   * The stored record of absent voters. Without it, a leader records none. With it, the caller must
+   * store each `Ready.absences`.
+   */
+  readonly absences?: Absences | undefined;
+  /**
+   * The ticks that a member in doubt waits for silent voters before it assumes the harmless `cause`
+   * of its doubt. By default it waits without limit.
+   */
+  readonly absentVoterTicks?: number;
   /** Set this for a founder that could not ask any peer whether it has run before. */
   readonly mayHaveRun?: boolean | undefined;
   /** The source of randomness for election timeouts. */
@@ -127,6 +138,8 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
     voteRequestsBeforeDisk: config.voteRequestsBeforeDisk ?? false,
     omitsRedundantMessages: config.omitsRedundantMessages ?? false,
     doubt: config.doubt,
+    absences: config.absences,
+    absentVoterTicks: config.absentVoterTicks ?? Number.POSITIVE_INFINITY,
     mayHaveRun: config.mayHaveRun,
     random: config.random,
     trace: config.trace,

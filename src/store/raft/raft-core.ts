@@ -6,6 +6,7 @@
 // preceded it are durable.
 
 import { assert } from "../../base/assert.ts";
+import { AbsenceTracker, noAbsences } from "./doubt/absences.ts";
 import type { Doubt } from "./doubt/doubt.ts";
 import type { Report } from "./doubt/inquiry.ts";
 import { payloadSizeOf } from "./entry-size.ts";
@@ -22,6 +23,7 @@ export class RaftCore {
   readonly id: bigint;
   readonly log: RaftLog;
   readonly tracker: Tracker;
+  readonly absences: AbsenceTracker;
   term = 0;
   vote = 0n;
   /** The current leader, or 0n if it is unknown. */
@@ -78,6 +80,7 @@ export class RaftCore {
       maxInflightMessages: maxInflightMsgs,
       maxInflightBytes,
     });
+    this.absences = new AbsenceTracker(config.absences ?? noAbsences);
   }
 
   /**
@@ -129,6 +132,7 @@ export class RaftCore {
       applied: log.applied,
       voters: this.tracker.voters,
       spans: doubt?.spans ?? [],
+      absences: this.absences.record,
     };
   }
 

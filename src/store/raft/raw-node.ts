@@ -197,6 +197,7 @@ export class RawNode {
       if (isLocalMessage(type)) return "local";
       const concernsDoubt = this.#core.doubt !== undefined || message.context.length > 0;
       if (concernsDoubt && from !== this.id && stepDoubt(this.#core, message)) return undefined;
+      if (this.#core.absences.defers(message)) return undefined;
       if (isResponse(type) && this.#core.tracker.progress(from) === undefined) return "unknownPeer";
     }
     return step(this.#core, message);
@@ -256,6 +257,11 @@ export class RawNode {
     step(this.#core, message);
   }
 
+  /** Reports the outcome of storing `Ready.absences`. */
+  reportAbsencesStored(isDurable: boolean): void {
+    for (const message of this.#core.absences.onStored(isDurable)) this.step(message);
+  }
+
   /**
    * Sends `id` as many entries as its window allows. Call this when more of its backlog has been
    * read.
@@ -281,7 +287,7 @@ export class RawNode {
     if (core.messages.length > 0 || core.messagesAfterAppend.length > 0) return true;
     if (core.log.unstable.hasNext() || core.log.hasNextCommitted(!this.#isAsync)) return true;
     if (core.readStates.length > 0 || core.log.unstable.nextSnapshot() !== undefined) return true;
-    return this.#hasNewSoftState() || this.#hasNewHardState();
+    return this.#hasNewSoftState() || this.#hasNewHardState() || core.absences.hasWork;
   }
 
   /**
@@ -309,6 +315,7 @@ export class RawNode {
         entries.length > 0 ||
         core.term !== this.#hardState.term ||
         core.vote !== this.#hardState.vote,
+      absences: core.absences.take(),
     };
     if (softState !== undefined) this.#softState = softState;
     if (hardState !== undefined) this.#hardState = hardState;

@@ -1,5 +1,6 @@
 // The outputs of the Raft core: the Ready with its pending work, and status reports.
 
+import type { Absences } from "./doubt/absences.ts";
 import type { ConfState, Message, Snapshot } from "./message.ts";
 import type { Entry, HardState } from "./types.ts";
 
@@ -41,6 +42,8 @@ export interface Ready {
   readonly committedEntries: readonly Entry[];
   readonly messages: readonly Message[];
   readonly mustSync: boolean;
+  /** The caller replaces the stored absences with these, and then calls `reportAbsencesStored`. */
+  readonly absences: Absences | undefined;
 }
 
 export type ProgressState = "probe" | "replicate" | "snapshot";

@@ -6,9 +6,13 @@
 // accept nothing more from the leaders that may have counted this member's lost acknowledgements.
 
 import { majorityOf } from "../quorum/quorum.ts";
+import type { CompleteConfig } from "../raft-config.ts";
 import type { LogPosition } from "../raft-log.ts";
 import type { Report } from "./inquiry.ts";
 import { continues, type Remnants, type Span, spansOf } from "./remnants.ts";
+
+/** An event that loses nothing, but leaves the same evidence as a loss. */
+export type HarmlessCause = "powerCut" | "move";
 
 /** Describes a possible loss. The caller must keep it until an entry after `term` is durable. */
 export interface LogDoubt {
@@ -26,12 +30,16 @@ export interface LogDoubt {
   /** A term that a committed entry is known to have. */
   readonly commitTerm?: number;
   readonly remnants: Remnants;
+  /** Set if this event alone would explain the evidence. */
+  readonly cause?: HarmlessCause | undefined;
   /** Makes the member settle for the best log among the voters that answer. */
   readonly acceptsLoss?: boolean | undefined;
   /** The voters, if the caller knows them better than the core's configuration does. */
   voters?: readonly bigint[] | undefined;
   /** Called periodically with the verdict on the most recent log that is known. */
   onWaiting?: ((verdict: Verdict) => void) | undefined;
+  /** Called when the member stops waiting for these voters without a proof. */
+  onGivenUp?: ((missing: readonly bigint[]) => void) | undefined;
   /** Called when the member supports a candidate because no voter has a more recent log. */
   onBestRemaining?: ((last: LogPosition) => void) | undefined;
 }
@@ -56,6 +64,8 @@ interface Answer {
 }
 
 const offerTicks = 20;
+/** The shortest wait for silent voters, in election timeouts. */
+const patienceTimeouts = 3;
 
 export function isBefore(a: LogPosition, b: LogPosition): boolean {
   return a.term < b.term || (a.term === b.term && a.index < b.index);
@@ -70,8 +80,10 @@ export class Doubt {
   readonly contacts = new Set<bigint>();
   /** Number of ticks without a leader. */
   ticks = 0;
-  /** True once a member that accepts a loss has stopped waiting for silent voters. */
-  hasGivenUp = false;
+  /** True once the member has stopped waiting for silent voters. */
+  #hasGivenUp = false;
+  /** Number of ticks for which a majority has answered without interruption. */
+  #majorityTicks = 0;
   readonly #id: bigint;
   /** When a report last showed a log that was new or had changed. */
   #changedTick = 0;
@@ -130,8 +142,52 @@ export class Doubt {
   learnedTerm(own: Report): number | undefined {
     const others = this.otherVoters(own);
     const haveAllAnswered = others.length > 0 && others.every((id) => this.answers.has(id));
-    if (!haveAllAnswered && !this.#leader.hasAdvanced && !this.hasGivenUp) return undefined;
+    if (!haveAllAnswered && !this.#leader.hasAdvanced && !this.#hasGivenUp) return undefined;
     return Math.max(this.#leader.term, ...[...this.answers.values()].map(({ term }) => term));
+  }
+
+  /**
+   * Ends the wait for silent voters if it has lasted long enough. It counts only while a majority
+   * answers, so that members which start together are all heard.
+   */
+  tickWait(own: Report, config: Pick<CompleteConfig, "electionTick" | "absentVoterTicks">): void {
+    const others = this.otherVoters(own);
+    const missing = others.filter((id) => !this.answers.has(id));
+    const hasMajority = 1 + others.length - missing.length >= majorityOf(others.length + 1);
+    this.#majorityTicks = hasMajority && missing.length > 0 ? this.#majorityTicks + 1 : 0;
+    const minTicks = patienceTimeouts * config.electionTick;
+    const isOver = this.loss.acceptsLoss
+      ? this.ticks >= minTicks
+      : this.#majorityTicks >= this.#waitTicks(own, missing, minTicks, config.absentVoterTicks);
+    if (this.#hasGivenUp || !isOver) return;
+    const wasWaiting = this.judgeBest(own).kind === "unreported";
+    this.#hasGivenUp = true;
+    if (wasWaiting && this.judgeBest(own).kind !== "unreported") this.loss.onGivenUp?.(missing);
+  }
+
+  /** Returns the ticks after which the member assumes the harmless cause, or Infinity. */
+  #waitTicks(own: Report, missing: readonly bigint[], minTicks: number, maxTicks: number): number {
+    const { cause } = this.loss;
+    if (cause === "powerCut") return maxTicks;
+    const leader = cause && this.#reports(own).find((one) => this.#fitsMove(own, one, missing));
+    if (!leader || maxTicks === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY;
+    // A leader that has kept running would have heard the absent voters, unless it was cut off.
+    return leader.ledTerm === leader.absences.term ? Math.min(minTicks, maxTicks) : maxTicks;
+  }
+
+  /**
+   * Returns true if `absences` is from the last known leader, names every missing voter, and shows
+   * nothing that this member's copy lacks. The copy can then be outdated only if those voters returned
+   * and formed a quorum with this member, unseen by every member that answers.
+   */
+  #fitsMove(own: Report, { absences }: Report, missing: readonly bigint[]): boolean {
+    const terms = [...this.answers.values()].map(({ report, term }) => report?.last.term ?? term);
+    const commit = Math.max(...this.#reports(own).map((one) => one.commit));
+    return (
+      absences.term >= Math.max(own.last.term, ...terms) &&
+      missing.every((id) => absences.matches.has(id)) &&
+      own.last.index >= (absences.matches.get(this.#id) ?? commit)
+    );
   }
 
   /** Decides whether the log of `candidate`, which ends at `last`, may become the leader's. */
@@ -140,8 +196,8 @@ export class Doubt {
     const others = this.otherVoters(own);
     const missing = others.filter((id) => !this.answers.has(id));
     // A member that replays its cluster's history may appear to be the only voter.
-    if ((missing.length > 0 || others.length === 0) && !this.hasGivenUp)
-      return { kind: "unreported", missing };
+    const isAwaited = others.length === 0 || missing.some((id) => !this.#isExcused(id, last, own));
+    if (isAwaited && !this.#hasGivenUp) return { kind: "unreported", missing };
     const answers = others.flatMap((id) => this.answers.get(id) ?? []);
     const reports = [own, ...answers.flatMap(({ report }) => report ?? [])];
     const takesRemnants = candidate === this.#id || this.answers.get(candidate)?.report;
@@ -158,9 +214,11 @@ export class Doubt {
     const isLost =
       reports.some(({ commit, commitTerm }) => commit > last.index || commitTerm > last.term) ||
       holders >= majorityOf(others.length + 1);
-    return isLost && !this.loss.acceptsLoss
-      ? { kind: "lost", index: last.index + 1 }
-      : { kind: "bestRemaining" };
+    if (!isLost || this.loss.acceptsLoss) return { kind: "bestRemaining" };
+    // A silent voter may still have the entry.
+    return missing.length > 0
+      ? { kind: "unreported", missing }
+      : { kind: "lost", index: last.index + 1 };
   }
 
   /** Judges the most recent log that is known, which tells why there is no leader. */
@@ -169,6 +227,22 @@ export class Doubt {
     for (const [id, { last }] of this.answers)
       if (last && isBefore(best.last, last)) best = { id, last };
     return this.judge(best.id, best.last, own);
+  }
+
+  #reports(own: Report): Report[] {
+    return [own, ...[...this.answers.values()].flatMap(({ report }) => report ?? [])];
+  }
+
+  /** Returns true if a log that ends at `last` has every entry for which a voter was counted. */
+  #isExcused(id: bigint, last: LogPosition, own: Report): boolean {
+    const final = [...this.answers.values()].flatMap((one) => (one.last && one.report) ?? []);
+    return [own, ...final].some(
+      ({ absences: { term, matches, isCurrent } }) =>
+        isCurrent &&
+        term === this.loss.term &&
+        term === last.term &&
+        last.index >= (matches.get(id) ?? Number.POSITIVE_INFINITY),
+    );
   }
 
   /** Only an attempt shows whether remnants of a later term attach to a log, so they get some time. */

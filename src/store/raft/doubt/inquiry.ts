@@ -1,9 +1,13 @@
 // The inquiry that a member in doubt sends to its peers, and their report. Both travel in the
 // context of pre-vote messages, as a tag followed by 64-bit big-endian integers. An inquiry has a
-// past term, so a peer that does not know the tag rejects it and thereby reveals its own term.
+// past term, so a peer that does not know the tag rejects it and thereby reveals its own term. The
+// absences of a report travel as the message's only entry, which release 0.3.0 ignores.
 
 import { viewOf } from "../../../base/bytes.ts";
+import type { Message } from "../message.ts";
 import type { LogPosition } from "../raft-log.ts";
+import { EntryType } from "../types.ts";
+import { type Absences, noAbsences } from "./absences.ts";
 import type { Span } from "./remnants.ts";
 
 export interface Inquiry {
@@ -30,11 +34,16 @@ export interface Report {
   readonly applied: number;
   readonly voters: readonly bigint[];
   readonly spans: readonly Span[];
+  readonly absences: Absences;
 }
 
-/** "LogQuery" and "LogState" in ASCII. */
+/** The fields of a message that hold a report. */
+export type EncodedReport = Pick<Message, "context" | "entries">;
+
+/** "LogQuery", "LogState" and "Absences" in ASCII. */
 const inquiryTag = 0x4c6f_6751_7565_7279n;
 const reportTag = 0x4c6f_6753_7461_7465n;
+const absencesTag = 0x4162_7365_6e63_6573n;
 const reportHeadFields = 10;
 /** Limits a report to about 100 kB. A log has a span for each gap and each term beyond one. */
 const maxSpans = 4096;
@@ -50,7 +59,7 @@ export function decodeInquiry(context: Uint8Array): Inquiry | undefined {
   return { nonce, term, previousTerm };
 }
 
-export function encodeReport(report: Report): Uint8Array {
+export function encodeReport(report: Report): EncodedReport {
   const { nonce, last, held, commit, commitTerm, ledTerm, applied, voters, spans } = report;
   const head = [
     nonce,
@@ -63,10 +72,16 @@ export function encodeReport(report: Report): Uint8Array {
     ledTerm,
     applied,
   ];
-  return pack([reportTag, ...head, voters.length, ...voters, ...spans.slice(0, maxSpans).flat()]);
+  const tail = spans.slice(0, maxSpans).flat();
+  const { term, isCurrent, matches } = report.absences;
+  const data = pack([absencesTag, term, Number(isCurrent), ...[...matches].flat()]);
+  return {
+    context: pack([reportTag, ...head, voters.length, ...voters, ...tail]),
+    entries: [{ term: 0, index: 0, type: EntryType.normal, data }],
+  };
 }
 
-export function decodeReport(context: Uint8Array): Report | undefined {
+export function decodeReport({ context, entries: [entry] }: EncodedReport): Report | undefined {
   const fields = unpack(reportTag, context);
   if (fields.length < reportHeadFields) return undefined;
   let at = 0;
@@ -77,7 +92,16 @@ export function decodeReport(context: Uint8Array): Report | undefined {
   const voters = fields.slice(at, at + voterCount);
   const spans: Span[] = [];
   for (at += voterCount; at + 3 <= fields.length; ) spans.push([next(), next(), next()]);
-  return { ...log, commitTerm, ledTerm, applied, voters, spans };
+  const absences = entry ? decodeAbsences(entry.data) : noAbsences;
+  return { ...log, commitTerm, ledTerm, applied, voters, spans, absences };
+}
+
+function decodeAbsences(data: Uint8Array): Absences {
+  const [term = 0n, isCurrent, ...pairs] = unpack(absencesTag, data);
+  const matches = new Map<bigint, number>();
+  for (let at = 0; at + 2 <= pairs.length; at += 2)
+    matches.set(pairs[at] as bigint, Number(pairs[at + 1]));
+  return { term: Number(term), matches, isCurrent: isCurrent === 1n };
 }
 
 function pack(fields: readonly (number | bigint)[]): Uint8Array {

@@ -20,8 +20,6 @@ import { extendLog, type Offer, offerFor, usablePart } from "./remnants.ts";
 const inquiryTicks = 3;
 /** Answers are forgotten after this many election timeouts, because a peer's log may have changed. */
 const answerTimeouts = 5;
-/** A member that accepts a loss still waits this many election timeouts for all voters. */
-const patienceTimeouts = 3;
 const maxContacts = 64;
 
 export function beginDoubt(core: RaftCore, loss: LogDoubt): void {
@@ -45,11 +43,9 @@ export function tickDoubt(core: RaftCore, doubt: Doubt): void {
   core.leader = 0n;
   for (const [id, { tick }] of doubt.answers)
     if (doubt.ticks - tick > answerTimeouts * config.electionTick) doubt.answers.delete(id);
-  if (doubt.loss.acceptsLoss && doubt.ticks >= patienceTimeouts * config.electionTick) {
-    doubt.hasGivenUp = true;
-    learnTerm(core, doubt);
-  }
   const own = core.report(0);
+  doubt.tickWait(own, config);
+  learnTerm(core, doubt);
   acceptRemnants(
     core,
     offerFor(doubt.loss.remnants, own.last, own.applied, Number.POSITIVE_INFINITY),
@@ -68,7 +64,7 @@ export function stepDoubt(core: RaftCore, message: Message): boolean {
   const { doubt } = core;
   if (doubt && doubt.contacts.size < maxContacts) doubt.contacts.add(from);
   const inquiry = decodeInquiry(context);
-  const report = decodeReport(context);
+  const report = decodeReport(message);
   if (inquiry) handleInquiry(core, message, inquiry);
   else if (doubt && report?.nonce === doubt.nonce) handleReport(core, doubt, message, report);
   if (inquiry || report) return true;
@@ -115,8 +111,7 @@ function handleInquiry(core: RaftCore, message: Message, inquiry: Inquiry): void
   if (!hasLeader(core)) acceptRemnants(core, { ...inquiry, entries: message.entries });
   const response = makeMessage(MessageType.preVoteResp, message.from, 0n, core.term || 1);
   response.reject = true;
-  response.context = encodeReport(core.report(inquiry.nonce));
-  core.send(response);
+  core.send({ ...response, ...encodeReport(core.report(inquiry.nonce)) });
   if (renewsTerm && core.config.readOnlyOption === "safe") startElection(core, "transfer");
 }
 

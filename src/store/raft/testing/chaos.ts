@@ -7,6 +7,7 @@ import { Random } from "../../../base/random.ts";
 import { ConfChange, ConfChangeV2 } from "../../../wire/generated/raft.ts";
 import { allVoters, applyChange } from "../confchange/changer.ts";
 import { decodeMembershipChange } from "../confchange/conf-change.ts";
+import { noAbsences } from "../doubt/absences.ts";
 import { type ConfState, emptyConfState, type Message } from "../message.ts";
 import { EntryType, type Proposal } from "../types.ts";
 import { SafetyChecker } from "./safety-checker.ts";
@@ -59,6 +60,7 @@ export class Chaos {
       omitsRedundantMessages: random.chance(0.5),
       stepDownOnRemoval: random.chance(0.5),
       asyncStorageWrites: random.chance(0.7),
+      absences: noAbsences,
       maxInflightMsgs: random.pick([1, 2, 4, 64]),
       maxSizePerMsg: random.pick([0, 30, 200, Number.POSITIVE_INFINITY]),
       maxCommittedSizePerReady: random.pick([1, 40, Number.POSITIVE_INFINITY]),
@@ -156,6 +158,8 @@ export class Chaos {
     if (appendWork.length > 0 && shouldRun(this.#slowDisks))
       tasks.push(() => this.#send(member.writeNext()));
     if (applyWork.length > 0 && shouldRun(this.#slowAppliers)) tasks.push(() => member.applyNext());
+    if (member.absenceWork && shouldRun(this.#slowDisks))
+      tasks.push(() => member.storeAbsences(!this.#random.chance(this.#lossRate)));
     if (tasks.length === 0) return;
     this.#random.pick(tasks)();
     this.checker.observe(member);

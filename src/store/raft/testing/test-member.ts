@@ -6,6 +6,7 @@ import { Random } from "../../../base/random.ts";
 import { ConfChange, ConfChangeV2 } from "../../../wire/generated/raft.ts";
 import { applyChange } from "../confchange/changer.ts";
 import { decodeMembershipChange } from "../confchange/conf-change.ts";
+import type { Absences } from "../doubt/absences.ts";
 import { LogStorage } from "../log-storage.ts";
 import {
   type ConfState,
@@ -55,6 +56,9 @@ export class TestMember {
   states: MachineState[];
   appendWork: Message[] = [];
   applyWork: Message[] = [];
+  /** The absences on the disk, and those that are waiting to replace them. */
+  absences: Absences | undefined;
+  absenceWork: Absences | undefined;
   isUp = true;
 
   /**
@@ -70,6 +74,7 @@ export class TestMember {
     this.id = id;
     this.#settings = settings;
     this.#events = events;
+    this.absences = settings.absences;
     this.#random = new Random(seed * 31 + Number(id));
     const isFounder = confState.voters.length > 0;
     const first = { index: isFounder ? 1 : 0, term: isFounder ? 1 : 0, hash: 0, confState };
@@ -93,6 +98,7 @@ export class TestMember {
   handleReady(): readonly Message[] {
     const ready = this.raft.ready();
     this.#events.handledReady(this, ready);
+    this.absenceWork = ready.absences ?? this.absenceWork;
     for (const read of ready.readStates) this.#events.mayRead(this, read);
     const toPeers: Message[] = [];
     for (const message of ready.messages) {
@@ -121,6 +127,14 @@ export class TestMember {
     return responses.filter((response) => !this.#stepIfLocal(response));
   }
 
+  /** Completes the pending write of absences, if there is one. */
+  storeAbsences(isDurable = true): void {
+    if (this.absenceWork === undefined) return;
+    if (isDurable) this.absences = this.absenceWork;
+    this.absenceWork = undefined;
+    this.raft.reportAbsencesStored(isDurable);
+  }
+
   /** Applies the next queued batch of entries. */
   applyNext(): void {
     const work = this.applyWork.shift();
@@ -140,6 +154,7 @@ export class TestMember {
     }
     this.appendWork = [];
     this.applyWork = [];
+    this.absenceWork = undefined;
     this.isUp = false;
   }
 
@@ -170,9 +185,10 @@ export class TestMember {
 
   #start(applied: number, doubt?: RaftConfig["doubt"]): RawNode {
     this.disk.snapshotSource = () => (this.state.index === 0 ? undefined : toSnapshot(this.state));
-    const { id, disk: storage } = this;
+    const { id, disk: storage, absences } = this;
     const random = this.#random.fork();
-    return new RawNode({ ...defaults, ...this.#settings, id, storage, random, applied, doubt });
+    const state = { id, storage, random, applied, doubt, absences };
+    return new RawNode({ ...defaults, ...this.#settings, ...state });
   }
 
   #write({ snapshot, entries }: Pick<Message, "snapshot" | "entries">): void {
