@@ -6,6 +6,12 @@ import { humanBytes } from "../base/text/human-bytes.ts";
 
 export const repairReportPath = "/metrics/repair";
 
+const descriptions = new Map([
+  ["hash", "the data differs from the majority's"],
+  ["powerCut", "the last write to the log is incomplete"],
+  ["move", "the data directory is a copy"],
+]);
+
 export interface RepairReport {
   /** False while the member refuses clients, because it is starting or repairing itself. */
   readonly isServing: boolean;
@@ -18,6 +24,8 @@ export interface RepairReport {
 export interface DamageReport extends Progress {
   readonly kind: string;
   readonly finding: string;
+  /** `powerCut` or `move`, if that event would explain the finding without any damage. */
+  readonly cause?: string | undefined;
   readonly activity: string;
   readonly isBlocked: boolean;
 }
@@ -53,9 +61,9 @@ export function countRepairs(report: RepairReport | undefined): number {
 }
 
 /** Returns a text such as "the database is damaged; fetching it from m2 (5 MB of 20 MB)". */
-export function describeDamage({ kind, activity, doneBytes, totalBytes }: DamageReport): string {
-  const damage =
-    kind === "hash" ? "the data differs from the majority's" : `the ${kind} is damaged`;
+export function describeDamage(report: DamageReport): string {
+  const { kind, cause, activity, doneBytes, totalBytes } = report;
+  const damage = descriptions.get(cause ?? kind) ?? `the ${kind} is damaged`;
   const progress = totalBytes > 0 ? ` (${humanBytes(doneBytes)} of ${humanBytes(totalBytes)})` : "";
   return activity ? `${damage}; ${activity}${progress}` : damage;
 }

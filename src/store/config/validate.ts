@@ -31,6 +31,11 @@ export function validate(config: ServerConfig, settings: FlagSettings, texts: Fl
   if (config.unsafeNoFsync) {
     warnings.push("--unsafe-no-fsync: writes are acknowledged before they are on disk");
   }
+  if (config.member.acceptsLogLoss) {
+    warnings.push(
+      "--accept-log-loss: a start with a damaged log gives up acknowledged writes. Remove the flag once the member serves",
+    );
+  }
   if (config.program === "etcd" && config.member.name === "default") {
     warnings.push(
       "it isn't recommended to use default name, please set a value for --name. Members of one cluster need different names",

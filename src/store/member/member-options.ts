@@ -39,6 +39,11 @@ export interface MemberOptions
   readonly rejoin?: boolean;
   /** Continues with what remains of the log, even if acknowledged writes are missing from it. */
   readonly acceptsLogLoss?: boolean;
+  /**
+   * How long a member waits for silent voters after a torn write or a move, before it assumes that
+   * nothing was lost. If 0 or absent, it waits without limit.
+   */
+  readonly absentVoterTimeoutMs?: number;
   /** The damage that the previous replica found in its log, which opening the log might not reveal. */
   readonly logDamage?: WalCorruptError | LogLostError | undefined;
   /** Makes the only voter live with a damaged database, because no learner could replace it. */

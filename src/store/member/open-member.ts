@@ -17,6 +17,7 @@ import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { Transport } from "../peer/types.ts";
+import { noAbsences } from "../raft/doubt/absences.ts";
 import { LogStorage } from "../raft/log-storage.ts";
 import type { RaftConfig } from "../raft/raft-config.ts";
 import type { LogPosition } from "../raft/raft-log.ts";
@@ -383,8 +384,9 @@ export function coreConfig(
     memberId,
     applied,
     doubt,
+    absences,
     mayHaveRun,
-  }: Pick<OpenedState, "memberId" | "applied" | "doubt" | "mayHaveRun">,
+  }: Pick<OpenedState, "memberId" | "applied" | "doubt" | "absences" | "mayHaveRun">,
   storage: LogStorage,
 ): RaftConfig {
   const { electionTimeoutMs, heartbeatMs, preVote, maxPendingBytes } = options;
@@ -397,6 +399,8 @@ export function coreConfig(
     storage,
     applied: applied.index,
     doubt,
+    absences: options.dataDir === undefined ? undefined : (absences ?? noAbsences),
+    absentVoterTicks: (options.absentVoterTimeoutMs || Number.POSITIVE_INFINITY) / heartbeatMs,
     mayHaveRun,
     asyncStorageWrites: true,
     maxSizePerMsg: maxMessageBytes,

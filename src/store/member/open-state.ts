@@ -12,6 +12,7 @@ import type { Member } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import type { StoreOptions } from "../mvcc/store-options.ts";
 import { readMetadata } from "../mvcc/tables/meta-table.ts";
+import type { Absences } from "../raft/doubt/absences.ts";
 import type { LogDoubt } from "../raft/doubt/doubt.ts";
 import type { Entry, HardState } from "../raft/types.ts";
 import type { Backend } from "../storage/backend.ts";
@@ -63,6 +64,7 @@ export interface OpenedState {
   readonly hardState: HardState;
   /** Set if the log may lack something that this member has acknowledged. */
   readonly doubt?: LogDoubt | undefined;
+  readonly absences?: Absences;
   /** The last entry that the store has applied. */
   readonly applied: { readonly index: number; readonly term: number };
   /** The log entries after `applied`. */
@@ -298,7 +300,7 @@ function restartedState(
   options: MemberOptions,
   databases: DatabaseFiles,
   backend: Backend,
-  { log, recovered, doubt, knownMembers }: MemberLog,
+  { log, recovered, doubt, absences, knownMembers }: MemberLog,
 ): OpenedState {
   const store = Store.open(storeOptionsOf(options), { backend });
   const applied = { ...appliedOf(backend) };
@@ -320,6 +322,7 @@ function restartedState(
     store,
     log,
     doubt,
+    absences,
     hardState: withMinCommit(recovered.hardState ?? noState, applied.index),
     applied,
     entries: recovered.entries,

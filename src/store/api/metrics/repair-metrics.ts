@@ -11,12 +11,19 @@ export function registerRepairMetrics(registry: MetricRegistry, status: RepairSt
     "gauge",
     "portal_damaged",
     "Whether the member has damage that is not repaired yet.",
-    byKind((kind) => Number(status.damages.some((damage) => damage.kind === kind))),
+    byKind((kind) =>
+      Number(status.damages.some((one) => one.kind === kind && one.cause !== "move")),
+    ),
   );
   const found = byKind((kind) => status.found[kind]);
   registry.labelled("counter", "portal_damage_found_total", "Times that damage was found.", found);
   const repaired = byKind((kind) => status.repaired[kind]);
   registry.labelled("counter", "portal_repairs_total", "Repairs completed.", repaired);
+  registry.counter(
+    "portal_repair_assumptions_total",
+    "Times that the member stopped waiting for a voter that may hold writes which it lacks.",
+    () => status.assumptions,
+  );
   registry.gauge(
     "portal_repair_blocked",
     "Whether a repair is waiting for another member or for the operator.",

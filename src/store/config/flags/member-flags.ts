@@ -93,6 +93,11 @@ export const memberFlags = {
     false,
     "Rejoin the cluster under this member's id after its data directory was lost or rolled back.",
   ),
+  absentVoterTimeoutMs: duration(
+    "absent-voter-timeout",
+    30_000,
+    "Longest wait for an absent voter after a torn write or a move of the data directory. The member then assumes that it has lost nothing, as etcd does. 0s waits without limit.",
+  ),
   acceptsLogLoss: boolean(
     "accept-log-loss",
     false,

@@ -1,6 +1,7 @@
 // The replica's interface to its log. It is implemented by the WAL, and by a no-op log for
 // in-memory members.
 
+import type { Absences } from "../../raft/doubt/absences.ts";
 import type { Entry, HardState } from "../../raft/types.ts";
 import type { EntryReader } from "../../wal/entry-reader.ts";
 import type { WalSnapshot } from "../../wal/format.ts";
@@ -20,6 +21,8 @@ export interface Log {
   ): Promise<void>;
   /** Records that the database holds everything up to the snapshot's index. */
   saveSnapshot(snapshot: WalSnapshot): Promise<void>;
+  /** Replaces the record of absent voters. Resolves to false if the old one may still be on the disk. */
+  storeAbsences?(absences: Absences): Promise<boolean>;
   /** Allows the log to delete segments that are only needed for entries up to `index`. */
   release(index: number): Promise<void>;
   /** Returns the total size of the segments after the one that contains entry `index`. */

@@ -50,7 +50,9 @@ import type { WalRefusedError } from "../../wal/errors.ts";
 import type { ReplicaDependencies } from "../replica-options.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
+import { ApplyFailpointQueue } from "./apply-failpoint-queue.ts";
 import type { CatchUps } from "./catch-ups.ts";
+import type { Log } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
@@ -134,6 +136,7 @@ export class RaftLoop {
   readonly #poll: AppliedPoll;
   readonly #applier: RaftLoopDependencies["applier"];
   readonly #handler: RaftLoopHandler;
+  readonly #log: Log;
   readonly #writer: LogWriter;
   readonly #retention: LogRetention;
   readonly #catchUps: CatchUps;
@@ -168,6 +171,7 @@ export class RaftLoop {
     this.#poll = dependencies.poll;
     this.#applier = dependencies.applier;
     this.#handler = dependencies.handler;
+    this.#log = dependencies.log;
     this.#retention = dependencies.retention;
     this.#catchUps = dependencies.catchUps;
     this.#catchUps.onRead = (id) => this.withCore((raw) => raw.sendAppends(id));
@@ -354,6 +358,11 @@ export class RaftLoop {
       } else if (message.type === MessageType.snap) this.#sendSnapshot(message);
       else this.#outgoing.push(message);
     }
+    if (ready.absences !== undefined) {
+      void this.#log
+        .storeAbsences?.(ready.absences)
+        .then((isDurable) => this.withCore((raw) => raw.reportAbsencesStored(isDurable)));
+    }
     if (ready.readStates.length > 0) this.#reads.release(this.#raw.applied);
     if (failpoints.raftBeforeSave !== undefined && !ready.messages.some(isAppend)) {
       this.#writer.reachSave();
@@ -470,31 +479,4 @@ function isAck(message: Message): boolean {
 
 function isAppend(message: Message): boolean {
   return message.to === localAppendThread;
-}
-
-/**
- * Implements the `beforeApplyOneEntryNormal` failpoint, which blocks the state machine while the
- * Raft core keeps running. Batches wait here in order. The queue is bounded by the core's limit on
- * unapplied entries.
- */
-class ApplyFailpointQueue {
-  #last: Promise<void> | undefined;
-
-  /**
-   * True if new batches must go through this queue, because the failpoint is armed or earlier
-   * batches are waiting.
-   */
-  get isActive(): boolean {
-    return failpoints.beforeApplyOneEntryNormal !== undefined || this.#last !== undefined;
-  }
-
-  /** Runs `apply` after all earlier batches, once the failpoint releases it. */
-  add(apply: () => void): void {
-    const task = (this.#last ?? Promise.resolve()).then(async () => {
-      await failpoints.beforeApplyOneEntryNormal?.reach();
-      if (this.#last === task) this.#last = undefined;
-      apply();
-    });
-    this.#last = task;
-  }
 }

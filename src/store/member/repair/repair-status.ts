@@ -10,6 +10,8 @@ export interface Damage {
   /** Names the file and the problem. */
   readonly finding: string;
   readonly foundAtMs: number;
+  /** Set if this event, which loses nothing, would explain the finding. */
+  cause?: "powerCut" | "move" | undefined;
   /** The repair's current step or obstacle, such as "fetching the database from m2". */
   activity: string;
   /** True while the repair cannot proceed without another member or the operator. */
@@ -32,6 +34,8 @@ export class RepairStatus {
   /** How often this process has found and repaired each kind of damage. */
   readonly found: Record<DamageKind, number> = { database: 0, hash: 0, log: 0 };
   readonly repaired: Record<DamageKind, number> = { database: 0, hash: 0, log: 0 };
+  /** How often this process has stopped waiting for a voter that may hold writes which it lacks. */
+  assumptions = 0;
   readonly #damages = new Map<DamageKind, Damage>();
 
   get damages(): readonly Damage[] {
@@ -39,13 +43,14 @@ export class RepairStatus {
   }
 
   /** Records damage unless some of that kind is known already. The repair updates the result. */
-  onFound(kind: DamageKind, finding: string, foundAtMs: number): Damage {
+  onFound(kind: DamageKind, finding: string, foundAtMs: number, cause?: Damage["cause"]): Damage {
     const known = this.#damages.get(kind);
     if (known) return known;
     const progress = { activity: "", isBlocked: false, doneBytes: 0, totalBytes: 0 };
-    const damage = { kind, finding, foundAtMs, ...progress };
+    const damage = { kind, finding, foundAtMs, cause, ...progress };
     this.#damages.set(kind, damage);
-    this.found[kind]++;
+    // The counters are signs of a failing disk, which a copy is not.
+    if (cause !== "move") this.found[kind]++;
     return damage;
   }
 
@@ -56,6 +61,7 @@ export class RepairStatus {
   }
 
   onRepaired(kind: DamageKind): void {
-    if (this.#damages.delete(kind)) this.repaired[kind]++;
+    const isCounted = this.#damages.get(kind)?.cause !== "move";
+    if (this.#damages.delete(kind) && isCounted) this.repaired[kind]++;
   }
 }

@@ -180,7 +180,9 @@ export class DatabaseRepair {
     if (this.#options.rejoin || this.#options.logDamage) return undefined;
     const voters = this.#dependencies.record.membership.voters().map(({ ID }) => ID);
     const isSoleVoter = (_: unknown, id?: bigint) => voters.length === 1 && voters[0] === id;
-    const options = { ...this.#options, autoRepair: false, acceptsLogLoss: false, isSoleVoter };
+    const findMember = (id: bigint) => this.#dependencies.record.membership.get(id);
+    const settings = { autoRepair: false, acceptsLogLoss: false, isSoleVoter, findMember };
+    const options = { ...this.#options, ...settings };
     try {
       const opened = await openLog(this.#logFolder, this.#start, options, this.#dependencies);
       if (opened.doubt && voters.length > 0) opened.doubt.voters = voters;

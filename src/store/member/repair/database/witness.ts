@@ -54,7 +54,7 @@ export class Witness {
     const hardState = atLeast(written ?? { term: 0, vote: 0n, commit: 0 }, start);
     const snapshot = { ...start, confState: emptyConfState };
     this.#storage = new LogStorage({ hardState, snapshot, entries });
-    const state = { memberId, applied: start, doubt: opened.doubt };
+    const state = { memberId, applied: start, doubt: opened.doubt, absences: opened.absences };
     this.#raw = new RawNode(coreConfig(options, dependencies, state, this.#storage));
     this.#log = opened.log;
     this.#transport = transport;

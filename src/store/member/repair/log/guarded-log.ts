@@ -1,13 +1,15 @@
-// A WAL together with the files that guard it. It keeps the vote record up to date, and ends a doubt
-// once a later entry is durable. An ordinary append waits for neither file.
+// A WAL together with the files that guard it. It keeps the vote record up to date, stores a leader's
+// absences, and ends a doubt once a later entry is durable. An ordinary append waits for none of them.
 
 import type { Disk } from "../../../../io/disk/disk.ts";
-import type { Clock } from "../../../../io/time/clock.ts";
+import type { Clock, Timer } from "../../../../io/time/clock.ts";
+import type { Absences } from "../../../raft/doubt/absences.ts";
 import type { LogDoubt } from "../../../raft/doubt/doubt.ts";
 import type { Entry, HardState } from "../../../raft/types.ts";
 import type { WalMetadata, WalSnapshot } from "../../../wal/format.ts";
 import type { Wal, WalExtent } from "../../../wal/wal.ts";
 import type { Log, LogReader } from "../../loop/log.ts";
+import { writeAbsences } from "./absence-files.ts";
 import { removeDoubt } from "./doubt-marker.ts";
 import {
   creationTime,
@@ -45,6 +47,10 @@ export class GuardedLog implements Log {
   /** The last record that was written. `createdAt` is undefined if that has failed. */
   #durable: { readonly record: VoteRecord; readonly createdAt: number | undefined } | undefined;
   #refreshAtMs: number;
+  /** Set while an append has yet to be noted in the record. */
+  #refreshTimer: Timer | undefined;
+  #storingAbsences = Promise.resolve(true);
+  #isClosed = false;
 
   constructor(options: GuardedLogOptions, dependencies: GuardedLogDependencies) {
     this.#options = options;
@@ -77,6 +83,12 @@ export class GuardedLog implements Log {
     return this.#guard(this.#wal.saveSnapshot(snapshot), undefined, snapshot.term);
   }
 
+  storeAbsences(absences: Absences): Promise<boolean> {
+    const written = writeAbsences(this.#dependencies.disk, this.#options.folder, absences);
+    this.#storingAbsences = written.then(() => true).catch(() => false);
+    return this.#storingAbsences;
+  }
+
   release(index: number): Promise<void> {
     return this.#wal.release(index);
   }
@@ -94,7 +106,12 @@ export class GuardedLog implements Log {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#refreshTimer?.cancel();
+    await this.#storingAbsences;
     await this.#wal.close();
+    if (this.#refreshTimer) this.#refresh();
+    this.#refreshTimer = undefined;
     await this.#recording.catch(() => {}); // The write that needed the record receives the error.
   }
 
@@ -117,6 +134,19 @@ export class GuardedLog implements Log {
       this.#durable = { record, createdAt: await writeVoteRecord(disk, folder, record) };
     });
     return this.#recording;
+  }
+
+  /** The last appends before a pause must be noted too, or their loss would look like a torn write. */
+  #scheduleRefresh(): void {
+    if (this.#refreshTimer || this.#isClosed) return;
+    const { clock } = this.#dependencies;
+    const waitMs = Math.min(this.#refreshAtMs - clock.now(), refreshIntervalMs);
+    if (waitMs <= 0) return this.#refresh();
+    const onTimer = () => {
+      this.#refreshTimer = undefined;
+      this.#scheduleRefresh();
+    };
+    this.#refreshTimer = clock.setTimer(waitMs, onTimer, { unref: true });
   }
 
   /** Notes the log's length in the background, so that a start can tell if the log has shrunk. */
@@ -164,7 +194,7 @@ export class GuardedLog implements Log {
     } else await written;
     if (state) this.#commit = state.commit;
     if (this.#wal.lastSegment.sequence !== this.#durable?.record.sequence) await this.record();
-    else if (lastTerm > 0 && this.#dependencies.clock.now() >= this.#refreshAtMs) this.#refresh();
+    else if (lastTerm > 0) this.#scheduleRefresh();
     if (this.#doubt?.term === undefined || lastTerm <= this.#doubt.term) return;
     this.#doubt = undefined;
     // A marker that stays only makes the next start cautious.

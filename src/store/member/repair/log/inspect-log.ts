@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import type { Disk } from "../../../../io/disk/disk.ts";
-import { isBefore } from "../../../raft/doubt/doubt.ts";
+import { type HarmlessCause, isBefore } from "../../../raft/doubt/doubt.ts";
 import { continuation } from "../../../raft/doubt/remnants.ts";
 import type { LogPosition } from "../../../raft/raft-log.ts";
 import type { Entry, HardState } from "../../../raft/types.ts";
@@ -13,6 +13,7 @@ import { type SegmentName, segmentFileName, type WalMetadata } from "../../../wa
 import { listSegments, recover, type WalContents } from "../../../wal/recover.ts";
 import { type LogScan, scanLog } from "../../../wal/scan-log.ts";
 import type { DoubtFacts } from "./doubt-marker.ts";
+import type { LogFacts } from "./log-decision.ts";
 import {
   type FoundVoteRecord,
   isAnotherFile,
@@ -24,24 +25,24 @@ export interface Inspection {
   /** The log's contents, or the reason why it cannot be opened as it is. */
   readonly contents: WalContents | WalCorruptError;
   readonly record: FoundVoteRecord | undefined;
-  /** Says why the log may once have been longer than its files show. */
-  readonly shortening: string | undefined;
+  readonly isRecordDamaged: boolean;
+  readonly shortening: Shortening | undefined;
   readonly lacksLastSegment: boolean;
   /** The highest sequence number that a segment has had. */
   readonly sequence: number;
 }
 
-export interface Remains {
+/** A sign that the log may once have been longer than its files show. */
+interface Shortening {
+  readonly finding: string;
+  readonly cause?: HarmlessCause;
+}
+
+export interface Remains extends Pick<LogFacts, "extent" | "hasRemnants"> {
   readonly metadata: WalMetadata | undefined;
   /** The entries that continue the database. */
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
-  /** True if intact entries exist besides `entries`. */
-  readonly hasRemnants: boolean;
-  /** True if no entry after the database's position is unreadable. */
-  readonly isReadToEnd: boolean;
-  /** True if, in addition, the files are known to be the latest ones. */
-  readonly isWhole: boolean;
   readonly doubt: DoubtFacts;
 }
 
@@ -51,11 +52,13 @@ export async function inspectLog(
   start: LogPosition,
 ): Promise<Inspection> {
   const record = await readVoteRecord(disk, folder);
+  const isRecordDamaged = !record && (await disk.exists(voteRecordPath(folder)));
   const last = (await listSegments(disk, folder)).at(-1);
   const sequence = Math.max(last?.sequence ?? 0, record?.sequence ?? 0);
+  const found = { record, isRecordDamaged, sequence };
   if (last === undefined || last.sequence < sequence) {
     const contents = new WalCorruptError(folder, 0, "the last segment is missing");
-    return { contents, record, shortening: undefined, lacksLastSegment: true, sequence };
+    return { ...found, contents, shortening: undefined, lacksLastSegment: true };
   }
   const from = { index: start.index, term: start.term || undefined };
   const contents = await recover(disk, folder, from).catch((error: unknown) => {
@@ -70,29 +73,34 @@ export async function inspectLog(
       `Cannot open ${folder}: it has files of member ${owner.toString(16)} and of member ${record.nodeId.toString(16)}. Put this member's own files back, or empty the data directory and start with --rejoin.`,
     );
   }
-  const shortening = await findShortening(disk, folder, last, { contents, record });
-  return { contents, record, shortening, lacksLastSegment: false, sequence };
+  const shortening = await findShortening(disk, folder, last, { ...found, contents });
+  return { ...found, contents, shortening, lacksLastSegment: false };
 }
 
 async function findShortening(
   disk: Disk,
   folder: string,
   { sequence, firstIndex }: SegmentName,
-  { contents, record }: Pick<Inspection, "contents" | "record">,
-): Promise<string | undefined> {
+  { contents, record, isRecordDamaged }: Omit<Inspection, "shortening" | "lacksLastSegment">,
+): Promise<Shortening | undefined> {
   const path = join(folder, segmentFileName(sequence, firstIndex));
-  if (record?.isCopy) return `${folder} is a copy, which may be outdated`;
-  if (record?.sequence === sequence && (await isAnotherFile(disk, path, record.segmentCreatedAt)))
-    return `${path} is a copy, which may be outdated`;
+  const noted = record?.sequence === sequence ? record : undefined;
+  const tail = contents instanceof WalCorruptError ? undefined : contents.tail;
+  // Neither a power cut nor a move takes back bytes that were durable.
+  if (tail && noted && tail.position < noted.segmentBytes)
+    return { finding: `${path} has shrunk from ${noted.segmentBytes} to ${tail.position} bytes` };
+  if (record?.isCopy)
+    return { finding: `${folder} is a copy, which may be outdated`, cause: "move" };
+  if (noted && (await isAnotherFile(disk, path, noted.segmentCreatedAt)))
+    return { finding: `${path} is a copy, which may be outdated` };
   if (contents instanceof WalCorruptError) return undefined;
   const { position, tornEnd, isCutShort } = contents.tail;
-  if (tornEnd > position) return `${path} has an incomplete record at byte ${position}`;
-  if (record?.sequence === sequence && position < record.segmentBytes)
-    return `${path} has shrunk from ${record.segmentBytes} to ${position} bytes`;
+  if (tornEnd > position)
+    return { finding: `${path} has an incomplete record at byte ${position}`, cause: "powerCut" };
   // etcd and earlier releases keep no vote record, and their logs can end anywhere.
   const isStale = record && record.term < (contents.recovered.hardState?.term ?? 0);
-  const isSuspect = isCutShort && !isStale && (await disk.exists(voteRecordPath(folder)));
-  return isSuspect ? `${path} ends abruptly at byte ${position}` : undefined;
+  if (!isCutShort || isStale || !(record || isRecordDamaged)) return undefined;
+  return { finding: `${path} ends abruptly at byte ${position}`, cause: "powerCut" };
 }
 
 /** Reads past the damage. `isOutdated` means that the whole directory may be an old one. */
@@ -118,7 +126,6 @@ export async function findRemains(
   // The sectors of a torn write can arrive in any order, so they do not show what the log has held.
   const held = contents instanceof WalCorruptError && isBefore(end, reached) ? reached : end;
   const isReadToEnd = hasEnd && held === end && end.index >= commit;
-  const isWhole = isTailSound && isReadToEnd;
   // With only some of its founding entries, the member would assume the wrong voters.
   const entries = isReadToEnd || end.term > 1 ? chain : [];
   const { term, vote } = [
@@ -133,8 +140,7 @@ export async function findRemains(
     entries,
     hardState: { term, vote, commit: Math.max(start.index, usable) },
     hasRemnants: scan.entries.size > entries.length,
-    isReadToEnd,
-    isWhole,
+    extent: isReadToEnd ? (isTailSound ? "whole" : "readable") : "partial",
     doubt: {
       term: isTermKnown ? term : undefined,
       held,

@@ -47,10 +47,12 @@ export async function openMemberLog(
   const isSoleVoter = (committed: readonly Entry[], id: bigint | undefined) =>
     isOnlyVoter(membershipOf(backend, options, committed), options, id);
   const checkDatabase = () => checkNotOutdated(dependencies.disk, folder, applied, options);
+  const { membership } = await new RepairRecord(options, dependencies).load();
+  const findMember = (id: bigint) => knownMembers.find(({ ID }) => ID === id) ?? membership.get(id);
   const opened = await openLog(
     folder,
     applied,
-    { ...options, identify, isSoleVoter, checkDatabase },
+    { ...options, identify, isSoleVoter, checkDatabase, findMember },
     dependencies,
   );
   const { doubt, recovered } = opened;

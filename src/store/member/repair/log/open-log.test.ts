@@ -4,11 +4,13 @@ import { expect, test } from "vitest";
 import { isShort } from "../../../../../test/support/length.ts";
 import { ManualClock } from "../../../../io/testing/manual-clock.ts";
 import { MemoryDisk, systemError } from "../../../../io/testing/memory-disk.ts";
+import { describeDamage } from "../../../../wire/repair-report.ts";
 import { finishRebuild } from "../../../wal/create-log.ts";
 import { WalCorruptError } from "../../../wal/errors.ts";
 import { RecordEncoder } from "../../../wal/record-encoder.ts";
 import { RepairStatus } from "../repair-status.ts";
 import { createGuardedLog, type OpenLogOptions, openLog } from "./open-log.ts";
+import { readVoteRecord } from "./vote-record.ts";
 
 const folder = "/wal";
 const vote = `${folder}/vote`;
@@ -38,9 +40,9 @@ async function written(seed = 1) {
 
 async function open(disk: MemoryDisk, options: OpenLogOptions = {}, from = start) {
   await finishRebuild(disk, folder);
-  const { log, recovered, doubt } = await openLog(folder, from, options, { disk, clock });
+  const { log, recovered, doubt, absences } = await openLog(folder, from, options, { disk, clock });
   await log.close();
-  return { ...recovered, doubt };
+  return { ...recovered, doubt, absences };
 }
 
 async function flip(disk: MemoryDisk, text: string) {
@@ -169,6 +171,105 @@ test("a segment that is rolled back in place is noticed", async () => {
   await log.close();
   disk.replace(last, old);
   expect((await open(disk)).doubt).toMatchObject({ term: 3, isEndKnown: false });
+});
+
+test("only evidence that fits a power cut or a move has that cause, also after a restart", async () => {
+  const causeAfter = async (...changes: ((disk: MemoryDisk, last: string) => unknown)[]) => {
+    const { disk, last } = await written();
+    for (const change of changes) {
+      await change(disk, last);
+      await open(disk);
+    }
+    return (await open(disk)).doubt?.cause ?? "none";
+  };
+  const tear = (disk: MemoryDisk, last: string) => disk.bytesOf(last).fill(1, 3072, 3080);
+  const move = (disk: MemoryDisk) => putBackCopy(disk, vote);
+  const shorten = (disk: MemoryDisk, last: string) => disk.bytesOf(last).fill(0, 512);
+  expect(await causeAfter(tear)).toBe("powerCut");
+  expect(await causeAfter(tear, tear)).toBe("powerCut");
+  expect(await causeAfter(move)).toBe("move");
+  expect(await causeAfter(move, tear)).toBe("move");
+  expect(await causeAfter(shorten)).toBe("none");
+  expect(await causeAfter(shorten, tear)).toBe("none");
+  expect(await causeAfter(tear, putBackCopy)).toBe("none");
+  expect(await causeAfter(putBackCopy, tear)).toBe("none");
+  expect(await causeAfter((disk) => flip(disk, "<16/3>"))).toBe("none");
+});
+
+test("the loss of the last append before a pause does not pass for a torn write", async () => {
+  const { disk, last } = await written();
+  const { log } = await openLog(folder, start, {}, { disk, clock });
+  const end = usedBytes(disk.bytesOf(last));
+  await log.append([entryOf(21, 3, Buffer.alloc(900, 1))], undefined, true);
+  clock.advance(250);
+  await expect
+    .poll(async () => (await readVoteRecord(disk, folder))?.segmentBytes)
+    .toBeGreaterThan(end + 900);
+  await log.close();
+});
+
+test("absences survive a power cut, and those in a copy are marked", async () => {
+  const { disk } = await written();
+  const { log } = await openLog(folder, start, {}, { disk, clock });
+  const matches = new Map([[2n ** 64n - 1n, 17]]);
+  await log.storeAbsences({ term: 3, matches: new Map([...matches, [9n, 4]]), isCurrent: true });
+  await log.storeAbsences({ term: 3, matches, isCurrent: true });
+  await log.close();
+  disk.crash();
+  expect((await open(disk)).absences).toEqual({ term: 3, matches, isCurrent: true });
+  await putBackCopy(disk, vote);
+  for (const _ of [1, 2]) expect((await open(disk)).absences.isCurrent).toBe(false);
+});
+
+test("a return is recorded on a full disk, and a failed removal is reported", async () => {
+  const { disk } = await written();
+  const { log } = await openLog(folder, start, {}, { disk, clock });
+  const store = (id: bigint) =>
+    log.storeAbsences({ term: 3, matches: new Map([[id, 1]]), isCurrent: true });
+  await store(1n);
+  disk.fault = (operation, path) => (operation === "remove" ? systemError("EIO", path) : undefined);
+  expect(await store(2n)).toBe(false);
+  disk.fault = (_, path) => (path.includes("absent-3") ? systemError("ENOSPC", path) : undefined);
+  expect(await store(3n)).toBe(true);
+  await log.close();
+  expect((await open(disk)).absences.matches.size).toBe(0);
+});
+
+test("a damaged vote record is counted as a repair, and a copy is not", async () => {
+  const repairsAfter = async (change: (disk: MemoryDisk) => unknown) => {
+    const { disk } = await written();
+    const repairStatus = new RepairStatus();
+    await change(disk);
+    const { log, doubt } = await openLog(folder, start, {}, { disk, clock, repairStatus });
+    if (doubt) doubt.term = 3;
+    await log.append([entryOf(21, 5)], undefined, true);
+    await log.close();
+    return [repairStatus.found.log, repairStatus.repaired.log, repairStatus.damages.length];
+  };
+  expect(await repairsAfter((disk) => disk.bytesOf(vote).fill(1, 0, 1))).toEqual([1, 1, 0]);
+  expect(await repairsAfter((disk) => putBackCopy(disk, vote))).toEqual([0, 0, 0]);
+});
+
+test("a waiting member names the voter to start, and the unsafe flag only after a long wait", async () => {
+  const { disk } = await written();
+  const repairStatus = new RepairStatus();
+  await putBackCopy(disk, vote);
+  const findMember = () => ({ name: "m3", peerURLs: ["http://m3:2380"] }) as never;
+  const { log, doubt } = await openLog(
+    folder,
+    start,
+    { findMember },
+    { disk, clock, repairStatus },
+  );
+  const textAfter = (waitMs: number) => {
+    clock.advance(waitMs);
+    doubt?.onWaiting?.({ kind: "unreported", missing: [3n] });
+    return repairStatus.damages.map(describeDamage).join();
+  };
+  expect(textAfter(60_000)).toContain("start m3 at http://m3:2380");
+  expect(textAfter(0)).not.toMatch(/damaged|--accept-log-loss/);
+  expect(textAfter(600_000)).toMatch(/start m3 .*--accept-log-loss/);
+  await log.close();
 });
 
 test("--rejoin leaves a single member unchanged if it finds no peer", async () => {
