@@ -1,7 +1,28 @@
-// Runs a member across repairs, each of which replaces its replica. One loop opens a replica, waits
-// for it to fail, closes it and repairs the cause. The directories stay locked throughout.
+// Runs a member across repairs, each of which replaces its replica. The directories stay locked
+// throughout. The member is always in one of these states:
+//
+//                    opened                 damage
+//     start ──► opening ─────► serving ─────────────► retiring
+//       │        │ ▲ ▲                                 │   │
+//       │        │ │ └──────── the log is damaged ─────┘   │
+//       │        │ │ replaced, or given up                 │
+//       │        ▼ │                                       │
+//       └─────► replacing ◄─── the database is damaged ────┘
+//
+// - `opening` opens the files, which repairs the log, and starts a replica. A database that cannot be
+//   opened leads to `replacing`, and so does one that an earlier process has marked.
+// - `serving` has the only replica that clients can reach.
+// - `retiring` closes a replica that has failed, and records its damage for the next process.
+// - `replacing` acts as a witness while it replaces the database. It starts again without the witness
+//   if the log turns out to be damaged too.
+// - `closed` follows any state when the member closes.
+//
+// `opening` and `replacing` are repeated while the disk is full or file descriptors are lacking. Any
+// other error stops the member.
 
 import { basename, join } from "node:path";
+import { AssertionError, unreachable } from "../../../base/assert.ts";
+import { listenForAbort } from "../../../base/async/abort.ts";
 import { closeAndThrow } from "../../../base/async/close-all.ts";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -74,8 +95,43 @@ export async function openRepairingMember(
 
 const fullDiskRetryMs = 1000;
 
+/** What the next replica must know about its log. Opening one uses these options up. */
+type LogOptions = Pick<
+  MemberOptions,
+  "rejoin" | "acceptsLogLoss" | "forceNewCluster" | "logDamage"
+>;
+
+const soundLog: LogOptions = { rejoin: false, acceptsLogLoss: false, forceNewCluster: false };
+
+interface Opening {
+  readonly name: "opening";
+  readonly log: LogOptions;
+}
+
+interface Serving {
+  readonly name: "serving";
+  readonly opened: OpenedMember;
+}
+
+interface Retiring {
+  readonly name: "retiring";
+  readonly opened: OpenedMember;
+  readonly cause: DatabaseDamage | LogDamage;
+}
+
+interface Replacing {
+  readonly name: "replacing";
+  readonly log: LogOptions;
+  readonly damage: DatabaseDamage;
+  /** False if the damaged database has failed to open, so that only a peer's can help. */
+  readonly canServeDamaged: boolean;
+}
+
+type State = Opening | Serving | Retiring | Replacing | { readonly name: "closed" };
+type LogDamage = WalCorruptError | LogLostError;
+
 class RepairLoop {
-  #options: MemberOptions;
+  readonly #options: MemberOptions;
   #dependencies: MemberDependencies;
   readonly #handler: RepairingMemberHandler;
   readonly #status: RepairStatus;
@@ -83,12 +139,8 @@ class RepairLoop {
   readonly #record: RepairRecord;
   readonly #replacement: Replacement;
   readonly #closed = new AbortController();
-  #opened: OpenedMember | undefined;
-  #damage: DatabaseDamage | undefined;
-  /** False once the damaged database has failed to open, so that only a peer's can help. */
-  #canServeDamaged = true;
-  /** Ends the current phase, which is either a replica or a repair. */
-  #phase: { abort(reason: unknown): void } | undefined;
+  #state: State;
+  #hasAskedLearners = false;
   #running: Promise<void> | undefined;
   /** Resolves `start`. It is undefined once that has happened. */
   #onStarted: (() => void) | undefined;
@@ -98,7 +150,9 @@ class RepairLoop {
     dependencies: MemberDependencies,
     handler: RepairingMemberHandler,
   ) {
-    this.#options = options;
+    const { rejoin = false, acceptsLogLoss = false, forceNewCluster, logDamage } = options;
+    this.#state = { name: "opening", log: { rejoin, acceptsLogLoss, forceNewCluster, logDamage } };
+    this.#options = { ...options, ...soundLog, logDamage: undefined };
     this.#dependencies = dependencies;
     this.#handler = handler;
     this.#status = dependencies.repairStatus ?? new RepairStatus();
@@ -124,126 +178,112 @@ class RepairLoop {
 
   async close(): Promise<void> {
     this.#closed.abort();
-    this.#phase?.abort(this.#closed.signal.reason);
     await this.#running;
-    await this.#opened?.close();
+    const state = this.#state;
+    this.#state = { name: "closed" };
+    if ("opened" in state) await state.opened.close();
     await this.#record.update({});
   }
 
   async #run(): Promise<void> {
     await this.#dependencies.beforeOpening?.();
     await this.#record.load();
-    await this.#resume();
-    const { signal } = this.#closed;
-    while (!signal.aborted) {
-      try {
-        await (this.#damage ? this.#repair(this.#damage) : this.#serve());
-      } catch (error) {
-        // A start fails without disk space or file descriptors, but a repair waits for them.
-        const isRefused = error instanceof WalRefusedError || toRefusedError("", error);
-        if (!isRefused || this.#onStarted || this.#opened) throw error;
-        const activity = "waiting for disk space or file descriptors";
-        for (const damage of this.#status.damages)
-          Object.assign(damage, { activity, isBlocked: true });
-        this.#log.warn(`the repair is ${activity}`, { error });
-        await delay(this.#dependencies.clock, fullDiskRetryMs, signal);
-      }
+    this.#state = await this.#resume(this.#state as Opening);
+    // A replica that has failed is retired even if the member is closing, so that its damage is marked.
+    while (!this.#closed.signal.aborted || this.#state.name === "retiring") {
+      const state = this.#state;
+      this.#state = await this.#step(state).catch((error: unknown) => this.#retry(state, error));
     }
   }
 
+  /** Does the work of a state, and resolves to the next one. */
+  #step(state: State): Promise<State> {
+    switch (state.name) {
+      case "opening":
+        return this.#open(state);
+      case "serving":
+        return this.#serve(state);
+      case "retiring":
+        return this.#retire(state);
+      case "replacing":
+        return this.#replace(state);
+      case "closed":
+        throw new AssertionError("a closed member must not run");
+      default:
+        return unreachable(state);
+    }
+  }
+
+  /** A start fails without disk space or file descriptors, but a repair waits for them. */
+  async #retry(state: State, error: unknown): Promise<State> {
+    const isRefused = error instanceof WalRefusedError || toRefusedError("", error);
+    if (!isRefused || this.#onStarted || "opened" in state) throw error;
+    const activity = "waiting for disk space or file descriptors";
+    for (const damage of this.#status.damages) Object.assign(damage, { activity, isBlocked: true });
+    this.#log.warn(`the repair is ${activity}`, { error });
+    await delay(this.#dependencies.clock, fullDiskRetryMs, this.#closed.signal);
+    return state;
+  }
+
   /** Continues the repair that an earlier process has begun, if any. */
-  async #resume(): Promise<void> {
+  async #resume(state: Opening): Promise<State> {
     await this.#replacement.finish();
     const damage = await this.#replacement.readMark();
-    if (!damage) return;
+    if (!damage) return state;
     // The last survivor's data is the best there is, and a single member can live with damage.
-    if (this.#options.forceNewCluster) return this.#replacement.unmark();
+    if (state.log.forceNewCluster) return this.#replacement.unmark().then(() => state);
     const error = new StatusError(
       Status.DATA_LOSS,
       `Cannot open the database: ${damage.finding}. Start the member with --auto-repair to fetch another member's, or run \`portal snapshot salvage\`.`,
     );
     if (this.#options.autoRepair === false) throw error;
     this.#suspend(error, damage);
+    return { name: "replacing", log: state.log, damage, canServeDamaged: true };
   }
 
-  /** Runs one replica until it needs a repair or the member closes. */
-  async #serve(): Promise<void> {
+  async #open({ log }: Opening): Promise<State> {
+    const mayRepair = () => this.#mayRepair() && !log.forceNewCluster;
     const checkData = async (replica: MemberReplica) =>
       this.#dependencies.checkData?.(replica).catch((error: unknown) => {
         // The member that differs needs this one as its donor.
         const isRight =
           error instanceof DataInconsistencyError && error.majority.includes(replica.memberId);
-        if (!isRight || !this.#mayRepair()) throw error;
+        if (!isRight || !mayRepair()) throw error;
       });
+    const options = { ...this.#options, ...log, hasAskedLearners: this.#hasAskedLearners };
     try {
-      this.#opened = await openLocked(
-        this.#options,
-        { ...this.#dependencies, checkData },
-        undefined,
-      );
+      const opened = await openLocked(options, { ...this.#dependencies, checkData }, undefined);
+      return { name: "serving", opened };
     } catch (error) {
       const damage = databaseDamageOf(error);
-      if (!damage || !this.#mayRepair() || !(await this.#hadPeers())) throw error;
-      this.#canServeDamaged = false;
+      if (!damage || !mayRepair() || !(await this.#hadPeers())) throw error;
       this.#suspend(error as Error, damage);
-      return this.#remember(damage.kind === "hash");
+      await this.#remember(damage, damage.kind === "hash");
+      return { name: "replacing", log, damage, canServeDamaged: false };
     }
-    const used = { rejoin: false, acceptsLogLoss: false, forceNewCluster: false };
-    this.#options = { ...this.#options, ...used, logDamage: undefined };
-    if (this.#closed.signal.aborted) return;
-    const opened = this.#opened;
-    // A repair that has given up leaves its finding. The replica must find that damage for itself.
-    if (this.#status.damages.some(({ kind }) => kind === "database"))
-      opened.replica.scrub().catch(() => {});
-    if (!(await this.#watch(opened))) return;
-    this.#opened = undefined;
-    // The damage may explain an alarm, unless this member has had the majority's hash under it.
-    const isSuspect = opened.replica.donor.verifiedRevision === undefined;
-    await Promise.all([
-      this.#remember(isSuspect && accusedBy(opened.replica).length > 0),
-      opened
-        .close()
-        .catch((error: unknown) =>
-          this.#log.warn("failed to close the damaged replica", { error }),
-        ),
-    ]);
-    const { logDamage } = this.#options;
-    if (!logDamage) return;
-    // The only voter's flushed database holds all acknowledged writes. A learner can have applied
-    // any committed entry, so those must be in it too.
-    const { store, isLeader, membership, memberId, appliedIndex } = opened.replica;
-    const isAhead =
-      membership.list().length === 1 || opened.replica.raftStatus().commit <= appliedIndex;
-    if (
-      isLeader &&
-      membership.isOnlyVoter(memberId) &&
-      isAhead &&
-      !store.isDirty &&
-      !store.unapplied
-    )
-      this.#options = { ...this.#options, acceptsLogLoss: true };
-    this.#record.checkLimit(logDamage.finding);
-    await this.#record.countRepair();
   }
 
-  /** Resolves to true when the replica needs a repair, and to false when the member closes. */
-  #watch(opened: OpenedMember): Promise<boolean> {
+  /** Publishes the replica, and resolves when it needs a repair or the member closes. */
+  #serve(state: Serving): Promise<State> {
+    const { opened } = state;
     const { replica } = opened;
     const stopped = new AbortController();
-    const needsRepair = new Promise<boolean>((resolve, reject) => {
-      this.#phase = { abort: () => resolve(false) };
+    // A repair that has given up leaves its finding. The replica must find that damage for itself.
+    if (this.#status.damages.some(({ kind }) => kind === "database"))
+      replica.scrub().catch(() => {});
+    const next = new Promise<State>((resolve, reject) => {
+      const onClosed = () => resolve(state);
+      this.#closed.signal.addEventListener("abort", onClosed, { signal: stopped.signal });
       replica.onRemoved = () => this.#handler.onRemoved();
       replica.onFatal = (error) => {
         this.#recordMembers(replica);
         const isSingle =
           replica.members().length === 1 && this.#record.membership.list().length <= 1;
         const damage = isSingle ? undefined : databaseDamageOf(error);
-        const logDamage = isLogDamage(error) ? error : undefined;
-        if (!(damage || logDamage) || !this.#mayRepair()) return reject(error);
-        const hasAskedLearners = damage !== undefined || this.#options.hasAskedLearners === true;
-        this.#options = { ...this.#options, logDamage, hasAskedLearners };
-        this.#suspend(error, damage);
-        resolve(true);
+        const cause = isLogDamage(error) ? error : damage;
+        if (!cause || !this.#mayRepair()) return reject(error);
+        this.#suspend(error, cause);
+        resolve({ name: "retiring", opened, cause });
       };
       if (replica.failure) return replica.onFatal(replica.failure);
       const parts = { replica, record: this.#record, signal: stopped.signal };
@@ -256,65 +296,94 @@ class RepairLoop {
       this.#handler.onOpened(opened);
       this.#onStarted?.();
     });
-    return needsRepair.finally(() => stopped.abort());
+    return next.finally(() => stopped.abort());
   }
 
-  #suspend(cause: Error, damage: DatabaseDamage | undefined): void {
-    this.#damage = damage;
-    const { kind, finding } = damage ?? {
-      kind: "log" as const,
-      finding: (cause as LogLostError).finding,
-    };
-    this.#status.onFound(kind, finding, this.#dependencies.clock.wallNow()).activity =
-      "starting the repair";
-    if (damage) this.#log.warn(`repairing the database: ${finding}`);
-    this.#handler.onSuspended(cause);
+  /** Closes a replica that has failed because of damage. */
+  async #retire({ opened, cause }: Retiring): Promise<State> {
+    const { replica } = opened;
+    // If this step fails, `close` must not find the replica.
+    this.#state = { name: "closed" };
+    // The damage may explain an alarm, unless this member has had the majority's hash under it.
+    const isSuspect = replica.donor.verifiedRevision === undefined && accusedBy(replica).length > 0;
+    await Promise.all([
+      isLogDamage(cause) || this.#remember(cause, isSuspect),
+      opened.close().catch((error: unknown) => {
+        this.#log.warn("failed to close the damaged replica", { error });
+      }),
+    ]);
+    if (!isLogDamage(cause)) {
+      this.#hasAskedLearners = true;
+      return { name: "replacing", log: soundLog, damage: cause, canServeDamaged: true };
+    }
+    // The only voter's flushed database holds all acknowledged writes. A learner can have applied
+    // any committed entry, so those must be in it too.
+    const { store, isLeader, membership, memberId, appliedIndex } = replica;
+    const isAhead = membership.list().length === 1 || replica.raftStatus().commit <= appliedIndex;
+    const acceptsLogLoss =
+      isLeader && membership.isOnlyVoter(memberId) && isAhead && !store.isDirty && !store.unapplied;
+    this.#record.checkLimit(cause.finding);
+    await this.#record.countRepair();
+    return { name: "opening", log: { ...soundLog, acceptsLogLoss, logDamage: cause } };
   }
 
-  /** Makes the database's damage known to the next process. Never rejects. */
-  async #remember(endsAlarm: boolean): Promise<void> {
-    if (!this.#damage) return;
-    if (endsAlarm) await this.#record.update({ endsAlarm });
-    // Each download tries again, and reports the failure.
-    await this.#replacement.mark(this.#damage).catch(() => {});
-  }
-
-  async #repair(damage: DatabaseDamage): Promise<void> {
+  async #replace(state: Replacing): Promise<State> {
+    const { log, damage, canServeDamaged } = state;
     const { clock, logger, diskMonitor, databases } = this.#dependencies;
     const { membership, facts } = this.#record;
     const isOnlyVoter = membership.isOnlyVoter(BigInt(facts.ids?.[0] ?? 0));
     this.#record.checkLimit(damage.finding);
     this.#onStarted?.();
-    const repair = new DatabaseRepair(this.#options, {
-      ...this.#dependencies,
-      databases: databases ?? new LsmDatabaseFiles({}, { clock, logger, diskMonitor }),
-      record: this.#record,
-      replacement: this.#replacement,
-      damage,
-      progress: this.#status.onFound(damage.kind, damage.finding, clock.wallNow()),
-      repairLog: this.#log,
-      mayGiveUp: isOnlyVoter && this.#canServeDamaged && damage.kind === "database",
-      onRemoved: () => this.#handler.onRemoved(),
-    });
-    this.#phase = repair;
+    const repair = new DatabaseRepair(
+      { ...this.#options, ...log },
+      {
+        ...this.#dependencies,
+        databases: databases ?? new LsmDatabaseFiles({}, { clock, logger, diskMonitor }),
+        record: this.#record,
+        replacement: this.#replacement,
+        damage,
+        progress: this.#status.onFound(damage.kind, damage.finding, clock.wallNow()),
+        repairLog: this.#log,
+        mayGiveUp: isOnlyVoter && canServeDamaged && damage.kind === "database",
+        onRemoved: () => this.#handler.onRemoved(),
+      },
+    );
+    const { signal } = this.#closed;
+    const abort = () => repair.abort(signal.reason);
+    listenForAbort(signal, abort);
     try {
       // An earlier attempt may have run out of space after its commit point.
-      const isRepaired = (await this.#replacement.finish()) || (await repair.run());
-      this.#damage = undefined;
-      if (!isRepaired) return;
+      if ((await this.#replacement.finish()) || (await repair.run())) {
+        this.#hasAskedLearners = false;
+        this.#status.onRepaired(damage.kind);
+      }
+      return { name: "opening", log };
     } catch (error) {
-      if (!isLogDamage(error) || this.#options.logDamage) throw error;
-      this.#options = { ...this.#options, logDamage: error };
-      return;
+      if (!isLogDamage(error) || log.logDamage) throw error;
+      return { ...state, log: { ...log, logDamage: error } };
+    } finally {
+      signal.removeEventListener("abort", abort);
     }
-    this.#canServeDamaged = true;
-    this.#options = { ...this.#options, hasAskedLearners: false };
-    this.#status.onRepaired(damage.kind);
+  }
+
+  /** Reports the damage, and takes the member out of service. */
+  #suspend(error: Error, cause: DatabaseDamage | LogDamage): void {
+    const kind = isLogDamage(cause) ? "log" : cause.kind;
+    this.#status.onFound(kind, cause.finding, this.#dependencies.clock.wallNow()).activity =
+      "starting the repair";
+    if (kind !== "log") this.#log.warn(`repairing the database: ${cause.finding}`);
+    this.#handler.onSuspended(error);
+  }
+
+  /** Makes the database's damage known to the next process. Never rejects. */
+  async #remember(damage: DatabaseDamage, endsAlarm: boolean): Promise<void> {
+    if (endsAlarm) await this.#record.update({ endsAlarm });
+    // Each download tries again, and reports the failure.
+    await this.#replacement.mark(damage).catch(() => {});
   }
 
   #mayRepair(): boolean {
-    const { autoRepair = true, forceNewCluster } = this.#options;
-    return autoRepair && !forceNewCluster && !this.#closed.signal.aborted;
+    return this.#options.autoRepair !== false && !this.#closed.signal.aborted;
   }
 
   #recordMembers({ membership, isReady, memberId, clusterId }: MemberReplica): void {
@@ -356,6 +425,6 @@ function databaseDamageOf(error: unknown): DatabaseDamage | undefined {
   return { kind: "hash", finding, donors: error.majority.map(String) };
 }
 
-function isLogDamage(error: unknown): error is WalCorruptError | LogLostError {
+function isLogDamage(error: unknown): error is LogDamage {
   return error instanceof WalCorruptError || error instanceof LogLostError;
 }
