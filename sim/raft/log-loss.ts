@@ -2,6 +2,7 @@
 // real member would derive from its files. A loss happens only if the ledger still requires safety.
 
 import type { Random } from "../../src/base/random.ts";
+import { type Absences, noAbsences } from "../../src/store/raft/doubt/absences.ts";
 import type { LogDoubt } from "../../src/store/raft/doubt/doubt.ts";
 import type { Remnant } from "../../src/store/raft/doubt/remnants.ts";
 import type { LogPosition } from "../../src/store/raft/raft-log.ts";
@@ -41,7 +42,7 @@ export class LogLoss {
   readonly #chance: number;
   readonly #changeChance: number;
   readonly #limit: Outlook;
-  readonly #backups = new Map<bigint, DurableState>();
+  readonly #backups = new Map<bigint, { state: DurableState; absences: Absences }>();
   readonly #mayLeave = new Set<bigint>();
   /** The voters at the highest applied index. */
   #latest: { readonly index: number; readonly voters: readonly bigint[] };
@@ -71,7 +72,8 @@ export class LogLoss {
     for (const one of members.values()) {
       const disk = diskOf(one);
       this.ledger.noteHoldings(one.id, holdingsOf(disk));
-      if (random.chance(0.3)) this.#backups.set(one.id, disk.state);
+      if (random.chance(0.3))
+        this.#backups.set(one.id, { state: disk.state, absences: one.absences });
     }
     if (this.ledger.frontier.term === 0 || !random.chance(this.#chance)) return;
     const kind = random.pick(kinds);
@@ -82,6 +84,9 @@ export class LogLoss {
     this.ledger.lowerTo(outlook);
     this.counts[kind]++;
     member.replaceDisk(state);
+    if (kind === "wipes") member.absences = noAbsences;
+    if (kind === "rollbacks")
+      member.absences = this.#backups.get(member.id)?.absences ?? noAbsences;
     // A member without a configuration gets the voters from its peers when it starts.
     const isEmpty = endOf(state).term <= 1;
     member.doubt = doubt && { ...doubt, voters: isEmpty ? this.#latest.voters : undefined };
@@ -99,7 +104,7 @@ export class LogLoss {
 
   #draw(kind: (typeof kinds)[number], member: RaftMember): MemberDisk {
     if (kind === "cuts" || kind === "gaps") return this.#drawGap(diskOf(member), kind === "cuts");
-    const state = (kind === "rollbacks" && this.#backups.get(member.id)) || emptyState;
+    const state = (kind === "rollbacks" && this.#backups.get(member.id)?.state) || emptyState;
     const facts = {
       held: endOf(state),
       isEndKnown: false,

@@ -4,6 +4,7 @@
 
 import type { Random } from "../../src/base/random.ts";
 import { decodeMembershipChange } from "../../src/store/raft/confchange/conf-change.ts";
+import { type Absences, noAbsences } from "../../src/store/raft/doubt/absences.ts";
 import type { LogDoubt } from "../../src/store/raft/doubt/doubt.ts";
 import { LogStorage } from "../../src/store/raft/log-storage.ts";
 import {
@@ -34,6 +35,7 @@ export interface RaftMemberOptions {
   /** Number of applied entries between snapshots. Each snapshot compacts the log. */
   readonly snapshotEntries: number;
   readonly stepDownOnRemoval: boolean;
+  readonly recordsAbsences: boolean;
 }
 
 /** The state of a member that survives a crash. */
@@ -85,6 +87,8 @@ export class RaftMember {
   snapshot: Snapshot = { metadata: { index: 0, term: 0, confState: noConfState }, data: nothing };
   /** The doubt that the disk records. It ends when an entry of a later term is durable. */
   doubt: LogDoubt | undefined;
+  /** The absent voters that the disk records. */
+  absences = noAbsences;
   /** The running core's copy of the doubt, in which it fills in a lost term. */
   #liveDoubt: LogDoubt | undefined;
   #draining = false;
@@ -203,10 +207,12 @@ export class RaftMember {
     const { options, storage } = this;
     storage.snapshotSource = () => this.snapshotToSend();
     this.#liveDoubt = this.doubt && { ...this.doubt };
+    const isCurrent = !this.doubt || this.doubt.term !== undefined;
     return new RawNode({
       ...options,
       storage,
       doubt: this.#liveDoubt,
+      absences: options.recordsAbsences ? { ...this.absences, isCurrent } : undefined,
       applied: this.appliedIndex,
       asyncStorageWrites: true,
       random: this.world.random.fork(),
@@ -324,6 +330,16 @@ export class RaftMember {
       else if (message.to === localApplyThread) this.#handleApply(message);
       else this.transmit(message);
     }
+    if (ready.absences) this.#storeAbsences(ready.absences);
+  }
+
+  #storeAbsences(absences: Absences): void {
+    const { life, world } = this;
+    world.queue.schedule(world.diskMs(), () => {
+      if (life.isOver) return;
+      this.absences = absences;
+      this.input((node) => node.reportAbsencesStored(true));
+    });
   }
 
   #handleAppend(message: Message): void {

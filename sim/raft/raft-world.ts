@@ -133,6 +133,7 @@ class RaftWorld implements RaftMemberWorld {
       tickMs: 50,
       snapshotEntries: random.pick([4, 20, 10_000]),
       stepDownOnRemoval: random.chance(0.5),
+      recordsAbsences: losesLogs === true,
     };
     this.#canRemoveLeader = random.chance(0.3) && !losesLogs;
     const isStormy = random.chance(0.35);
