@@ -13,6 +13,7 @@ import { withBackupErrors } from "../../operations/backup/backup-errors.ts";
 import { backupMetrics, serveMetrics } from "../../operations/backup/backup-metrics.ts";
 import { BackupSchedule } from "../../operations/backup/backup-schedule.ts";
 import { BackupSeries, type SeriesOptions } from "../../operations/backup/backup-series.ts";
+import type { Source } from "../../operations/backup/majority.ts";
 import { readBackup } from "../../operations/backup/read-backups.ts";
 import type { TargetFlags } from "../../operations/backup/restore-target.ts";
 import {
@@ -23,6 +24,7 @@ import {
   saveFull,
   saveIncrement,
 } from "../../operations/backup/save-backup.ts";
+import { Sources } from "../../operations/backup/sources.ts";
 import { localStorage } from "../../operations/backup/storage.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { IncrementBase } from "../../operations/backup/take-increment.ts";
@@ -57,7 +59,6 @@ export async function backUp(
     "backup needs a directory or an S3 URL, or --since and a file",
     "e.g. portal backup ./backups",
   );
-  requireOneEndpoint(run);
   if (flags.testEvery !== undefined && flags.every === undefined)
     throw new UsageError(
       "--test-every requires --every",
@@ -79,11 +80,10 @@ export async function backUpFull(
   flags: StorageFlags,
 ): Promise<void> {
   const target = singleArgument(args, "backup full needs an output file or directory");
-  requireOneEndpoint(run);
   await withStorages([target], flags, (storages) =>
     withBackupErrors(async () => {
       const to = await destinationOf(storages, target, "full-backup.tmp");
-      await run.withClient((client) => saveFull(contextOf(run), client, to));
+      await withSource(run, (source) => saveFull(contextOf(run), source, to));
     }),
   );
 }
@@ -105,7 +105,7 @@ async function backUpSince(
       const base = await resolveSince(storages, since);
       const to = await destinationOf(storages, target, `since-${base.since}.tmp`);
       const context = contextOf(run);
-      const taken = await run.withClient((client) => saveIncrement(context, client, base, to));
+      const taken = await withSource(run, (source) => saveIncrement(context, source, base, to));
       if (taken === undefined) await context.report({ kind: "none", revision: base.since });
     }),
   );
@@ -174,6 +174,10 @@ async function openSeries(
     `${options.folder} is not a directory`,
     "to write to a file, use `portal backup full <file>`, or --since <backup> <file> for an increment",
   );
+}
+
+function withSource<Result>(run: CommandRun, use: (source: Source) => Promise<Result>) {
+  return run.withClient((cluster) => new Sources(contextOf(run).note).use(cluster, use));
 }
 
 function contextOf(run: CommandRun): BackupContext {
@@ -264,13 +268,4 @@ function metricsAddress(text: string | undefined): HostPort | undefined {
   const address = parseAddress(text.replace(/^http:\/\//, ""));
   if (typeof address !== "string") return address;
   throw new UsageError(`--listen-metrics: ${address}`, "write it like 127.0.0.1:9382");
-}
-
-function requireOneEndpoint(run: CommandRun): void {
-  const { endpoints } = run.globals;
-  if (endpoints.length === 1) return;
-  throw new UsageError(
-    `a backup needs exactly one endpoint, but got [${endpoints.join(" ")}]`,
-    "members may be at different revisions; choose one with --endpoints",
-  );
 }

@@ -65,6 +65,10 @@ async function printChain(run: CommandRun, chain: Chain): Promise<void> {
     }),
     `    restores any revision from ${Math.max(1, full.compactRevision)} to ${endRevision(chain)}`,
   ];
+  if (full.isRejected)
+    lines.push(
+      "    rejected: the cluster has contradicted this chain, so only --chain restores it",
+    );
   await run.cli.print(lines.map((line) => `${line}\n`).join(""));
 }
 
@@ -79,6 +83,7 @@ function asJson(chains: readonly Chain[], orphans: Backups["increments"], backup
         time: end.time,
         sha256,
       })),
+      ...(full.isRejected && { isRejected: true }),
       restoresFrom: Math.max(1, full.compactRevision),
       restoresTo: endRevision({ full, increments }),
     })),

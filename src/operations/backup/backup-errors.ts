@@ -8,6 +8,18 @@ export class BackupError extends OperationError {
   override readonly name: string = "BackupError";
 }
 
+/** The member that a backup reads from is at fault, so another member may succeed. */
+export class SourceError extends BackupError {
+  override readonly name: string = "SourceError";
+  /** The members that are known to have the majority's data. */
+  readonly urls: readonly string[];
+
+  constructor(message: string, hint: string, urls: readonly string[] = []) {
+    super(message, hint);
+    this.urls = urls;
+  }
+}
+
 /**
  * The server has compacted history that no backup contains, so the next backup must be a full one.
  */

@@ -16,6 +16,7 @@ import {
   chainsOf,
   type DamagedBackup,
   descendantsOf,
+  endRevision,
   endTime,
   identityOf,
   isSameCluster,
@@ -55,7 +56,10 @@ export class BackupFinder {
   async find(): Promise<RestoreTarget> {
     const wanted = this.#wanted;
     const { revision = Number.POSITIVE_INFINITY, timeMs = Number.POSITIVE_INFINITY } = wanted;
-    const fulls = await this.#readFulls((path) => isInChoice(wanted, path));
+    const chosen = await this.#readFulls((path) => isInChoice(wanted, path));
+    const fulls = chosen.filter(({ isRejected }) => !isRejected || wanted.chain !== undefined);
+    for (const { path } of chosen.filter(({ isRejected }) => isRejected))
+      this.#warn(`the cluster has contradicted the chain of ${path}, so only --chain restores it`);
     // The first increment records a chain's cluster and the time of its full backup.
     await this.#read(fulls.flatMap((full) => this.#startingAt(full.revision, "increment")));
     const begun = chainsOf({ ...this.#backups(), fulls }).filter(
@@ -70,6 +74,9 @@ export class BackupFinder {
       throwIfUnreadable(this.#between(0, revision + 1));
     }
     const target = chooseTarget(chains(), wanted, this.#warn);
+    const last = target.chain.increments.at(-1);
+    if (last?.end.isConfirmed === false)
+      this.#warn(`no majority of the members has confirmed the chain up to ${last.path}`);
     if (wanted.revision !== undefined) return target;
     if (wanted.timeMs !== undefined) this.#requireReadableUntil(timeMs, target, chains());
     else await this.#requireNothingAfter(target);
@@ -170,6 +177,11 @@ export class BackupFinder {
       (one) => !one.range && !isForeign(one) && mayBeLatest(one),
     );
     const lost = [...(await this.#unusable(later)), ...unknown];
+    const rejected = chainsOf(this.#backups()).find(
+      (one) => one.full.isRejected && endRevision(one) > revision && endTime(one) > endTime(chain),
+    );
+    if (rejected && this.#wanted.chain === undefined)
+      throw gapError(`the latest chain, that of ${rejected.full.path}, is rejected`, revision);
     if (lost.length === 0) return;
     throwIfUnreadable([...this.#startingAt(revision, "full"), ...lost]);
     const count = lost.length === 1 ? "a backup is" : `${lost.length} backups are`;

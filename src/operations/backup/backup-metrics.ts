@@ -14,6 +14,8 @@ export interface LastBackup {
   /** The backups hold every write before this time, which is on this machine's clock. */
   readonly timeMs: number;
   readonly revision: number;
+  /** Whether a majority of the members has confirmed the chain that ends with this backup. */
+  readonly isConfirmed?: boolean | undefined;
 }
 
 export interface BackupStatus {
@@ -41,6 +43,11 @@ export function backupMetrics(status: () => BackupStatus): MetricRegistry {
     "portal_backup_revision",
     "The store's revision in the last good backup.",
     () => status().last?.revision ?? 0,
+  );
+  registry.gauge(
+    "portal_backup_confirmed",
+    "1 if a majority of the members has confirmed the data in the current chain, and otherwise 0.",
+    () => Number(status().last?.isConfirmed === true),
   );
   registry.counter(
     "portal_backup_failures_total",

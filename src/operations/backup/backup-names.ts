@@ -12,6 +12,12 @@ export interface BackupName {
 const namePattern =
   /(?:^|[/\\])(?:full-(\d{12,16})(?:-\d+)?\.db|inc-(\d{12,16})-(\d{12,16})(?:-\d+)?\.inc)$/;
 
+/**
+ * A file with this suffix marks the full backup of the same name: the cluster has contradicted its
+ * chain. A mark is a file of its own because S3 cannot rename, and earlier releases ignore it.
+ */
+export const rejectedSuffix = ".rejected";
+
 /** Revisions are zero-padded so that the names sort by revision. */
 export function fullName(revision: number): string {
   return `full-${digits(revision)}.db`;

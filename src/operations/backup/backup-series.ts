@@ -10,6 +10,7 @@ import {
   BackupError,
   HistoryCompactedError,
   isDamage,
+  SourceError,
   UnreadableBackupError,
   withBackupErrors,
 } from "./backup-errors.ts";
@@ -27,14 +28,19 @@ import {
   latestChain,
   startTime,
 } from "./chain.ts";
+import { ChainAudit } from "./chain-audit.ts";
+import type { Source, Verdict } from "./majority.ts";
 import { mayHaveExpired, planRetention, type RetentionRule } from "./retention.ts";
 import {
   type BackupContext,
   baseOf,
   type Destination,
+  markRejected,
   saveFull,
   saveIncrement,
+  warnIfUndecided,
 } from "./save-backup.ts";
+import { Sources } from "./sources.ts";
 import type { Storage } from "./storage.ts";
 import { checkSameStore, type IncrementBase, OtherStoreError } from "./take-increment.ts";
 
@@ -48,6 +54,8 @@ export interface SeriesOptions extends RetentionRule {
 interface Continuation {
   readonly chain: Chain;
   readonly base: IncrementBase;
+  /** True if the chain was due for a comparison, but no member's hash could be compared with it. */
+  readonly isUncompared: boolean;
 }
 
 /** The chain that holds the store's present state after a round. */
@@ -71,6 +79,8 @@ export class BackupSeries {
   readonly #storage: Storage;
   readonly #catalog: Catalog;
   readonly #destination: Destination;
+  readonly #sources: Sources;
+  readonly #audit: ChainAudit;
   #base: IncrementBase | undefined;
   #last: LastBackup | undefined;
   #needsNewChain = false;
@@ -86,6 +96,8 @@ export class BackupSeries {
     this.#storage = storage;
     this.#catalog = new Catalog(storage, options.folder, (message) => this.#warn(message));
     this.#destination = { storage, path: options.folder, temporaryName: "next-backup.tmp" };
+    this.#sources = new Sources(context.note);
+    this.#audit = new ChainAudit(this.#destination);
   }
 
   /** The last good backup. A round that finds the store unchanged renews its time. */
@@ -115,7 +127,7 @@ export class BackupSeries {
       const lock = await this.#storage.lock(this.#options.folder);
       try {
         await this.#catalog.refresh();
-        await this.#context.withClient((client) => this.#round(client, skipsRetention));
+        await this.#context.withClient((cluster) => this.#round(cluster, skipsRetention));
       } catch (error) {
         this.#mayHaveUploads = true;
         throw error;
@@ -125,19 +137,26 @@ export class BackupSeries {
     });
   }
 
-  async #round(client: Client, skipsRetention: boolean): Promise<void> {
+  async #round(cluster: Client, skipsRetention: boolean): Promise<void> {
+    let attempts = 0;
     try {
-      const current = await this.#backUp(client);
-      if (this.#mayHaveUploads) await this.#abortUploads(current);
-      if (!skipsRetention) await this.#applyRetention(client, current);
+      await this.#sources.use(cluster, async (source) => {
+        // The attempt with another source may have saved an increment, or rejected a chain.
+        if (attempts++ > 0) await this.#catalog.refresh();
+        const current = await this.#backUp(source);
+        if (this.#mayHaveUploads) await this.#abortUploads(current);
+        if (!skipsRetention) await this.#applyRetention(source.client, current);
+      });
     } catch (error) {
       const code = error instanceof PortalError ? error.code : undefined;
       this.isClusterUnavailable = code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED;
+      // The member may be away for a repair.
+      if (this.isClusterUnavailable) this.#audit.endPause();
       throw error;
     }
   }
 
-  async #backUp(client: Client): Promise<CurrentChain> {
+  async #backUp(source: Source): Promise<CurrentChain> {
     // A restore test may fail during this round, and the next round then handles that.
     const needsNewChain = this.#needsNewChain;
     // A damaged full backup must not count towards --keep.
@@ -146,42 +165,50 @@ export class BackupSeries {
         if (!(error instanceof UnreadableBackupError)) throw error;
       });
     }
-    const from = await this.#continuation(client);
-    if (from === undefined) return this.#startChain(client);
-    if (needsNewChain || (await this.#isFullDue(client, from.chain))) {
-      return this.#startChain(client).catch(async (error: unknown) => {
+    const from = await this.#continuation(source);
+    if (from === undefined) return this.#startChain(source);
+    if (needsNewChain || (await this.#isFullDue(source.client, from.chain))) {
+      return this.#startChain(source).catch(async (error: unknown) => {
         // A member whose disk has no room for a snapshot can still provide increments.
-        await this.#extendChain(client, from).catch(() => {});
+        await this.#extendChain(source, from).catch(() => {});
         throw error;
       });
     }
-    return this.#extendChain(client, from).catch((error: unknown) => {
+    const current = await this.#extendChain(source, from).catch((error: unknown) => {
       if (!(error instanceof HistoryCompactedError)) throw error;
       this.historyGaps += 1;
       this.#context.note(`${error.message}; starting a new chain with a full backup`);
-      return this.#startChain(client);
+      return this.#startChain(source);
     });
+    if (!from.isUncompared || current.full !== from.chain.full) return current;
+    // A compaction, which often precedes a repair, may have passed only the chain's previous end.
+    this.#audit.endPause();
+    await this.#catalog.refresh();
+    return (await this.#continuation(source)) ? current : this.#startChain(source);
   }
 
-  async #startChain(client: Client): Promise<CurrentChain> {
+  async #startChain(source: Source): Promise<CurrentChain> {
     const timeMs = Date.now();
-    const full = await saveFull(this.#context, client, this.#destination);
+    const { full, verdict } = await saveFull(this.#context, source, this.#destination);
+    this.#audit.record({ full, increments: [] }, full.term, verdict);
     this.#mayHaveUploads = true;
     this.#needsNewChain = false;
     this.#catalog.forgetUnreadable();
-    return this.#record(timeMs, { full, revision: full.revision });
+    return this.#record(timeMs, { full, revision: full.revision }, verdict?.kind !== "undecided");
   }
 
-  async #extendChain(client: Client, { chain, base }: Continuation): Promise<CurrentChain> {
+  async #extendChain(source: Source, { chain, base }: Continuation): Promise<CurrentChain> {
     const timeMs = Date.now();
-    const taken = await saveIncrement(this.#context, client, base, this.#destination);
+    const taken = await saveIncrement(this.#context, source, base, this.#destination);
     if (!taken && this.currentFull === undefined)
       await this.#context.report({ kind: "none", revision: base.since });
-    return this.#record(timeMs, { full: chain.full, revision: taken?.end.revision ?? base.since });
+    if (taken?.verdict.kind === "undecided") this.#audit.isDisputed ||= taken.verdict.isDisputed;
+    const revision = taken?.end.revision ?? base.since;
+    return this.#record(timeMs, { full: chain.full, revision }, (taken?.end ?? base).isConfirmed);
   }
 
-  #record(timeMs: number, current: CurrentChain): CurrentChain {
-    this.#last = { timeMs, revision: current.revision };
+  #record(timeMs: number, current: CurrentChain, isConfirmed?: boolean): CurrentChain {
+    this.#last = { timeMs, revision: current.revision, isConfirmed };
     this.currentFull = current.full.path;
     return current;
   }
@@ -204,25 +231,27 @@ export class BackupSeries {
 
   /**
    * Finds the chain to extend. That is the one with the highest revision, unless `portal backup
-   * full` has started a chain for a restored or different cluster. Rejects with an OtherStoreError
-   * if the folder has no chain for this server.
+   * full` has started a chain for a restored or different cluster. Resolves to undefined if a new
+   * chain must start. Rejects with an OtherStoreError if the folder has no chain for this server.
    */
-  async #continuation(client: Client): Promise<Continuation | undefined> {
+  async #continuation(source: Source): Promise<Continuation | undefined> {
+    const { client } = source;
     const latest = await this.#latestChain();
     if (latest === undefined) return undefined;
     try {
-      return await this.#continue(client, latest);
+      return await this.#continue(source, latest);
     } catch (error) {
       if (!(error instanceof OtherStoreError)) throw error;
       // The comparison used rows of a full backup, which have no checksum of their own.
       if (latest.increments.length === 0 && (await this.#provesDamaged(latest.full.path)))
-        return this.#continuation(client);
+        return this.#continuation(source);
       const cluster = await identify(client);
       const [newest] = chainsOf(await this.#catalog.all())
-        .filter((chain) => isSameCluster(identityOf(chain), cluster))
+        .filter((chain) => !chain.full.isRejected && isSameCluster(identityOf(chain), cluster))
         .sort((a, b) => startTime(b) - startTime(a) || a.full.revision - b.full.revision);
       if (this.currentFull === undefined) this.#last = undefined;
-      if (newest !== undefined) return this.#continue(client, newest);
+      if (newest !== undefined)
+        return this.#continue(source, newest).catch((why) => this.#onMismatch(source, newest, why));
       const { header } = await client.auth.status();
       if (header.revision < (this.#options.newClusterFrom ?? Number.POSITIVE_INFINITY)) throw error;
       return undefined;
@@ -236,7 +265,7 @@ export class BackupSeries {
     return isDamaged;
   }
 
-  async #continue(client: Client, chain: Chain): Promise<Continuation> {
+  async #continue(source: Source, chain: Chain): Promise<Continuation | undefined> {
     const end = chain.increments.at(-1) ?? chain.full;
     if (this.#base?.previous?.sha256 !== end.sha256) {
       this.#base = await baseOf(this.#storage, end).catch(async (error) => {
@@ -246,8 +275,49 @@ export class BackupSeries {
       });
     }
     const base = this.#base as IncrementBase;
-    await checkSameStore(client, base);
-    return { chain, base };
+    const { term } = await checkSameStore(source.client, base);
+    const isDue = !this.#audit.isConfirmed(chain, term) && this.#audit.isDue;
+    const verdict = isDue ? await this.#audit.compare(source, chain) : undefined;
+    if (verdict) {
+      if (isContradicted(verdict)) return this.#reject(chain);
+      this.#audit.record(chain, term, verdict);
+      if (this.currentFull === undefined || this.#last?.isConfirmed || verdict.isDisputed)
+        warnIfUndecided(this.#context, `the chain of ${chain.full.path}`, verdict);
+    }
+    const isConfirmed = this.#audit.isConfirmed(chain, term);
+    return {
+      chain,
+      base: { ...base, term, isConfirmed },
+      isUncompared: verdict?.isShared === false,
+    };
+  }
+
+  /**
+   * Handles a member that has the chain's cluster ID but not its last changes. Either the member is
+   * wrong, or the chain is, or the cluster has lost writes, or it is another cluster after all.
+   */
+  async #onMismatch(source: Source, chain: Chain, error: unknown): Promise<undefined> {
+    if (!(error instanceof OtherStoreError)) throw error;
+    const verdict = await this.#audit.compare(source, chain);
+    if (verdict.kind === "confirmed")
+      throw new SourceError(error.message, "back up another member", verdict.urls);
+    const { raftTerm, revision } = (await source.client.kv.count("\0")).header;
+    // A loss of writes raises the term, whereas a restore or a new cluster starts counting again.
+    const term = chain.increments.at(-1)?.end.term ?? chain.full.term ?? Number.POSITIVE_INFINITY;
+    const mayBeWrong = !this.#audit.isConfirmed(chain, term) && revision >= endRevision(chain);
+    // The chain's end may have been compacted, so the mismatch counts unless a member shares it.
+    const isExplained = (raftTerm > term || mayBeWrong) && !verdict.isShared;
+    if (!isExplained || !(await this.#audit.isRelated(source, chain))) throw error;
+    return this.#reject(chain);
+  }
+
+  /** The mark comes first, so that no restore picks the chain even if no new one can be started. */
+  async #reject({ full }: Chain): Promise<undefined> {
+    await markRejected(this.#destination, full);
+    this.#last = undefined;
+    this.#warn(
+      `the cluster no longer has the data in the chain of ${full.path}, as after a repair or a loss of writes; rejected that chain and starting a new one`,
+    );
   }
 
   /** An unchanged store gets no new full backup, so copies of it never displace older backups. */
@@ -276,6 +346,8 @@ export class BackupSeries {
   async #applyRetention(client: Client, current: CurrentChain): Promise<void> {
     const rule = this.#options;
     if (rule.keep === undefined && rule.keepForMs === undefined) return;
+    // An older chain may be the only right one.
+    if (this.#audit.isDisputed) return;
     const catalog = this.#catalog;
     const { path } = current.full;
     if (!(await catalog.recent()).fulls.some((full) => full.path === path)) await catalog.refresh();
@@ -308,6 +380,11 @@ export class BackupSeries {
   #warn(message: string): void {
     this.#context.note(`warning: ${message}`);
   }
+}
+
+/** Without a majority, a chain is in doubt if every member that could be compared has other data. */
+function isContradicted({ isDisputed, isShared }: Verdict): boolean {
+  return isDisputed && !isShared;
 }
 
 async function identify(client: Client): Promise<ClusterIdentity> {

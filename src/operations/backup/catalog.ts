@@ -47,13 +47,17 @@ export class Catalog {
     this.#unreadable.clear();
   }
 
-  /** Like `all`, but omits the increments that precede the full backup with the highest revision. */
+  /**
+   * Like `all`, but omits rejected full backups, and the increments that precede the remaining one
+   * with the highest revision.
+   */
   async recent(): Promise<Backups> {
     const nameOf = ({ path }: StoredFile) => parseBackupName(path);
-    const { fulls } = await this.#read(this.#files.filter((file) => nameOf(file)?.kind === "full"));
+    const files = this.#files.filter(({ isRejected }) => !isRejected);
+    const { fulls } = await this.#read(files.filter((file) => nameOf(file)?.kind === "full"));
     const revision = fulls.reduce((highest, full) => Math.max(highest, full.revision), 0);
     return this.#read(
-      this.#files.filter((file) => {
+      files.filter((file) => {
         const name = nameOf(file);
         return name?.kind !== "increment" || name.since >= revision;
       }),
@@ -90,6 +94,6 @@ export class Catalog {
   }
 }
 
-function keyOf({ path, version }: StoredFile): string {
-  return version === undefined ? path : `${path}\n${version}`;
+function keyOf({ path, version, isRejected }: StoredFile): string {
+  return [path, version, isRejected].join("\n");
 }

@@ -15,12 +15,16 @@ const sectorBytes = 512;
 
 export type OnProgress = (done: number, total: number) => void;
 
-/** Saves one member's database to `path`. Returns the storage version that the server reports. */
+/**
+ * Saves one member's database to `path`. Returns the storage version that the server reports. If
+ * `check` rejects the complete temporary file, `path` stays as it was.
+ */
 export async function fetchSnapshot(
   client: Client,
   path: string,
   options: { readonly timeoutMs: number; readonly archive?: boolean },
   onProgress: OnProgress,
+  check?: (partPath: string) => Promise<unknown>,
 ): Promise<string> {
   const partPath = `${path}.part`;
   await withDiskErrors(path, () => systemDisk.remove(partPath));
@@ -37,6 +41,7 @@ export async function fetchSnapshot(
       await download.settled();
       await file.close();
     }
+    await check?.(partPath);
     await withDiskErrors(path, async () => {
       await systemDisk.rename(partPath, path);
       await systemDisk.syncFolder(dirname(path));

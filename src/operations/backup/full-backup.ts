@@ -29,6 +29,10 @@ export interface FullBackup {
   /** The revision before which history is compacted, or 0 if there was no compaction. */
   readonly compactRevision: number;
   readonly authRevision: number;
+  /** The Raft term of the last applied entry. etcd before 3.5 does not record it. */
+  readonly term?: number;
+  /** True if the cluster has contradicted this backup's chain. */
+  readonly isRejected?: boolean;
   /** The IDs of the cluster's members, in hexadecimal. */
   readonly memberIds: readonly string[];
   /** SHA-256 of the database, as stored at the end of the file. */
@@ -81,8 +85,10 @@ export async function readFullBackup(
     checkStartRevision(rows);
     const compactRevision = await readCompactRevision(file);
     const authRevision = await file.get(Bucket.auth, Buffer.from("authRevision"));
+    const term = await file.get(Bucket.meta, Buffer.from(MetaRow.term));
     return {
       path,
+      ...(term?.length === 8 && { term: readUint64(term, 0) }),
       revision: Math.max(rows, compactRevision, 1),
       compactRevision,
       authRevision: authRevision?.length === 8 ? readUint64(authRevision, 0) : 0,
@@ -119,20 +125,40 @@ async function lastRowKeys(
   revision: number,
 ): Promise<{ readonly key: Buffer; readonly at: RowKey }[]> {
   const rowKeys = new Map<string, RowKey>();
+  await forEachChange(file, revision, ({ key, at }) => {
+    if (key === "") return;
+    rowKeys.delete(key);
+    rowKeys.set(key, at);
+  });
+  return Array.from(rowKeys, ([key, at]) => ({ key: Buffer.from(key, "latin1"), at }));
+}
+
+/** A row of the history. Its buffers are valid only during the callback. */
+interface Change {
+  readonly at: RowKey;
+  /** A latin1 string. It is empty in the row that marks a bumped revision. */
+  readonly key: string;
+  /** The row's key, followed by its encoded KeyValue. */
+  readonly row: Buffer;
+  readonly kv: KeyValueView;
+}
+
+/** Visits the changes at or after `revision`, in order. */
+export async function forEachChange(
+  file: BboltFile,
+  revision: number,
+  visit: (change: Change) => void,
+): Promise<void> {
   const view = new KeyValueView();
   for await (const { bytes, bounds, count } of file.scan(Bucket.key, encodeRevision(revision))) {
     for (let i = 0; i < 3 * count; i += 3) {
-      const keyEnd = bounds[i + 1] as number;
-      const at = decodeRowKey(bytes, bounds[i] as number, keyEnd);
-      const kv = view.read(bytes, keyEnd, bounds[i + 2] as number);
-      // A row without a key marks a bumped revision.
-      if (at === undefined || kv.keyEnd === kv.keyStart) continue;
-      const key = bytes.latin1Slice(kv.keyStart, kv.keyEnd);
-      rowKeys.delete(key);
-      rowKeys.set(key, at);
+      const row = bytes.subarray(bounds[i], bounds[i + 2]);
+      const keyBytes = (bounds[i + 1] as number) - (bounds[i] as number);
+      const at = decodeRowKey(row, 0, keyBytes);
+      const kv = view.read(row, keyBytes, row.length);
+      if (at) visit({ at, key: row.latin1Slice(kv.keyStart, kv.keyEnd), row, kv });
     }
   }
-  return Array.from(rowKeys, ([key, at]) => ({ key: Buffer.from(key, "latin1"), at }));
 }
 
 function storedValue(row: Buffer): Buffer {
@@ -186,9 +212,12 @@ async function readMemberIds(file: BboltFile): Promise<string[]> {
   return ids;
 }
 
-export async function readCompactRevision(file: BboltFile): Promise<number> {
+export async function readCompactRevision(
+  file: BboltFile,
+  rows: readonly string[] = [MetaRow.scheduledCompaction, MetaRow.finishedCompaction],
+): Promise<number> {
   let revision = 0;
-  for (const name of [MetaRow.scheduledCompaction, MetaRow.finishedCompaction]) {
+  for (const name of rows) {
     const row = await file.get(Bucket.meta, Buffer.from(name));
     if (row !== undefined) revision = Math.max(revision, decodeRevision(row, name));
   }

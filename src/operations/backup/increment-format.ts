@@ -71,6 +71,10 @@ export interface IncrementEnd {
   readonly changes: number;
   /** The auth revision. It reveals changes to users and roles, which only full backups contain. */
   readonly authRevision: number;
+  /** The Raft term in which the chain was extended. Earlier releases and --since omit it. */
+  readonly term?: number | undefined;
+  /** Whether a majority had the whole chain's data in that term. It is absent if that is unknown. */
+  readonly isConfirmed?: boolean | undefined;
 }
 
 /** The position of a change in the store's history. */

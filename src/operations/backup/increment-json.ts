@@ -25,9 +25,13 @@ export function toLeases(value: unknown): BackupLease[] | undefined {
 }
 
 export function toEnd(value: unknown): IncrementEnd | undefined {
-  const { revision, changes, authRevision, time } = fieldsOf(value);
+  const { revision, changes, authRevision, time, term, isConfirmed } = fieldsOf(value);
   const isValid = isCount(revision) && isCount(changes) && isCount(authRevision) && isTime(time);
-  return isValid ? { revision, changes, authRevision, time } : undefined;
+  const audit = {
+    ...(isCount(term) && { term }),
+    ...(typeof isConfirmed === "boolean" && { isConfirmed }),
+  };
+  return isValid ? { revision, changes, authRevision, time, ...audit } : undefined;
 }
 
 export function fieldsOf(value: unknown): Fields {

@@ -86,7 +86,7 @@ export class IncrementWriter {
   /** Completes the file, and resolves to its SHA-256 once it is durable under its final name. */
   async finish(
     leases: readonly BackupLease[],
-    facts: { readonly time: string; readonly authRevision: number },
+    facts: Omit<IncrementEnd, "revision" | "changes">,
   ): Promise<{ readonly sha256: string; readonly end: IncrementEnd }> {
     await this.#flush();
     await this.#block(BlockKind.leases, Buffer.from(JSON.stringify(leases)));

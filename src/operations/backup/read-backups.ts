@@ -44,12 +44,16 @@ export function sortBackups(all: readonly (Backup | DamagedBackup)[]): Backups {
  * set. Rejects only if the storage fails.
  */
 export async function readBackup(
-  { storage, path }: StoredFile,
+  { storage, path, isRejected }: StoredFile,
   options: { readonly verify: boolean; readonly skipsRows?: boolean } = { verify: false },
 ): Promise<Backup | DamagedBackup> {
   try {
     return await storage.read<Backup>(path, async (disk) => {
-      if (!(await isIncrement(disk, path))) return readFullBackup(disk, path, options);
+      if (!(await isIncrement(disk, path)))
+        return {
+          ...(await readFullBackup(disk, path, options)),
+          ...(isRejected && { isRejected }),
+        };
       if (options.skipsRows) return readIncrementMetadata(disk, path);
       // Every increment lists all leases, and a folder may hold tens of thousands of increments.
       const { leases: _, ...info } = await readIncrement(disk, path);

@@ -2,6 +2,7 @@
 // descend from it. These invariants hold for every rule:
 //
 // - Only readable backups of the given cluster, with generated names, are deleted.
+// - A rejected chain is neither counted nor deleted. It may hold writes that the cluster has lost.
 // - Everything that a remaining backup depends on remains.
 // - The newest full backup remains, and so does the chain that is being extended.
 // - A backup is deleted before its predecessor, so an interrupted run leaves only valid chains.
@@ -102,10 +103,10 @@ export function mayHaveExpired(
   return expiredChains(chains, rule, nowMs).length > 0;
 }
 
-/** Sorts the chains, and drops those that a user named, which do not count towards a limit. */
+/** Sorts the chains, and drops the rejected ones and those that a user named, which do not count towards a limit. */
 function newestFirst(chains: readonly Chain[]): Chain[] {
   return chains
-    .filter(({ full }) => isGenerated(full))
+    .filter(({ full }) => isGenerated(full) && !full.isRejected)
     .sort((a, b) => startTime(b) - startTime(a) || b.full.revision - a.full.revision);
 }
 

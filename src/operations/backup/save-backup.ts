@@ -1,11 +1,12 @@
 // Takes one full backup or increment, stores it and reports the result.
 
+import { writeFile } from "node:fs/promises";
 import { basename } from "node:path";
-import { OperationError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
-import { fullName, incrementName, numberedName } from "./backup-names.ts";
+import { SourceError } from "./backup-errors.ts";
+import { fullName, incrementName, numberedName, rejectedSuffix } from "./backup-names.ts";
 import { fetchSnapshot, type OnProgress } from "./fetch-snapshot.ts";
 import {
   type FullBackup,
@@ -15,7 +16,9 @@ import {
   type Sample,
 } from "./full-backup.ts";
 import { readIncrement } from "./increment-reader.ts";
+import type { Source, Verdict } from "./majority.ts";
 import { type Backup, readBackup } from "./read-backups.ts";
+import { checkSnapshot } from "./snapshot-hash.ts";
 import type { Storage } from "./storage.ts";
 import { type IncrementBase, type TakenIncrement, takeIncrement } from "./take-increment.ts";
 
@@ -33,7 +36,8 @@ type SavedFile = { file: string; revision: number; sizeBytes: number; sha256: st
 export interface BackupContext {
   /** 0 means no limit. */
   readonly snapshotTimeoutMs: number;
-  withClient(use: (client: Client) => Promise<void>): Promise<void>;
+  /** The client has all the given endpoints. */
+  withClient<Result>(use: (client: Client) => Promise<Result>): Promise<Result>;
   /** The progress of a snapshot is counted in bytes. */
   withProgress<Result>(
     what: "snapshot" | "changes",
@@ -45,6 +49,8 @@ export interface BackupContext {
 
 /** A member writes a whole snapshot to its disk before it sends the first byte. */
 const maxStallMs = 15 * 60_000;
+/** If other endpoints are given, a member that sends nothing is probed at this interval. */
+const probeIntervalMs = 5_000;
 
 /** Where a backup goes. */
 export interface Destination {
@@ -57,33 +63,60 @@ export interface Destination {
   readonly temporaryName?: string | undefined;
 }
 
+/** Rejects with a SourceError, and saves nothing, if a majority has other data than the source. */
 export async function saveFull(
   context: BackupContext,
-  client: Client,
+  source: Source,
   to: Destination,
-): Promise<FullBackup> {
+): Promise<{ readonly full: FullBackup; readonly verdict: Verdict | undefined }> {
+  let verdict: Verdict | undefined;
+  const check = async (path: string) => (verdict = await checkSnapshot(source, path));
   const full = await withStagedFile(to, async (staged) => {
-    await withStallTimeout(context, client, "snapshot", (onProgress) =>
-      fetchSnapshot(client, staged, { timeoutMs: context.snapshotTimeoutMs }, onProgress),
+    await withStallTimeout(context, source, "snapshot", (onProgress) =>
+      fetchSnapshot(
+        source.client,
+        staged,
+        { timeoutMs: context.snapshotTimeoutMs },
+        onProgress,
+        check,
+      ),
     );
     const made = await readFullBackup(systemDisk, staged, { verify: false });
     return { ...made, path: await publish(to, staged, fullName(made.revision), made.sha256) };
   });
   const { path: file, revision, sizeBytes, sha256 } = full;
   await context.report({ kind: "full", file, revision, sizeBytes, sha256 });
-  return full;
+  warnIfUndecided(context, file, verdict);
+  return { full, verdict };
+}
+
+export function warnIfUndecided(
+  context: Pick<BackupContext, "note">,
+  what: string,
+  verdict: Verdict | undefined,
+): void {
+  if (verdict?.kind !== "undecided") return;
+  context.note(`warning: no majority of the members has confirmed ${what}: ${verdict.reason}`);
+}
+
+/** Marks the chain of a full backup in the folder `to` as contradicted by the cluster. */
+export function markRejected(to: Destination, { path }: FullBackup): Promise<unknown> {
+  return withStagedFile(to, async (staged) => {
+    await writeFile(staged, "The cluster has contradicted this chain of backups.\n");
+    return to.storage.publish(staged, path + rejectedSuffix, true);
+  });
 }
 
 /** Resolves to undefined, and reports nothing, if the store has not changed. */
 export async function saveIncrement(
   context: BackupContext,
-  client: Client,
+  source: Source,
   base: IncrementBase,
   to: Destination,
 ): Promise<TakenIncrement | undefined> {
   const increment = await withStagedFile(to, async (staged) => {
-    const taken = await withStallTimeout(context, client, "changes", (onProgress) =>
-      takeIncrement(client, { ...base, path: staged, nowMs: () => to.storage.nowMs(), onProgress }),
+    const taken = await withStallTimeout(context, source, "changes", (onProgress) =>
+      takeIncrement(source, { ...base, path: staged, nowMs: () => to.storage.nowMs(), onProgress }),
     );
     if (taken === undefined) return undefined;
     const name = incrementName(base.since, taken.end.revision);
@@ -93,6 +126,7 @@ export async function saveIncrement(
   const { path: file, since, sizeBytes, sha256 } = increment;
   const { revision, changes } = increment.end;
   await context.report({ kind: "increment", file, since, revision, changes, sizeBytes, sha256 });
+  warnIfUndecided(context, file, increment.verdict);
   return increment;
 }
 
@@ -116,31 +150,41 @@ export function baseOf(storage: Storage, backup: Backup): Promise<IncrementBase>
   );
 }
 
-/** Closes the client if `work` makes no progress, because a hung member would stop all later backups. */
+/**
+ * Closes the client if `work` makes no progress, because a hung member would stop all later backups.
+ * If there is another endpoint to use, one failed probe is enough.
+ */
 async function withStallTimeout<Result>(
   context: BackupContext,
-  client: Client,
+  { client, endpoints }: Source,
   what: "snapshot" | "changes",
   work: (onProgress: OnProgress) => Promise<Result>,
 ): Promise<Result> {
-  let stall: OperationError | undefined;
-  const timer = setTimeout(() => {
+  let stall: SourceError | undefined;
+  const giveUp = () => {
     const hint = "check the member with `portal cluster health`, or back up another one";
-    stall = new OperationError(`the server has stopped sending the ${what}`, hint);
+    stall = new SourceError(`the server has stopped sending the ${what}`, hint);
     void client.close();
-  }, maxStallMs);
+  };
+  const timer = setTimeout(giveUp, maxStallMs);
+  let isDone = false;
+  const probe = setInterval(() => {
+    if (endpoints.length > 1) client.kv.count("\0").catch(() => isDone || giveUp());
+  }, probeIntervalMs);
   return context
     .withProgress(what, (show) =>
       work((done, total) => {
         timer.refresh();
+        probe.refresh();
+        isDone = done >= total;
         show(done, total);
       }),
     )
     .catch((error: unknown) => Promise.reject(stall ?? error))
-    .finally(() => clearTimeout(timer));
+    .finally(() => [timer, probe].forEach(clearTimeout));
 }
 
-async function withStagedFile<Result>(
+export async function withStagedFile<Result>(
   { storage, path, temporaryName }: Destination,
   use: (staged: string) => Promise<Result>,
 ): Promise<Result> {

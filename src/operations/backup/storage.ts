@@ -9,7 +9,7 @@ import { isDirectory } from "../../io/disk/directory-access.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
-import { type BackupName, hasBackupSuffix } from "./backup-names.ts";
+import { type BackupName, hasBackupSuffix, rejectedSuffix } from "./backup-names.ts";
 
 export interface StoredFile {
   readonly storage: Storage;
@@ -19,6 +19,8 @@ export interface StoredFile {
   readonly modifiedMs?: number | undefined;
   /** True if the file may belong to another program, so that it is no fault if it is not a backup. */
   readonly mayBeForeign?: boolean;
+  /** True if the folder has the file's mark, which `rejectedSuffix` describes. */
+  readonly isRejected?: boolean;
 }
 
 export interface Storage {
@@ -59,8 +61,9 @@ export const localStorage: Storage = {
   pathIn: (folder, name) => join(folder, name),
   async list(path) {
     if (!(await isDirectory(path))) return [{ storage: this, path }];
-    const names = (await systemDisk.list(path)).filter(hasBackupSuffix);
-    return names.map((name) => ({ storage: this, path: join(path, name) }));
+    const names = new Set(await systemDisk.list(path));
+    const files = [...names].filter(hasBackupSuffix);
+    return files.map((name) => withMark({ storage: this, path: join(path, name) }, names));
   },
   read: (_, use) => use(systemDisk),
   fetch: async (path) => path,
@@ -87,6 +90,11 @@ export const localStorage: Storage = {
   abortUploads: async () => {},
   nowMs: () => Date.now(),
 };
+
+/** Sets `isRejected` from the names in the file's folder. */
+export function withMark(file: StoredFile, names: ReadonlySet<string>): StoredFile {
+  return names.has(basename(file.path) + rejectedSuffix) ? { ...file, isRejected: true } : file;
+}
 
 /** Returns a disk that reads each path from its local copy, so that errors name the original. */
 export function diskWithCopies(copies: ReadonlyMap<string, string>): Disk {

@@ -47,7 +47,7 @@ async function checkFull(storages: Storages, path: string): Promise<void> {
 
 /** Merges a chain. Backups that are not local are first downloaded to the paths that `copy` gives. */
 export async function mergeStored(
-  storages: Storages,
+  storages: Pick<Storages, "of">,
   request: MergeRequest,
   copy: () => Promise<string>,
   onProgress?: OnRestoreProgress,

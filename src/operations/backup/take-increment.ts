@@ -1,21 +1,30 @@
 // Takes an increment from a running Portal or etcd server by watching all keys from the previous
 // backup's revision to the current one. It fails if the previous backup came from another server,
-// or if the needed history has been compacted.
+// if the needed history has been compacted, or if a majority of the voters has other changes.
 
+import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import type { Client } from "../../client/client.ts";
 import { CompactedError } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
+import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
-import { BackupError, HistoryCompactedError } from "./backup-errors.ts";
+import { BackupError, HistoryCompactedError, SourceError } from "./backup-errors.ts";
 import type { Sample } from "./full-backup.ts";
-import type { BackupLease, Predecessor } from "./increment-format.ts";
+import {
+  type BackupLease,
+  encodeEvent,
+  type IncrementEnd,
+  type Predecessor,
+} from "./increment-format.ts";
 import type { IncrementInfo } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
+import { type Answer, askMajority, type Source, type Verdict } from "./majority.ts";
+import { refuseOutvoted } from "./snapshot-hash.ts";
 
 /** The backup or revision that an increment continues from. */
-export interface IncrementBase {
+export interface IncrementBase extends Pick<IncrementEnd, "term" | "isConfirmed"> {
   readonly since: number;
   readonly previous?: Predecessor;
   /** The predecessor's cluster ID. Only increments record it. */
@@ -33,10 +42,12 @@ export interface IncrementRequest extends IncrementBase {
 export interface TakenIncrement extends Omit<IncrementInfo, "header"> {
   readonly since: number;
   readonly clusterId: string;
+  /** The verdict on this increment's own changes. */
+  readonly verdict: Verdict;
 }
 
 /** The server's history does not continue the previous backup. */
-export class OtherStoreError extends BackupError {
+export class OtherStoreError extends SourceError {
   override readonly name = "OtherStoreError";
 }
 
@@ -49,11 +60,12 @@ const fullBackupHint = "start a new chain with a full backup: portal backup full
  * or a client error.
  */
 export async function takeIncrement(
-  client: Client,
+  source: Source,
   request: IncrementRequest,
   disk: Disk = systemDisk,
 ): Promise<TakenIncrement | undefined> {
-  const { since, path, previous } = request;
+  const { client } = source;
+  const { since, path, previous, term, onProgress } = request;
   const { last, clusterId } = await checkSameStore(client, request);
   const time = new Date(request.nowMs()).toISOString();
   if (last === since) return undefined;
@@ -67,21 +79,36 @@ export async function takeIncrement(
     ...(previous && { previous }),
   });
   try {
-    await copyChanges(client, writer, request, last);
-    const { sha256, end } = await writer.finish(leases, { time, authRevision });
-    return { path, since, clusterId, sha256, end, sizeBytes: writer.sizeBytes };
+    const own = await readChanges(client, since, last, async (batch) => {
+      await writer.add(batch, last);
+      onProgress?.(writer.revision - since, last - since);
+    });
+    if (writer.revision !== last) throw new MissingHistoryError(writer.revision + 1, last);
+    // HashKV would read the whole store, so the other voters send the same changes instead.
+    const verdict = await askMajority(source, {
+      own,
+      revision: last,
+      sizeBytes: writer.sizeBytes,
+      ask: (member) => readChanges(member, since, last),
+      expected: async () => own.hash,
+    }).then(refuseOutvoted);
+    const isConfirmed = verdict.kind === "confirmed" && request.isConfirmed;
+    const { sha256, end } = await writer.finish(leases, { time, authRevision, term, isConfirmed });
+    return { path, since, clusterId, sha256, end, sizeBytes: writer.sizeBytes, verdict };
   } catch (error) {
     await writer.abort();
     throw toBackupError(error, since);
   }
 }
 
-async function copyChanges(
+/** Watches the changes after `since` up to `last`, and resolves to their hash. */
+async function readChanges(
   client: Client,
-  writer: IncrementWriter,
-  { since, onProgress }: IncrementRequest,
+  since: number,
   last: number,
-): Promise<void> {
+  onBatch?: (batch: WatchBatch) => Promise<void>,
+): Promise<Answer> {
+  const hash = createHash("sha256");
   const reconnect = new ReconnectTimeout();
   const watcher = client.watch(allKeys, {
     startRevision: since + 1,
@@ -91,17 +118,21 @@ async function copyChanges(
   try {
     for await (const batch of watcher.batches()) {
       reconnect.end();
-      await writer.add(batch, last);
-      onProgress?.(writer.revision - since, last - since);
-      if (batch.revision >= last) break;
+      await onBatch?.(batch);
+      for (const event of batch.events.filter(({ revision }) => revision <= last)) {
+        const { key, value } = encodeEvent(event, 0);
+        hash.update(key).update(value);
+      }
+      if (batch.revision >= last)
+        return { header: batch.header, hash: hash.digest("hex"), compactRevision: 0 };
     }
+    throw new BackupError("the watch has ended early");
   } catch (error) {
     // If the reconnect timed out, report the connection error instead of the abort.
     throw reconnect.reason ?? error;
   } finally {
     reconnect.end();
   }
-  if (writer.revision !== last) throw new MissingHistoryError(writer.revision + 1, last);
 }
 
 /**
@@ -130,11 +161,11 @@ class ReconnectTimeout {
   }
 }
 
-/** Resolves to the server's revision and cluster ID. Rejects with an OtherStoreError. */
+/** Resolves to the server's revision, cluster ID and term. Rejects with an OtherStoreError. */
 export async function checkSameStore(
   client: Client,
   { since, clusterId, samples, previous }: IncrementBase,
-): Promise<{ readonly last: number; readonly clusterId: string }> {
+): Promise<{ readonly last: number; readonly clusterId: string; readonly term: number }> {
   // A linearizable read returns the cluster's current revision.
   const { header } = await client.kv.count("\0");
   const last = header.revision;
@@ -160,7 +191,7 @@ export async function checkSameStore(
       );
     }
   }
-  return { last, clusterId: foundClusterId };
+  return { last, clusterId: foundClusterId, term: header.raftTerm };
 }
 
 async function matchesSample(client: Client, sample: Sample, since: number): Promise<boolean> {

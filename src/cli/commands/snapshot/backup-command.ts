@@ -15,6 +15,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
     summary: "Take a full or incremental backup",
     details: [
       "Given a directory, takes a full backup if there is none yet, and otherwise an increment with the changes since the last backup. Run it from a timer or with --every. With --since, takes an increment that follows the given backup or revision.",
+      "Pass every member in --endpoints. The command reads from one, compares the data with a majority's, and moves to another if that member fails or differs. It starts a new chain if the cluster contradicts the old one.",
       "`portal restore` creates a data directory from the backups, at any revision that they cover. A full backup is an ordinary etcd snapshot, and both kinds of backup work with Portal and etcd servers. Increments hold keys, values and leases. Only full backups hold users and roles.",
       "s3://bucket/prefix works wherever a directory does. Credentials, the region and the server come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION, AWS_ENDPOINT_URL and the other usual variables and files. PORTAL_S3_ADDRESSING_STYLE=virtual selects virtual-hosted addresses. PORTAL_S3_SSE (AES256 or aws:kms) and PORTAL_S3_SSE_KMS_KEY_ID request server-side encryption.",
     ].join("\n\n"),

@@ -5,7 +5,14 @@ import { dirname } from "node:path";
 import { InterruptedError, UsageError } from "../../../base/operation-error.ts";
 import { humanBytes } from "../../../base/text/human-bytes.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
-import { fetchSnapshot, withDiskErrors } from "../../../operations/backup/fetch-snapshot.ts";
+import {
+  fetchSnapshot,
+  type OnProgress,
+  withDiskErrors,
+} from "../../../operations/backup/fetch-snapshot.ts";
+import type { Verdict } from "../../../operations/backup/majority.ts";
+import { warnIfUndecided } from "../../../operations/backup/save-backup.ts";
+import { checkSnapshot } from "../../../operations/backup/snapshot-hash.ts";
 import { isArchive } from "../../../store/storage/lsm/archive.ts";
 import {
   type DirectoryFlags,
@@ -44,14 +51,18 @@ export async function saveSnapshot(
       "members may be at different revisions; choose one with --endpoints",
     );
   }
-  const version = await run.withClient((client) =>
-    withProgress(
-      run.cli,
-      "snapshot",
-      (onProgress) => fetchSnapshot(client, path, { ...run.longCallOptions, archive }, onProgress),
-      humanBytes,
-    ),
-  );
+  let verdict: Verdict | undefined;
+  const version = await run.withClient((client) => {
+    const options = { ...run.longCallOptions, archive };
+    const check = async (part: string) => {
+      if (!(await isArchive(systemDisk, part)))
+        verdict = await checkSnapshot({ client, endpoints }, part);
+    };
+    const save = (onProgress: OnProgress) =>
+      fetchSnapshot(client, path, options, onProgress, check);
+    return withProgress(run.cli, "snapshot", save, humanBytes);
+  });
+  warnIfUndecided(run.cli, path, verdict);
   await run.cli.print(`Snapshot saved at ${path}\n`);
   if (version !== "") await run.cli.print(`Server version ${version}\n`);
   if (archive && !(await isArchive(systemDisk, path))) {

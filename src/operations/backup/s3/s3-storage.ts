@@ -13,9 +13,14 @@ import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { type BackupName, hasBackupSuffix, parseBackupName } from "../backup-names.ts";
+import {
+  type BackupName,
+  hasBackupSuffix,
+  parseBackupName,
+  rejectedSuffix,
+} from "../backup-names.ts";
 import type { Scratch } from "../scratch.ts";
-import type { Storage, StoredFile } from "../storage.ts";
+import { type Storage, type StoredFile, withMark } from "../storage.ts";
 import { withObjectDisk } from "./object-disk.ts";
 import { type BucketOptions, defaultBackoff, maxAttempts, S3Bucket } from "./s3-bucket.ts";
 import { readS3Settings } from "./s3-client.ts";
@@ -64,8 +69,10 @@ export class S3Storage implements Storage {
     const { bucket, key } = this.#locate(path);
     const prefix = prefixOf(key);
     const files: StoredFile[] = [];
+    const marks = new Set<string>();
     for await (const { Key = "", ETag, Size, LastModified } of bucket.list(prefix)) {
       const name = Key.slice(prefix.length);
+      if (name.endsWith(rejectedSuffix)) marks.add(name);
       if (!hasBackupSuffix(name) || name.includes("/") || hasControlCharacter(name)) continue;
       files.push({
         storage: this,
@@ -75,7 +82,7 @@ export class S3Storage implements Storage {
         mayBeForeign: parseBackupName(name) === undefined,
       });
     }
-    return files;
+    return files.map((file) => withMark(file, marks));
   }
 
   read<Result>(path: string, use: (disk: Disk) => Promise<Result>): Promise<Result> {
