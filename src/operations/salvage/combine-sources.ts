@@ -1,5 +1,6 @@
 // Builds the state at the revision of one source, the base, from the evidence of all sources.
 
+import { assert } from "../../base/assert.ts";
 import { latin1, writeUint64 } from "../../base/bytes.ts";
 import { AuthKey } from "../../store/auth/auth-rows.ts";
 import { encodeLeaseKey } from "../../store/lease/lease.ts";
@@ -26,6 +27,8 @@ export async function combineSources(
   log: PooledLog,
   workspace: Workspace,
 ): Promise<Draft> {
+  assert(sources.includes(base), "the base is one of the sources");
+  assert(base.options.valuesUpTo === undefined, "an incomplete snapshot is never the base");
   const isTwin = (one: Source) =>
     one === base || (log.fits(one) && one.index === base.index && one.end === base.end);
   const twins = sources.filter(isTwin);
@@ -62,6 +65,7 @@ export async function combineSources(
   const importer = await importChanges(
     draft,
     history?.changes ?? (await evidence.liveChanges(log, lost.current)),
+    base.revision,
   );
   await importer.finish({
     consistentIndex: base.index ?? 0,
@@ -91,12 +95,17 @@ function hasSameRows(table: PlainTable, one: Source, base: Source): boolean {
   );
 }
 
-async function importChanges(draft: Draft, changes: Iterable<Change>): Promise<StoreImporter> {
+async function importChanges(
+  draft: Draft,
+  changes: Iterable<Change>,
+  lastRevision: number,
+): Promise<StoreImporter> {
   const rows = new LeaseKeyRows();
   const has = (id: bigint) => draft.lost.lease.has(leaseName(id)) || hasLease(draft, id);
   const leaseKeys = { has, add: rows.add.bind(rows), remove: rows.remove.bind(rows) };
   const importer = new StoreImporter(draft.backend, { pause: async () => {}, leaseKeys });
   for (const { main, sub, value, keyValue } of changes) {
+    assert(main <= lastRevision, "a draft starts without changes after its base's revision");
     const revision = encodeRevision(main);
     writeUint64(revision, revision.length - 8, sub);
     const key = value ? revision : Buffer.concat([revision, Buffer.of(tombstoneMark)]);

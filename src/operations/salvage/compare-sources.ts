@@ -1,6 +1,7 @@
 // Checks that sources belong to one history. Ids cannot decide that, because clusters that start
 // with the same flags have the same ids, and so does a cluster that was restored from a backup.
 
+import { assert } from "../../base/assert.ts";
 import { mergeSorted } from "../../base/collections/merge-sorted.ts";
 import { ascending } from "../../base/collections/sorted-keys.ts";
 import { OperationError } from "../../base/operation-error.ts";
@@ -30,6 +31,10 @@ export function compareChanges(
     const { main, position, key, value, keyValue } = (first ?? second) as Change;
     if (main > last) break;
     if (key === "" || isPlaceholder(first?.value) || isPlaceholder(second?.value)) continue;
+    assert(
+      !first || !second || first.position === second.position,
+      "aligned changes share a position",
+    );
     const other = first ? b : a;
     if (first && second) {
       overlaps = value ? keyValue.equals(second.keyValue) : key === second.key && !second.value;

@@ -2,6 +2,7 @@
 // applied, and everything that it may have written becomes unknown. Later writes without conditions
 // still set their values, but it is no longer known which revisions they had.
 
+import { assert } from "../../base/assert.ts";
 import { asBuffer, latin1, latin1Bytes } from "../../base/bytes.ts";
 import { AuthKey, maxNameBytes } from "../../store/auth/auth-rows.ts";
 import { needsValue } from "../../store/member/apply/compare.ts";
@@ -49,6 +50,7 @@ export class DraftReplay {
     const start = log.fits(this.#base) ? (this.#base.index as number) : this.#guessStart(log);
     for (let index = start + 1; index <= log.lastIndex; index++) {
       const entry = log.at(index);
+      assert(!entry || entry.index === index, "the log returns the entry that was asked for");
       if (entry) this.#apply(entry);
       else {
         const first = index;
@@ -205,6 +207,7 @@ export class DraftReplay {
 
   /** Records that up to `revisions` revisions may have been used at this point. */
   #loseCount(revisions: number): void {
+    assert(revisions > 0, "a loss may have used at least one revision");
     this.#draft.exactRevision = Math.min(this.#draft.exactRevision, this.store.currentRevision);
     this.#draft.maxRevisionLag += revisions;
   }

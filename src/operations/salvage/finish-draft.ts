@@ -6,6 +6,7 @@
 // later salvage recognizes them, and does not mistake a missing key for a deleted one.
 
 import { randomBytes } from "node:crypto";
+import { assert } from "../../base/assert.ts";
 import { encodeUint64, latin1, latin1Bytes } from "../../base/bytes.ts";
 import { runInJavaScript } from "../../io/bcrypt/bcrypt-job.ts";
 import { AuthKey, decodeUser, encodeEnabled, encodeUser } from "../../store/auth/auth-rows.ts";
@@ -61,6 +62,9 @@ export async function finishDraft(draft: Draft, store: Store, built: Source): Pr
     isExact &&
     guessedLeases.size === 0 &&
     Object.values(lost).every(({ list }) => list.length === 0);
+  const isRenumbered = draft.maxRevisionLag > 0;
+  assert(isRenumbered === Number.isFinite(exactRevision), "a lag ends the exact revisions");
+  assert(isRenumbered || draft.lostEntries.length === 0, "lost entries count towards the lag");
   const keys = isExact ? [] : await removePlaceholders(draft, store, built);
   const batch = new WriteBatch();
   const { isAuthAssumed, rootPassword } = secureAuth(draft, batch);
@@ -79,6 +83,7 @@ export async function finishDraft(draft: Draft, store: Store, built: Source): Pr
       encodeUint64(Math.min(exactRevision, built.revision)),
     );
   }
+  assert(isComplete || revision > built.revision, "watchers notice an incomplete snapshot");
   await draft.backend.commit(batch);
   const losses: Losses = {
     keys,

@@ -8,6 +8,7 @@
 // history therefore counts only in a source that still holds the put.
 
 import { createHash } from "node:crypto";
+import { assert } from "../../base/assert.ts";
 import { latin1, latin1Bytes } from "../../base/bytes.ts";
 import { afterRow, rowNameOf } from "../../store/mvcc/tables/folded-keys.ts";
 import { KeyCounts } from "../../store/mvcc/tables/key-counts.ts";
@@ -48,6 +49,7 @@ export class KeyEvidence {
     this.#twins = this.#sources.filter(
       (one) => one.end === base.end && one.options.valuesUpTo === undefined,
     );
+    assert(this.#twins[0] === base, "the base is the first source, so its copies come first");
   }
 
   /** Returns the whole retained history, if one source has it or the others fill its holes. */

@@ -1,5 +1,6 @@
 // Combines the readable entries of several members' WALs into the most recent of their logs.
 
+import { assert } from "../../base/assert.ts";
 import { emptyBytes, encodeUint64, latin1, readUint64 } from "../../base/bytes.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { MetaKey, maxSkippedEntries } from "../../store/member/apply/state-machine.ts";
@@ -70,7 +71,8 @@ export class PooledLog {
   }
 
   private constructor(logs: readonly StoredLog[], sources: readonly Source[]) {
-    const own = logs[0] as StoredLog;
+    const [own] = logs;
+    assert(own !== undefined, "the salvaged member has a log, even if it is empty");
     this.#logs = logs.toSorted((a, b) => b.last.term - a.last.term || b.last.index - a.last.index);
     const newest = this.#logs[0] as StoredLog;
     this.lastIndex = newest.last.index;

@@ -6,8 +6,12 @@
 // tried too, and the one that saves the most keys wins.
 //
 // Invariants: the inputs are only read, and every key is either right or covered by the losses.
+//
+// Salvage is the last resort, so its assertions concern only its own bookkeeping. Nothing that was
+// read from an input is asserted, not even the order of rows whose checksums are valid.
 
 import { join } from "node:path";
+import { assert } from "../../base/assert.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import type { Disk } from "../../io/disk/disk.ts";
@@ -85,6 +89,10 @@ export async function salvage(options: SalvageOptions, disk: Disk): Promise<Salv
       );
     }
     const { backend, ...salvaged } = best;
+    assert(
+      !sources.some((one) => one.backend === backend),
+      "the result is a draft, never an input",
+    );
     await workspace.clear(backend);
     const path = join(folder, "snapshot");
     const snapshot = backend.snapshot();

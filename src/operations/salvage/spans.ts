@@ -1,5 +1,6 @@
 // Sets of half-open ranges of latin1 strings, which stand for keys or for positions in history.
 
+import { assert } from "../../base/assert.ts";
 import { partitionPoint } from "../../base/collections/sorted-keys.ts";
 
 export type Span = readonly [start: string, end: string];
@@ -26,6 +27,7 @@ export class Spans {
     const to = partitionPoint(this.list, (span) => span[0] <= end);
     const bounds = [start, end, ...this.list.slice(from, to).flat()].sort();
     this.list.splice(from, to - from, [bounds[0] as string, bounds.at(-1) as string]);
+    assert(this.has(start), "a set contains the span that was added");
   }
 
   /** Returns the lowest member of the set that is at or above `from`, or `endless`. */
@@ -45,6 +47,8 @@ export class Spans {
 
 /** Returns the intersection of one or more sets. */
 export function commonSpans(sets: readonly Spans[]): Spans {
+  // An empty result would claim that nothing is lost.
+  assert(sets.length > 0, "an intersection needs at least one set");
   const bounds = sets.flatMap((set) => set.list.flat()).sort();
   const pieces = bounds.map((start, i): Span => [start, bounds[i + 1] ?? start]);
   return new Spans(pieces.filter(([start]) => sets.every((set) => set.has(start))));

@@ -1,6 +1,7 @@
 // Temporary databases. Salvage keeps whatever grows with the data in them instead of in memory.
 
 import { join } from "node:path";
+import { assert } from "../../base/assert.ts";
 import { latin1, latin1Bytes } from "../../base/bytes.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import {
@@ -42,8 +43,10 @@ export class Workspace {
   }
 
   async remove(backend: Backend): Promise<void> {
+    const folder = this.#folders.get(backend);
+    assert(folder !== undefined, "salvage removes only its own databases, and each only once");
     await backend.close();
-    await this.disk.remove(this.#folders.get(backend) as string);
+    await this.disk.remove(folder);
     this.#folders.delete(backend);
   }
 
