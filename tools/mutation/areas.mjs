@@ -31,6 +31,8 @@ export const areas = {
     "src/store/member/leases/",
     "src/store/member/replica",
   ],
+  "src/store/member/repair/": ["src/store/server/replica-host", "sim/repair/"],
+  "src/operations/salvage/": ["src/cli/commands/snapshot/snapshot-salvage"],
 };
 
 /** Returns an area's sources, except the entry points of threads, which bypass the loader. */
