@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { freePorts } from "../../../test/support/free-ports.mjs";
+import { runCommandLine } from "../../cli/cli.ts";
 import { colorsFor } from "../../cli/cli-io.ts";
 import { clusterHealthView, clusterStatusView } from "../../cli/output/cluster-views.ts";
 import { createPrinter } from "../../cli/output/printer.ts";
@@ -9,6 +11,7 @@ import { EtcdErrors } from "../../wire/errors.ts";
 import {
   type ClusterReport,
   checkHealth,
+  checkOutage,
   gatherReport,
   lagOf,
   type MemberReport,
@@ -53,6 +56,7 @@ const report = (...members: MemberReport[]): ClusterReport => ({
 const verdicts = (of: ClusterReport, readResult: true | string = true) =>
   Object.fromEntries(checkHealth(of, readResult).map(({ name, verdict }) => [name, verdict]));
 const well = { quorum: "ok", leader: "ok", reads: "ok", alarms: "ok", lag: "ok", space: "ok" };
+const partly = { lag: "warning", space: "warning" };
 
 test("a healthy cluster passes every check", () => {
   expect(verdicts(report(member(1, {}), member(2, {}), member(3, {})))).toEqual(well);
@@ -75,12 +79,19 @@ test("a learner that refuses to check the password is not reported as unreachabl
 
 test("one unreachable member of three is a warning, and two are a failure", () => {
   const one = report(member(1, {}), member(2, {}), member(3, undefined));
-  expect(verdicts(one)).toEqual({ ...well, quorum: "warning" });
+  expect(verdicts(one)).toEqual({ ...well, ...partly, quorum: "warning" });
+  expect(checkHealth(one, true).at(-1)?.text).toMatch(/used at m1, but unknown for m3$/);
   expect(checkHealth(one, true)[0]?.text).toContain("2 of 3 voting members respond, no failure");
   const alone = member(1, { leader: 0n, errors: ["etcdserver: no leader"] });
   const two = report(alone, member(2, undefined), member(3, undefined));
   const found = verdicts(two, "context deadline exceeded");
-  expect(found).toEqual({ ...well, quorum: "failed", leader: "failed", reads: "failed" });
+  expect(found).toEqual({
+    ...well,
+    ...partly,
+    quorum: "failed",
+    leader: "failed",
+    reads: "failed",
+  });
 });
 
 test("a member that cannot serve reads is a warning even if it does not lag", () => {
@@ -90,10 +101,64 @@ test("a member that cannot serve reads is a warning even if it does not lag", ()
   ]);
 });
 
-test("a full disk on any member fails the alarms check", () => {
+test("a full disk on any member fails the checks of alarms and space", () => {
   const full = member(2, { errors: ["the disk is full: no space left for the log"] });
   const check = { name: "alarms", verdict: "failed", text: "the disk of m2 is full" };
   expect(checkHealth(report(member(1, {}), full), true)).toContainEqual(check);
+  expect(checkHealth(report(member(1, {}), full), true)).toContainEqual({
+    ...check,
+    name: "space",
+  });
+});
+
+test("members that respond but have no leader are not a quorum", () => {
+  const leaderless = report(...[1, 2, 3].map((id) => member(id, { leader: 0n })));
+  expect(verdicts(leaderless, "no leader").quorum).toBe("failed");
+});
+
+test("alarms that cannot be listed and a quota that is not reported are unknown", async () => {
+  const { member: about, status } = member(1, { dbQuotaBytes: 0 });
+  const members = [{ ...about, clientUrls: ["http://m1:2379"] }];
+  const client = {
+    cluster: { memberList: async () => ({ header, members }) },
+    maintenance: { status: async () => status, alarms: () => Promise.reject(new Error("late")) },
+  } as never;
+  const found = await gatherReport(
+    client,
+    (_, use) => use(client),
+    async () => undefined,
+  );
+  expect(verdicts(found)).toEqual({ ...well, alarms: "warning", space: "warning" });
+});
+
+test("a waiting member's remedy comes first, whether or not any member serves", () => {
+  const progress = { doneBytes: 0, totalBytes: 0 };
+  const activity = "start m3 at http://m3:2380";
+  const damages = [{ kind: "log", finding: "torn write", activity, isBlocked: true, ...progress }];
+  const repair = { isServing: true, damages, scrub: progress, repaired: {} };
+  const remedy = { name: "damage", verdict: "failed", text: `m1: ${activity}` };
+  expect(checkHealth(report({ ...member(1, {}), repair }), true)[0]).toMatchObject(remedy);
+  const endpoints = [
+    { name: "m1", repair: { ...repair, isServing: false } },
+    { name: "m2", repair: { ...repair, isServing: false, damages: [] } },
+    { name: "m3", repair: undefined },
+  ];
+  const details = ["m1: repairing", "m2: starting, which needs a quorum", "m3: no response"];
+  expect(checkOutage(endpoints)).toMatchObject([
+    remedy,
+    { name: "quorum", verdict: "failed", details },
+  ]);
+  expect(checkOutage(endpoints.slice(1))).toMatchObject([{ name: "quorum", verdict: "failed" }]);
+});
+
+test("the command gives a verdict on the quorum if nothing is listening", async () => {
+  const { io, out, err } = testIo();
+  const words = ["cluster", "health", `--endpoints=127.0.0.1:${(await freePorts(1))[0]}`];
+  expect([await runCommandLine(words, io), out(), err()]).toEqual([
+    1,
+    expect.stringMatching(/^FAILED +quorum/),
+    expect.stringContaining("nothing is listening"),
+  ]);
 });
 
 test("reports lag, alarms, low space and disagreement about the leader", () => {
@@ -106,8 +171,9 @@ test("reports lag, alarms, low space and disagreement about the leader", () => {
     leader: "warning",
     alarms: "failed",
     lag: "warning",
-    space: "warning",
+    space: "failed",
   });
+  expect(verdicts(sick).space).toBe("warning");
 });
 
 test("the output fits in 80 columns", async () => {
@@ -151,7 +217,7 @@ test("reports repairs and scrubs, and skips the members that report neither", ()
     verdict: "warning",
     details: ["m3: the database is damaged; fetching (20 MB of 80 MB)", "  bad block"],
   });
-  expect(withDamage("database", true).at(-2)?.verdict).toBe("failed");
+  expect(withDamage("database", true)[0]?.verdict).toBe("failed");
   // Only a member with a sound log is sure to vote.
   expect(withDamage("database", false)[0]?.text).toMatch(/^3 of 3/);
   expect(withDamage("log", false)[0]?.text).toMatch(/^2 of 3/);

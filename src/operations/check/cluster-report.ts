@@ -1,5 +1,5 @@
 // Queries every member of a cluster directly for its status, and derives health checks from the
-// results. All calls are read-only.
+// results. All calls are read-only. A check is "ok" only if it has seen everything that it covers.
 
 import { formatDuration } from "../../base/text/durations.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
@@ -41,6 +41,8 @@ export interface ClusterReport {
   readonly clusterId: bigint;
   readonly members: readonly MemberReport[];
   readonly alarms: readonly Alarm[];
+  /** The error message if the alarms could not be listed, which needs a quorum. */
+  readonly alarmsProblem?: string;
 }
 
 /** Calls `use` with a client for one endpoint, and closes it. */
@@ -67,13 +69,13 @@ export async function gatherReport(
   const members = await Promise.all(
     list.members.map((member) => queryMember(member, query, fetchRepair)),
   );
-  const answered = members.find(({ status }) => status !== undefined);
-  const alarms = answered
-    ? await query(answered.endpoint, (one) => one.maintenance.alarms())
-        .then((result) => result.alarms)
-        .catch(() => [])
-    : [];
-  return { clusterId: list.header.clusterId, members, alarms };
+  const report = { clusterId: list.header.clusterId, members, alarms: [] };
+  const answered = leaderOf(report) ?? members.find(({ status }) => status !== undefined);
+  if (answered === undefined) return { ...report, alarmsProblem: "no member responded" };
+  return query(answered.endpoint, (one) => one.maintenance.alarms()).then(
+    ({ alarms }) => ({ ...report, alarms }),
+    (error: Error) => ({ ...report, alarmsProblem: error.message }),
+  );
 }
 
 async function queryMember(
@@ -174,19 +176,52 @@ export function checkHealth(
   const repairs = report.members.flatMap(({ member, repair }) =>
     repair ? [{ name: member.name, repair }] : [],
   );
-  return [
+  const silent = report.members.filter(({ status, role }) => !status && role !== "unstarted");
+  const unreported = silent.filter(({ repair }) => !repair);
+  return remedyFirst([
     checkQuorum(report),
     checkLeader(report),
     checkReads(readResult, stuck),
     checkAlarms(report),
-    checkLag(report),
-    checkSpace(report),
+    exceptFor(silent, checkLag(report)),
+    exceptFor(silent, checkSpace(report)),
     ...checkDisks(report),
-    ...(repairs.length > 0 ? [checkDamage(repairs), checkScrubs(repairs)] : []),
-  ];
+    ...(repairs.length > 0
+      ? [exceptFor(unreported, checkDamage(repairs)), checkScrubs(repairs)]
+      : []),
+  ]);
 }
 
-function checkQuorum({ members }: ClusterReport): HealthCheck {
+/** Runs the checks that need no member list, for endpoints of which none could provide one. */
+export function checkOutage(
+  endpoints: readonly MemberRepair<RepairReport | undefined>[],
+): HealthCheck[] {
+  const details = endpoints.map(({ name, repair }) => {
+    if (!repair) return `${name}: no response`;
+    if (repair.isServing) return `${name}: running, but cannot answer`;
+    return `${name}: ${isRepairing(repair) ? "repairing" : "starting, which needs a quorum"}`;
+  });
+  const text = "no quorum can be seen, because none of these endpoints serves clients";
+  const quorum: HealthCheck = { name: "quorum", verdict: "failed", text, details };
+  const damage = checkDamage(endpoints);
+  return damage.verdict === "ok" ? [quorum] : remedyFirst([quorum, damage]);
+}
+
+/** A blocked repair explains the other failures, and its text says what the operator must do. */
+function remedyFirst(checks: readonly HealthCheck[]): HealthCheck[] {
+  const isRemedy = ({ name, verdict }: HealthCheck) => name === "damage" && verdict === "failed";
+  return checks.toSorted((a, b) => Number(isRemedy(b)) - Number(isRemedy(a)));
+}
+
+/** Turns "ok" into a warning if the check could not see some members. */
+function exceptFor(unseen: readonly MemberReport[], check: HealthCheck): HealthCheck {
+  if (unseen.length === 0 || check.verdict !== "ok") return check;
+  const names = unseen.map(({ member }) => member.name).join(", ");
+  return { ...check, verdict: "warning", text: `${check.text}, but unknown for ${names}` };
+}
+
+function checkQuorum(report: ClusterReport): HealthCheck {
+  const { members } = report;
   const voters = members.filter(({ member }) => !member.isLearner);
   const present = voters.filter(({ status, repair }) => status !== undefined || isWitness(repair));
   const quorum = Math.floor(voters.length / 2) + 1;
@@ -196,12 +231,13 @@ function checkQuorum({ members }: ClusterReport): HealthCheck {
     [member.name || member.id.toString(16), problem || role].join(": "),
   );
   const counted = `${present.length} of ${voters.length} voting members respond`;
-  const text =
-    spare < 0
-      ? `${counted}, but a quorum needs ${quorum}`
-      : `${counted}, ${describeTolerance(spare)}`;
-  const verdict = missing.length > 0 ? "warning" : "ok";
-  return { name: "quorum", verdict: spare < 0 ? "failed" : verdict, text, details: names };
+  // Members that respond to this machine may be unable to reach, or to vote for, each other.
+  if (spare < 0 || leaderOf(report) === undefined) {
+    const text = `${counted}, but ${spare < 0 ? `a quorum needs ${quorum}` : "none of them leads"}`;
+    return { name: "quorum", verdict: "failed", text, details: names };
+  }
+  const text = `${counted}, ${describeTolerance(spare)}`;
+  return { name: "quorum", verdict: missing.length > 0 ? "warning" : "ok", text, details: names };
 }
 
 function describeTolerance(spare: number): string {
@@ -233,7 +269,7 @@ function checkReads(readResult: true | string, stuck: readonly string[]): Health
   return { name, verdict: "warning", text: `${text}, but failed on ${stuck.join(", ")}`, details };
 }
 
-function checkAlarms({ members, alarms }: ClusterReport): HealthCheck {
+function checkAlarms({ members, alarms, alarmsProblem }: ClusterReport): HealthCheck {
   const raised = alarms.map(({ memberId, alarm }) => {
     const found = members.find(({ member }) => member.id === memberId);
     return `${alarm} at ${found?.member.name ?? memberId.toString(16)}`;
@@ -242,6 +278,8 @@ function checkAlarms({ members, alarms }: ClusterReport): HealthCheck {
   for (const { member, status } of members) {
     if (hasFullDisk(status)) raised.push(`the disk of ${member.name} is full`);
   }
+  if (raised.length === 0 && alarmsProblem !== undefined)
+    return { name: "alarms", verdict: "warning", text: `unknown: ${alarmsProblem}` };
   if (raised.length === 0) return { name: "alarms", verdict: "ok", text: "none" };
   return { name: "alarms", verdict: "failed", text: raised.join(", ") };
 }
@@ -263,7 +301,14 @@ function checkLag(report: ClusterReport): HealthCheck {
   };
 }
 
-function checkSpace({ members }: ClusterReport): HealthCheck {
+function checkSpace({ members, alarms }: ClusterReport): HealthCheck {
+  const full = members.filter(({ status }) => hasFullDisk(status));
+  if (full.length > 0) {
+    const text = full.map(({ member }) => `the disk of ${member.name} is full`).join(", ");
+    return { name: "space", verdict: "failed", text };
+  }
+  if (alarms.some(({ alarm }) => alarm === "nospace"))
+    return { name: "space", verdict: "failed", text: "a NOSPACE alarm refuses writes" };
   const shares = members.flatMap(({ member, status }) =>
     status && status.dbQuotaBytes > 0
       ? [{ name: member.name, status, share: status.dbSizeBytes / status.dbQuotaBytes }]
@@ -271,7 +316,7 @@ function checkSpace({ members }: ClusterReport): HealthCheck {
   );
   const fullest = shares.sort((a, b) => b.share - a.share)[0];
   if (fullest === undefined) {
-    return { name: "space", verdict: "ok", text: "no member reports a quota" };
+    return { name: "space", verdict: "warning", text: "unknown: no member reports a quota" };
   }
   const { dbSizeBytes, dbQuotaBytes } = fullest.status;
   const text = `${humanBytes(dbSizeBytes)} of ${humanBytes(dbQuotaBytes)} used at ${fullest.name}`;
@@ -305,10 +350,11 @@ interface MemberRepair<Report = RepairReport> {
   readonly repair: Report;
 }
 
-/** A repair that is in progress is a warning, and one that is blocked is a failure. */
-export function checkDamage(
-  members: readonly MemberRepair<RepairReport | undefined>[],
-): HealthCheck {
+/**
+ * A repair that is in progress is a warning, and one that is blocked is a failure, whether or not the
+ * member serves meanwhile.
+ */
+function checkDamage(members: readonly MemberRepair<RepairReport | undefined>[]): HealthCheck {
   const damages = members.flatMap(({ name, repair }) =>
     (repair?.damages ?? []).map((damage) => ({ ...damage, name })),
   );
@@ -321,11 +367,16 @@ export function checkDamage(
     });
     return { name: "damage", verdict: "ok", text: "none known", details };
   }
+  const blocked = damages.find(({ isBlocked }) => isBlocked);
+  const found = `found at ${[...new Set(damages.map(({ name }) => name))].join(", ")}`;
   return {
     name: "damage",
-    verdict: damages.some(({ isBlocked }) => isBlocked) ? "failed" : "warning",
-    text: `found at ${[...new Set(damages.map(({ name }) => name))].join(", ")}`,
-    details: damages.flatMap((one) => [`${one.name}: ${describeDamage(one)}`, `  ${one.finding}`]),
+    verdict: blocked ? "failed" : "warning",
+    text: blocked?.activity ? `${blocked.name}: ${blocked.activity}` : found,
+    details: damages.flatMap((one) => [
+      `${one.name}: ${describeDamage(one === blocked ? { ...one, activity: "" } : one)}`,
+      `  ${one.finding}`,
+    ]),
   };
 }
 

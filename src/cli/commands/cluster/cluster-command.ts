@@ -1,13 +1,13 @@
 // Defines `portal cluster status` and `health`.
 
 import type { Command } from "commander";
-import { errorText } from "../../../base/error-text.ts";
 import { OperationError } from "../../../base/operation-error.ts";
+import { Status, type StatusError } from "../../../base/status.ts";
 import type { Client } from "../../../client/client.ts";
 import {
   type ClusterReport,
-  checkDamage,
   checkHealth,
+  checkOutage,
   gatherReport,
   healthRead,
   type QueryEndpoint,
@@ -50,16 +50,10 @@ async function status(run: CommandRun): Promise<void> {
 }
 
 async function health(run: CommandRun): Promise<void> {
-  const { report, readResult } = await run
-    .withClient(async (client) => ({
-      report: await gather(client, run),
-      readResult: await tryRead(client, run),
-    }))
-    .catch(async (error: unknown) => {
-      if (await printDamage(run))
-        throw new OperationError(`cannot list the members: ${errorText(error)}`);
-      throw error;
-    });
+  const { report, readResult } = await run.withClient(async (client) => ({
+    report: await gather(client, run).catch((error) => printOutage(run, error)),
+    readResult: await tryRead(client, run),
+  }));
   const stuck = readResult === true ? await findStuck(report, run) : [];
   const checks = checkHealth(report, readResult, stuck);
   await run.print(clusterHealthView(checks));
@@ -72,12 +66,16 @@ function gather(client: Client, run: CommandRun): Promise<ClusterReport> {
   return gatherReport(client, endpointQuerier(run), (one) => fetchRepairReport(run, one));
 }
 
-/** Prints the damage of the given endpoints without a member list. Resolves to false if there is none. */
-async function printDamage(run: CommandRun): Promise<boolean> {
+/** Prints what the endpoints report if no member could be listed, and rethrows the error. */
+async function printOutage(run: CommandRun, error: StatusError): Promise<never> {
+  if (error.code !== Status.UNAVAILABLE && error.code !== Status.DEADLINE_EXCEEDED) throw error;
   const ask = async (name: string) => ({ name, repair: await fetchRepairReport(run, name) });
-  const check = checkDamage(await Promise.all(run.globals.endpoints.map(ask)));
-  if (check.verdict !== "ok") await run.print(clusterHealthView([{ ...check, verdict: "failed" }]));
-  return check.verdict !== "ok";
+  const endpoints = await Promise.all(run.globals.endpoints.map(ask));
+  await run.print(clusterHealthView(checkOutage(endpoints)));
+  // The usual hints concern the connection, and would distract from a running member's remedy.
+  if (endpoints.some(({ repair }) => repair))
+    throw new OperationError(`cannot list the members: ${error.message}`);
+  throw error;
 }
 
 /**
