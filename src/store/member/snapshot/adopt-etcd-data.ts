@@ -13,6 +13,7 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import { tryHardLink } from "../../../io/disk/hard-link.ts";
 import { isLocked } from "../../../io/lock/file-locks.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import type { Absences } from "../../raft/doubt/absences.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { WalSnapshot } from "../../wal/format.ts";
@@ -206,6 +207,10 @@ export class TakeoverLog implements Log {
   async saveSnapshot(snapshot: WalSnapshot): Promise<void> {
     await this.#takeover.finish();
     await this.#log.saveSnapshot(snapshot);
+  }
+
+  async storeAbsences(absences: Absences): Promise<boolean> {
+    return (await this.#log.storeAbsences?.(absences)) ?? true;
   }
 
   release(index: number): Promise<void> {
