@@ -69,7 +69,9 @@ export async function askMajority(source: Source, question: Question): Promise<V
   // A compaction has reached some members before the others.
   for (let attempt = 1; attempt < maxAttempts && !poll.majority && poll.isMixed; attempt++)
     poll = await new Poll(source, question).run();
-  const { majority, problems, hasQuorum } = poll;
+  const { majority, hasQuorum } = poll;
+  // The calls that a majority has made unnecessary were cancelled, and explain nothing.
+  const problems = majority ? new Set<string>() : poll.problems;
   let [isShared, isDisputed] = [false, false];
   for (const { hash, compactRevision } of majority ? [majority] : poll.groups) {
     try {
