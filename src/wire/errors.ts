@@ -11,6 +11,12 @@ export interface EtcdError {
 }
 
 /**
+ * Begins the message of a request that needs damaged data. With the status UNAVAILABLE, other members
+ * can serve that request, although this member serves others.
+ */
+export const damagedDataPrefix = "Cannot read the database: ";
+
+/**
  * Returns the error for one of Portal's own limits. `setting` names the flag that raises the limit.
  */
 export function limitReached(what: string, setting: string): EtcdError {

@@ -11,6 +11,9 @@
 // 3. After a move, the calls that may be repeated are cancelled, so that their callers retry them.
 //    All other calls stay on the old connection, where a slow member can still answer them.
 //
+// A member that fails a call because its copy of the data is damaged would pass the probe. It is left for
+// any other member that answers.
+//
 // HTTP/2 pings cannot replace the probe. etcd disconnects clients that ping more often than every
 // 5 s, and a member that is cut off from its peers still acknowledges pings.
 
@@ -28,7 +31,7 @@ import {
 import type { Channel } from "../../rpc/grpc/client/channel.ts";
 import type { SubchannelStatistics } from "../../rpc/grpc/client/subchannels.ts";
 import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
-import { EtcdErrors } from "../../wire/errors.ts";
+import { damagedDataPrefix, EtcdErrors } from "../../wire/errors.ts";
 
 export interface FailoverDependencies {
   readonly clock: Clock;
@@ -115,7 +118,8 @@ export class Failover {
       if (call.isAbandoned && cause instanceof StatusError && cause.code === Status.CANCELLED) {
         throw new StatusError(Status.UNAVAILABLE, "The member stopped responding", { cause });
       }
-      if (isNoAnswer(cause) && this.#calls.has(call)) this.check(options.patienceMs);
+      if (isNoAnswer(cause) && this.#calls.has(call))
+        this.check(options.patienceMs, (cause as Error).message.startsWith(damagedDataPrefix));
       throw cause;
     } finally {
       this.#calls.delete(call);
@@ -123,7 +127,7 @@ export class Failover {
   }
 
   /** Checks the current member in the background, unless a check is already running. */
-  check(patienceMs = maxPatienceMs): void {
+  check(patienceMs = maxPatienceMs, isDamaged = false): void {
     // A channel that has no connection already tries the other endpoints.
     if (this.#checking || this.#channel.state !== "READY") return;
     const { clock } = this.#dependencies;
@@ -132,7 +136,7 @@ export class Failover {
     this.#checking = checking;
     inRootContext(() => {
       const limit = clock.setTimer(maxCheckMs, () => checking.abort(), { unref: true });
-      void this.#check(patienceMs, checking.signal).finally(() => {
+      void this.#check(patienceMs, checking.signal, isDamaged).finally(() => {
         limit.cancel();
         checking.abort();
         this.#checking = undefined;
@@ -148,10 +152,10 @@ export class Failover {
     await Promise.all([this.#channel, ...this.#retired].map((channel) => channel.close()));
   }
 
-  async #check(patienceMs: number, signal: AbortSignal): Promise<void> {
+  async #check(patienceMs: number, signal: AbortSignal, isDamaged: boolean): Promise<void> {
     const { clock, openChannel } = this.#dependencies;
     const current = this.#channel;
-    let firstProbe = this.#probe(current, signal);
+    let firstProbe = isDamaged ? Promise.resolve(false) : this.#probe(current, signal);
     for (let messages = this.#messagesReceived(); ; messages = this.#messagesReceived()) {
       if (await settlesWithin(clock, patienceMs, firstProbe)) break;
       // Frames without a message count only if they are recent, because a gRPC server acknowledges
@@ -165,7 +169,10 @@ export class Failover {
     if (signal.aborted) return;
     const rivals = this.#rivalOrders().map(openChannel);
     const winner = await Promise.race([
-      firstProbe.then((isServing) => (isServing ? current : this.#untilServing(current, signal))),
+      firstProbe.then(async (isServing) => {
+        if (isDamaged) await delay(clock, patienceMs, signal);
+        return isServing ? current : this.#untilServing(current, signal);
+      }),
       ...rivals.map((rival) => this.#untilServing(rival, signal)),
     ]);
     if (winner === current) this.#resendAfterElection();
