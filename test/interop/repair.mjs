@@ -9,10 +9,16 @@ import { root } from "../../tools/support.mjs";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
 import { flipBit, spotIn, zeroWalTail } from "../support/damage.mjs";
-import { assertWhole, fill, flush, loseSharedWrites, revealDamage } from "../support/repair.mjs";
+import {
+  assertWhole,
+  fill,
+  flush,
+  loseSharedWrites,
+  readRepairs,
+  revealDamage,
+} from "../support/repair.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { binary } from "./binaries.mjs";
-import { until } from "./support/until.mjs";
 
 const release = "5b1fbb6f2a9586fa1254bebfaa0c1078edd728d6";
 const electionMs = 500;
@@ -56,7 +62,10 @@ async function checkBeside(kind, options) {
       loseSharedWrites(cluster, { victim, electionMs, ...loss }),
     );
   }
-  await check("a member with a damaged database stops and says why", stopWithoutCapablePeer);
+  await check(
+    "a member with a damaged database keeps serving and says why",
+    serveWithoutCapablePeer,
+  );
 }
 
 /** The leader remembers acknowledgements of entries that the victim no longer has. */
@@ -72,16 +81,19 @@ async function recoverUnderLeader(cluster, { damage, args }) {
   await assertWhole(cluster, written);
 }
 
-async function stopWithoutCapablePeer(_cluster, victim, peer) {
+async function serveWithoutCapablePeer(_cluster, victim, peer) {
   await fill(victim, 20);
   await flush(victim);
   const spot = spotIn.table(victim.dataDir, new Seeded(1));
   flipBit(spot);
   await revealDamage(victim);
-  await until("the member has stopped", () => !victim.isRunning);
-  const { status, output } = victim.lastExit;
-  assert.equal(status, 1, output);
-  assert.ok(output.includes(spot.path), output);
-  assert.match(output, /run etcd or an earlier release of Portal.*--rejoin/);
+  await retry(async () => {
+    const [{ finding, activity }] = (await readRepairs(victim)).damages;
+    assert.ok(finding.includes(spot.path), finding);
+    assert.match(activity, /runs etcd or another release of Portal.*cannot rebuild.*--rejoin/);
+  });
+  const put = { key: Buffer.from("sound"), value: Buffer.from("value") };
+  await victim.client.call("put", put);
+  assert.equal((await victim.client.call("range", { key: put.key })).kvs.length, 1);
   await fill(peer, 1);
 }

@@ -33,6 +33,7 @@ function unsyncedFile(file: DiskFile): DiskFile {
     async datasync() {},
     truncate: (sizeBytes) => file.truncate(sizeBytes),
     size: () => file.size(),
+    hasName: async () => file.hasName?.(),
     close: () => file.close(),
   };
 }

@@ -54,6 +54,8 @@ export interface DiskFile {
   /** Shortens the file, or extends it with zeros. */
   truncate(sizeBytes: number): Promise<void>;
   size(): Promise<number>;
+  /** Resolves to false once the file has been deleted, and to true if it has only been moved. */
+  hasName?(): Promise<boolean | undefined>;
   close(): Promise<void>;
 }
 
@@ -246,6 +248,10 @@ class SystemFile implements DiskFile {
 
   async size(): Promise<number> {
     return requireFile(await settle<fs.Stats>((done) => fs.fstat(this.#descriptor, done))).size;
+  }
+
+  async hasName(): Promise<boolean> {
+    return (await settle<fs.Stats>((done) => fs.fstat(this.#descriptor, done))).nlink > 0;
   }
 
   close(): Promise<void> {

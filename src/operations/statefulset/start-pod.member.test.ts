@@ -85,6 +85,7 @@ describe("the pods of a StatefulSet", () => {
     await call(1, (client) => client.maintenance.defragment());
     flipBit(set.volumeOf(1));
     expect((await call(1, (client) => client.maintenance.scrub())).findings).toHaveLength(1);
+    await expect.poll(() => set.logOf(1)).toContain("repaired the database");
     await hasKey(1);
     await call(0, (client) =>
       client.maintenance.moveLeader(voters["db-1"] as bigint).catch(() => {}),

@@ -38,7 +38,9 @@ export function failCallOnMalformedRequest(handler: RawUnaryHandler): RawUnaryHa
       handler(call, message, start, end);
     } catch (error) {
       if (!(error instanceof StatusError) || error instanceof CallerRefusedError) throw error;
-      if (error.code === Status.DATA_LOSS) return failWith(call, error);
+      // A read that runs into damage throws one of these.
+      if (error.code === Status.DATA_LOSS || error.code === Status.UNAVAILABLE)
+        return failWith(call, error);
       call.fail(Status.INTERNAL, `grpc: error unmarshalling request: ${error.message}`);
     }
   };

@@ -14,6 +14,7 @@ import {
   AuthKey,
   type AuthRole,
   type AuthRows,
+  type AuthTable,
   type AuthTables,
   type AuthUser,
   compareNames,
@@ -235,6 +236,18 @@ export class AuthStore {
     }
     info.permissions = permissions;
     return permissions;
+  }
+
+  /** Captures the present state, and returns a function that yields it as the rows of its tables. */
+  captureRows(): () => Iterable<readonly [AuthTable, Uint8Array, Uint8Array]> {
+    const [users, roles] = [[...this.#users.values()], [...this.#roles.values()]];
+    const [enabled, revision] = [encodeEnabled(this.#enabled), encodeUint64(this.#revision)];
+    return function* () {
+      yield ["auth", AuthKey.enabled, enabled];
+      yield ["auth", AuthKey.revision, revision];
+      for (const user of users) yield ["authUsers", Buffer.from(user.name), encodeUser(user)];
+      for (const role of roles) yield ["authRoles", Buffer.from(role.name), encodeRole(role)];
+    };
   }
 
   putUser(user: AuthUser): void {

@@ -322,10 +322,11 @@ export class Lessor {
     return [...this.#leases.keys()];
   }
 
-  /**
-   * Returns the ids of the current leases, sorted by expiry. A lease that is renewed during the
-   * sort may be out of order.
-   */
+  grants(): Pick<Lease, "id" | "ttl">[] {
+    return [...this.#leases.values()];
+  }
+
+  /** Returns the ids of all leases by expiry. A lease renewed during the sort may be out of order. */
   *leasesInOrder(): Steps<bigint[]> {
     const leases = yield* sortInSteps([...this.#leases.values()], byExpiry);
     return leases.map((lease) => lease.id);

@@ -1,4 +1,13 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
@@ -57,10 +66,27 @@ test("rejects a --wal-dir that another member is using", async () => {
   await start("two", "own");
 });
 
-test("a member whose WAL is removed reports the failure and accepts no more writes", async () => {
-  const portal = await start("robbed", "gone");
-  rmSync(join(folder, "gone"), { recursive: true, maxRetries: 3 });
-  await expect(portal.failure).rejects.toThrow("was removed");
-  const put = { method: "POST", body: '{"key":"YQ=="}' };
-  expect((await fetch(`${portal.endpoints[0]}/v3/kv/put`, put)).ok).toBe(false);
+test.skipIf(process.platform === "win32").each([
+  ["log", "gone-log"],
+  ["data directory", "gone"],
+])("a single member whose %s is deleted keeps running, and loses nothing", async (name, path) => {
+  const [data, log] = [`${name}/gone`, `${name}/gone-log`];
+  const portal = await start(data, log);
+  await portal.client.put("a", "1");
+  await portal.client.maintenance.defragment();
+  await expect.poll(() => existsSync(join(folder, data, "member/db"))).toBe(true);
+  rmSync(join(folder, name, path), { recursive: true, maxRetries: 3 });
+  const report = async () => (await fetch(`${portal.endpoints[0]}/metrics/repair`)).text();
+  await expect.poll(report).toMatch(/"isServing":true.*"repaired":[^}]*:1/);
+  await portal.close();
+  expect((await (await start(data, log)).client.get("a"))?.text).toBe("1");
+});
+
+test.skipIf(process.platform === "win32")("a member whose directory is moved stops", async () => {
+  const portal = await start("moving", "moving/member/wal");
+  await portal.client.put("a", "1");
+  renameSync(join(folder, "moving"), join(folder, "moved"));
+  await expect(portal.failure).rejects.toThrow("was moved or unmounted");
+  await portal.close();
+  expect((await (await start("moved", "moved/member/wal")).client.get("a"))?.text).toBe("1");
 });

@@ -1,17 +1,12 @@
-// Guards a member's directories. They are locked against other processes while the member runs, and
-// the member stops if its WAL directory disappears.
+// Guards a member's directories. They are locked against other processes while the member runs.
 
 import { join, resolve } from "node:path";
-import { repeat } from "../../base/async/repeat.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
-import type { Timer } from "../../io/time/clock.ts";
-import type { MemberDependencies } from "./member-options.ts";
+import type { MemberDependencies, MemberOptions } from "./member-options.ts";
 import { findStaging } from "./snapshot/restore-staging.ts";
-
-const checkIntervalMs = 2_000;
 
 /**
  * Makes the data and WAL directories durable, creating them if necessary, and locks them. Rejects with
@@ -69,26 +64,9 @@ export async function lastSegmentIn(disk: Disk, folder: string): Promise<string 
   return name === undefined ? undefined : join(folder, name);
 }
 
-/**
- * Calls `onGone` if the WAL's segments disappear. Writes to a deleted segment still succeed, so the
- * member would otherwise keep acknowledging data that is lost.
- */
-export function watchLogFolder(
-  dataDir: string,
-  walDir: string | undefined,
-  { disk, clock }: Pick<MemberDependencies, "disk" | "clock">,
-  onGone: (error: StatusError) => void,
-): Timer {
-  const folder = resolve(walDir ?? join(dataDir, "member", "wal"));
-  let isChecking = false;
-  return repeat(clock, checkIntervalMs, async () => {
-    if (isChecking) return;
-    isChecking = true;
-    // Other disk errors are reported by the code that writes to the disk.
-    const names = await disk.list(folder).catch(() => undefined);
-    isChecking = false;
-    if (names === undefined || names.some((name) => name.endsWith(".wal"))) return;
-    const text = `Cannot continue: the log in ${folder} was removed or moved while the member ran. Put it back, restore a backup, or add the member to its cluster again.`;
-    onGone(new StatusError(Status.DATA_LOSS, text));
-  });
+export function logFolderOf({
+  dataDir = "",
+  walDir,
+}: Pick<MemberOptions, "dataDir" | "walDir">): string {
+  return walDir ?? join(dataDir, "member", "wal");
 }

@@ -46,8 +46,6 @@ export interface MemberOptions
   readonly absentVoterTimeoutMs?: number;
   /** The damage that the previous replica found in its log, which opening the log might not reveal. */
   readonly logDamage?: WalCorruptError | LogLostError | undefined;
-  /** Makes the only voter live with a damaged database, because no learner could replace it. */
-  readonly hasAskedLearners?: boolean;
   /**
    * Runs a pre-vote before each election, so that a member that cannot win does not raise the term.
    */

@@ -240,6 +240,7 @@ function buildReplica(
     lessor.adopt(backend);
     auth.adopt(backend);
     watchHub.adopt();
+    checks.containment.onAdopted();
     replica.onStoreAdopted();
   };
   return replica;

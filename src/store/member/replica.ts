@@ -34,6 +34,7 @@ import type { DowngradeInfo, Membership, MembershipEffect } from "./membership/m
 import { publishAttributes } from "./membership/publish-attributes.ts";
 import type { ConfChangeRequest } from "./membership/reconfigurer.ts";
 import { Donor } from "./repair/database/donor.ts";
+import type { RepairParts } from "./repair/repair-parts.ts";
 import type { ScrubResult } from "./repair/scrub/scrubber.ts";
 import type { MemberAttributes, ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
 import type {
@@ -59,6 +60,7 @@ export class MemberReplica implements Replica {
   readonly diskProbe: ReplicaDependencies["diskProbe"];
   readonly membership: Membership;
   readonly donor: Donor;
+  readonly repairParts: RepairParts;
   readonly #options: ReplicaOptions;
   readonly #dependencies: ReplicaDependencies;
   readonly #clock: Clock;
@@ -96,7 +98,7 @@ export class MemberReplica implements Replica {
     this.diskMonitor = dependencies.diskMonitor;
     this.diskProbe = dependencies.diskProbe;
     this.#options = options;
-    this.#dependencies = dependencies;
+    this.repairParts = this.#dependencies = dependencies;
     this.#clock = dependencies.clock;
     this.#raw = dependencies.raw;
     this.membership = dependencies.membership;
@@ -171,13 +173,10 @@ export class MemberReplica implements Replica {
   }
 
   get leaderlessSinceMs(): number | undefined {
-    return this.#leadership.leaderlessSinceMs;
+    return this.repairParts.containment.stall?.sinceMs ?? this.#leadership.leaderlessSinceMs;
   }
 
-  /**
-   * Starts the member. A single member resolves once it leads and has replayed its log. A cluster
-   * member resolves immediately.
-   */
+  /** Starts the member. Only a single member waits, until it leads and has replayed its log. */
   async start(peers: readonly KnownPeer[] = []): Promise<void> {
     await Promise.all([this.#dependencies.scrubber.start(), this.#dependencies.headroom.measure()]);
     if (this.#failure) throw this.#failure;
@@ -265,7 +264,7 @@ export class MemberReplica implements Replica {
       reader.onReadable();
       return;
     }
-    const refusal = this.#outage();
+    const refusal = this.#outage() ?? this.repairParts.containment.stall?.error;
     if (refusal || !this.#reads.add(reader, this.#clock.now())) {
       const { code, message } = refusal ?? EtcdErrors.tooManyRequests;
       reader.fail(code, message);
@@ -472,6 +471,8 @@ export class MemberReplica implements Replica {
   }
 
   #onApplied(): void {
+    const { stall } = this.repairParts.containment;
+    if (stall) this.#reads.failOlderThan(Number.POSITIVE_INFINITY, () => stall.error);
     const { term } = this.#raw;
     const leads = this.isLeader && this.#dependencies.stateMachine.appliedTerm === term;
     if (leads && this.#leadership.establishedTerm !== term) {
@@ -484,8 +485,7 @@ export class MemberReplica implements Replica {
 
   #tick(): void {
     if (this.#failure) return;
-    // Time out old requests. A proposal that the Raft core has already accepted may still be
-    // applied.
+    // Time out old requests. A proposal that the Raft core has accepted may still be applied.
     const startedMs = this.#clock.now() - this.#options.requestTimeoutMs;
     this.#failRequests(startedMs, (startMs) => this.#leadership.timeoutError(startMs));
     if (!this.#closing) this.#housekeeping.tick();

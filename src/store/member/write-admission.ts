@@ -75,8 +75,8 @@ export class WriteAdmission {
     end: number,
   ): EtcdError | undefined {
     if (this.#store.unapplied) return this.#containment.refusal(field);
-    if (field === CommandField.compaction && this.#containment.compactionDamage)
-      return this.#containment.compactionDamage;
+    const damage = this.#containment.damage && this.#containment.check(field, message, start, end);
+    if (damage) return damage;
     if (!this.#quota.fits(field, message, start, end)) {
       if (!this.#alarms.has(AlarmType.noSpace)) this.#housekeeping.raiseNoSpace();
       return EtcdErrors.noSpace;

@@ -111,6 +111,7 @@ export class StoreState {
     { consistentIndex, revision, scheduledCompaction: compactRevision }: StoreMetadata,
   ): void {
     this.backend = backend;
+    this.unapplied = undefined;
     this.reader = new Reader(backend, this.#maxFoldedBytes, revision);
     this.counts = new KeyCounts(backend);
     this.zones = new ZoneMap(this.stepKeys / 4);

@@ -115,8 +115,8 @@ export class Store {
       metadata.consistentIndex >= this.#state.consistentIndex,
       "cannot adopt a database with an older index",
     );
-    backend.onDamage = this.#state.backend.onDamage;
-    backend.toleratesDamage = this.#state.backend.toleratesDamage;
+    const { onDamage, toleratesDamage, isReplicated } = this.#state.backend;
+    Object.assign(backend, { onDamage, toleratesDamage, isReplicated });
     this.#state.adopt(backend, metadata);
     this.#compactor = this.#openCompactor(metadata);
     this.onAdopted?.(backend);

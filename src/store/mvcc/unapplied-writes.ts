@@ -12,12 +12,16 @@ export class UnappliedWrites {
   readonly #keys = new Set<string>();
   readonly #sorted = new SortedKeys();
   readonly #spans: KeySpan[] = [];
+  readonly #notesKeys: boolean;
 
-  constructor(error: StatusError) {
+  /** Without `notesKeys`, reads return the old values, so the caller must allow only stale reads. */
+  constructor(error: StatusError, { notesKeys = true } = {}) {
     this.error = error;
+    this.#notesKeys = notesKeys;
   }
 
   add(keys: string | KeySpan): void {
+    if (!this.#notesKeys) return;
     if (typeof keys !== "string") this.#spans.push(keys);
     else if (!this.#keys.has(keys)) {
       this.#keys.add(keys);

@@ -1,6 +1,6 @@
 // Tests the download of a database between real transports on loopback.
 import { expect, onTestFinished, test } from "vitest";
-import { Status } from "../../base/status.ts";
+import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { requestDatabase } from "./database-transfer.ts";
@@ -29,7 +29,8 @@ async function startDonor(chunks: () => AsyncIterable<Uint8Array>) {
   };
   const abort = new AbortController();
   const { dialer, identity } = member.transport.context;
-  const download = (asked = request) => requestDatabase(dialer, member.url, asked, abort.signal);
+  const download = (asked: DatabaseRequest = request) =>
+    requestDatabase(dialer, member.url, asked, abort.signal);
   return { member, dialer, identity, calls, abort, download };
 }
 
@@ -61,6 +62,26 @@ test("a donor's failure does not look like the end of the archive", async () => 
     throw new Error("damaged");
   });
   await expect(download().then(({ chunks }) => collect(chunks))).rejects.toThrow();
+});
+
+test("a request for history carries its span, and an invalid span is refused", async () => {
+  const { download, calls } = await startDonor(async function* () {});
+  const history = { main: 2 ** 53 - 2, sub: 3, revision: 2 ** 53 - 1, compactRevision: -1 };
+  await download({ ...request, history });
+  expect(calls[0]?.asked.history).toEqual(history);
+  for (const wrong of [{ main: 0 }, { sub: 2 ** 32 }, { revision: 2 ** 53 }])
+    await expect(download({ ...request, history: { ...history, ...wrong } })).rejects.toThrow(
+      "malformed",
+    );
+  await expect(download({ ...request, history, clusterId: 7n })).rejects.toThrow("cluster ID");
+  expect(calls).toHaveLength(1);
+});
+
+test("the refusal of a damaged donor keeps its status", async () => {
+  const { download } = await startDonor(() => {
+    throw new StatusError(Status.DATA_LOSS, "its database is damaged too");
+  });
+  await expect(download()).rejects.toMatchObject({ code: Status.DATA_LOSS });
 });
 
 test("a slow receiver buffers little", async () => {

@@ -1,6 +1,9 @@
 // Both ends of POST /raft/database, which streams a member's database to a damaged or lagging peer.
 // The request and the offer are each a list of integers in one header. The request's body is the JSON
 // of the bytes that the peer holds, and the reply's body is the delta.
+//
+// POST /raft/history is the same request with four more integers, and its reply is a part of the
+// history. It has its own path, so that a release that would ignore those integers refuses it.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { orAborted } from "../../base/async/abort.ts";
@@ -22,27 +25,32 @@ import type { DatabaseOffer, DatabaseRequest } from "./types.ts";
 const fieldsHeader = "x-portal-database";
 /** A receiver that accepts no chunk for this long is disconnected, because it pins files. */
 const maxStallMs = 60_000;
+const damagedStatus = 409;
 const readAheadBytes = 1024 * 1024;
 
 /** Implements `PeerClient.fetchDatabase`. */
 export async function requestDatabase(
   dialer: PeerDialer,
   url: string,
-  { committed, isProbe, isInvited = false, held = {}, ...ids }: DatabaseRequest,
+  { committed, isProbe, isInvited = false, held = {}, history, ...ids }: DatabaseRequest,
   signal: AbortSignal,
 ): Promise<DatabaseOffer> {
   const address = parsePeerUrl(url);
   if (address === undefined) throw new Error(`${url} is not a valid peer URL`);
   signal.throwIfAborted();
+  const fields = [committed.index, committed.term, Number(isProbe), Number(isInvited)];
+  if (history)
+    fields.push(history.main, history.sub, history.revision, history.compactRevision + 1);
   const headers = {
     ...identityHeaders({ ...ids, serverVersion, peerUrls: [] }),
     [archiveHeader.name]: archiveHeader.value,
-    [fieldsHeader]: [committed.index, committed.term, Number(isProbe), Number(isInvited)].join(),
+    [fieldsHeader]: fields.join(),
     Connection: "close",
   };
   const input = new StreamInput(readAheadBytes / 4);
   const { onread } = input;
-  const request = dialer.open(address, { method: "POST", path: paths.database, headers, onread });
+  const path = history ? paths.history : paths.database;
+  const request = dialer.open(address, { method: "POST", path, headers, onread });
   input.request = request;
   signal.addEventListener("abort", () => request.destroy(), { once: true });
   let chunks: DatabaseOffer["chunks"] | undefined;
@@ -59,7 +67,8 @@ export async function requestDatabase(
   if (chunks && sizeBytes !== undefined)
     return { index, raftTerm, isLeader: leads === 1, sizeBytes, chunks };
   const text = (await readReply(systemClock, response)).slice(0, 200).trim();
-  throw new StatusError(Status.UNAVAILABLE, text || `status ${response.statusCode}`);
+  const code = response.statusCode === damagedStatus ? Status.DATA_LOSS : Status.UNAVAILABLE;
+  throw new StatusError(code, text || `status ${response.statusCode}`);
 }
 
 /**
@@ -111,10 +120,16 @@ export async function serveDatabase(
   const refuse = (status: number, text: string) =>
     void response.writeHead(status, { "Content-Type": "text/plain; charset=utf-8" }).end(text);
   const memberId = parseId(header(request.headers, "x-server-from"));
-  const [index = 0, term = 0, probes, invited] = fieldsOf(request);
+  const [index = 0, term = 0, probes, invited, ...span] = fieldsOf(request);
+  const [main = 0, sub = 0, revision = 0, afterCompaction = 0] = span;
+  const isHistory = request.url?.startsWith(paths.history);
+  const history = isHistory
+    ? { main, sub, revision, compactRevision: afterCompaction - 1 }
+    : undefined;
+  const isSpanValid = !isHistory || (span.length === 4 && main > 0 && sub < 2 ** 31);
   const held = tryParseJson(body) as DatabaseRequest["held"];
   const areOffsets = held && Object.values(held).every((at) => at === at >>> 0);
-  if (memberId === undefined || invited === undefined || !areOffsets)
+  if (memberId === undefined || invited === undefined || !areOffsets || !isSpanValid)
     return refuse(400, "malformed request");
   if (header(request.headers, archiveHeader.name) !== archiveHeader.value)
     return refuse(404, "unsupported archive format");
@@ -124,7 +139,7 @@ export async function serveDatabase(
   const timer = new IdleTimer(clock, maxStallMs, () => response.destroy());
   try {
     const flags = { isProbe: probes === 1, isInvited: invited === 1 };
-    const asked = { ...identity, ...flags, memberId, committed: { index, term }, held };
+    const asked = { ...identity, ...flags, memberId, committed: { index, term }, held, history };
     const offer = await handler.offerDatabase(asked, ended.signal);
     const fields = [offer.index, offer.raftTerm, Number(offer.isLeader), offer.sizeBytes];
     response.writeHead(200, { [fieldsHeader]: fields.join() });
@@ -135,9 +150,10 @@ export async function serveDatabase(
     }
     response.end();
   } catch (error) {
-    const isDenied = error instanceof StatusError && error.code === Status.PERMISSION_DENIED;
+    const code = error instanceof StatusError ? error.code : undefined;
     if (response.headersSent) response.destroy();
-    else refuse(isDenied ? 403 : 503, errorText(error));
+    else if (code === Status.PERMISSION_DENIED) refuse(403, errorText(error));
+    else refuse(code === Status.DATA_LOSS ? damagedStatus : 503, errorText(error));
   } finally {
     timer.cancel();
     ended.abort();
@@ -146,5 +162,6 @@ export async function serveDatabase(
 
 function fieldsOf({ headers }: IncomingMessage): number[] {
   const text = header(headers, fieldsHeader) ?? "";
-  return /^\d{1,15}(,\d{1,15})*$/.test(text) ? text.split(",").map(Number) : [];
+  const fields = /^\d{1,16}(,\d{1,16})*$/.test(text) ? text.split(",").map(Number) : [];
+  return fields.every(Number.isSafeInteger) ? fields : [];
 }

@@ -16,6 +16,8 @@ export const paths = {
   invitation: "/raft/invitation",
   /** A Portal extension, from which a damaged or lagging member downloads a database. */
   database: "/raft/database",
+  /** A Portal extension, from which a damaged member fetches the changes that it cannot read. */
+  history: "/raft/history",
   streamPrefix: "/raft/stream/",
 } as const;
 

@@ -50,7 +50,8 @@ export class PeerServer {
     else if (path === paths.raft) void this.#onMessage(request, response);
     else if (path === paths.snapshot || path === paths.archive || path === paths.invitation)
       void this.#onSnapshot(request, response, path === paths.invitation);
-    else if (path === paths.database) void this.#onDatabase(request, response);
+    else if (path === paths.database || path === paths.history)
+      void this.#onDatabase(request, response);
     else if (path.startsWith(paths.streamPrefix)) this.#onStream(request, response, path);
     else replyError(response, 404, "404 page not found");
     return true;

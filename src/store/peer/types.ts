@@ -63,6 +63,10 @@ export interface DatabaseRequest {
   readonly isProbe: boolean;
   /** True if the member asks because of an invitation, and not for a repair. */
   readonly isInvited?: boolean;
+  /** Asks for the changes from (`main`, `sub`) on, as of a compaction, instead of the database. */
+  readonly history?:
+    | Readonly<Record<"main" | "sub" | "revision" | "compactRevision", number>>
+    | undefined;
   /** The number of bytes that the member already has of each of the donor's files. */
   readonly held?: Readonly<Record<string, number>> | undefined;
 }

@@ -1,6 +1,13 @@
 // Damages the files of real members, and checks what clients and operators see during the repair.
 
-import { mkdtempSync, rmSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
@@ -15,14 +22,16 @@ import { testIo } from "../../cli/testing/test-io.ts";
 import { Client } from "../../client/client.ts";
 import { ClusterMonitor } from "../../dashboard/server/cluster-monitor.ts";
 import { buildServerConfig } from "../config/server-config.ts";
+import type { MemberReplica } from "../member/replica.ts";
 import { httpGetText } from "../proxy/fetch-metrics.ts";
+import { DatabaseDamagedError } from "../storage/errors.ts";
 import { plainGet, RawPeer } from "./native/testing/raw-peer.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 import { AuthFixture, addUser, type Flags } from "./testing/auth-fixture.ts";
 
 class TestMember {
   readonly dataDir = mkdtempSync(join(tmpdir(), "portal-repair-"));
-  readonly replicas: WeakRef<object>[] = [];
+  readonly replicas: WeakRef<Pick<MemberReplica, "fail">>[] = [];
   readonly errors: string[] = [];
   readonly url: string;
   readonly client: Client;
@@ -52,7 +61,7 @@ class TestMember {
     const { config } = buildServerConfig("portal", new Map(Object.entries(this.#flags)) as never);
     const member = { ...config.member, drainTimeoutMs: 50 };
     const onOpened = async (replica: object) => {
-      this.replicas.push(new WeakRef(replica));
+      this.replicas.push(new WeakRef(replica as MemberReplica));
       await this.hold;
     };
     const peerExtension = { path: "/unused", answer: () => Promise.reject(), onOpened };
@@ -73,6 +82,18 @@ class TestMember {
   async damage(): Promise<void> {
     await this.client.maintenance.defragment();
     flipBit(this.dataDir);
+  }
+
+  /** Returns the path of one of the files. */
+  truncateTables(): string {
+    const folder = join(this.dataDir, "member/tables/1");
+    const paths = readdirSync(folder).map((name) => join(folder, name));
+    for (const path of paths) truncateSync(path, 1);
+    return paths[0] as string;
+  }
+
+  async repairs(): Promise<number> {
+    return JSON.parse((await this.http("/metrics/repair")).slice(4)).repaired.database;
   }
 
   async http(path: string, body?: string): Promise<string> {
@@ -111,7 +132,7 @@ async function portal(endpoint: string, command: string): Promise<string> {
 }
 
 test.each(["0", "1"])(
-  "a member without a donor serves only its status (%s I/O threads)",
+  "a member whose database cannot be opened serves only its status (%s I/O threads)",
   async (threads) => {
     const [member, donor] = await startPair({ "io-threads": threads });
     const server = (await member.server) as RunningServer;
@@ -122,9 +143,10 @@ test.each(["0", "1"])(
       method: "POST",
       body: '{"name":"ZQ=="}',
     });
+    await member.client.maintenance.defragment();
     await donor.stop();
-    await member.damage();
-    expect(await portal(member.url, "endpoint scrub")).toMatch(/^1 \S+ is damaged: .*tables/);
+    const finding = new DatabaseDamagedError(member.truncateTables(), 0, "the file is truncated");
+    member.replicas[0]?.deref()?.fail(finding);
     await native.closed();
     await observer.text().catch(() => {});
     expect(await server.failedChecks()).toEqual([
@@ -174,6 +196,7 @@ test("a watch and a keep-alive move to the other member", async () => {
   member.hold = new Promise(() => {});
   await member.damage();
   await member.client.maintenance.scrub();
+  await expect.poll(() => member.repairs()).toBe(1);
   await expect.poll(() => other.client.put("a", "2")).toBeDefined();
   expect((await events.next()).done).toBe(false);
   await expect
@@ -181,11 +204,32 @@ test("a watch and a keep-alive move to the other member", async () => {
     .toMatch(/^grpc_server_msg_sent_total.*LeaseKeepAlive.* [1-9]/m);
 });
 
+test("a client reads a damaged key from the other member, and two damaged members heal", async () => {
+  const pair = await startPair();
+  const keys = Array.from({ length: 40 }, (_, at) => `key${at}`);
+  for (const key of keys) await pair[0].client.put(key, `<${key}>`.repeat(1000));
+  for (const [at, member] of pair.entries()) {
+    await member.stop();
+    const folder = join(member.dataDir, "member/tables/1");
+    for (const path of readdirSync(folder).map((name) => join(folder, name))) {
+      const text = readFileSync(path, "latin1").replace(`<key${10 + 20 * at}>`, "<key??>");
+      writeFileSync(path, text, "latin1");
+    }
+  }
+  await Promise.all(pair.map((member) => member.start()));
+  await using client = new Client({ endpoints: pair.map(({ url }) => url), timeoutMs: 60_000 });
+  for (const key of keys) expect((await client.get(key))?.text).toBe(`<${key}>`.repeat(1000));
+  for (const member of pair) await expect.poll(() => member.repairs()).toBe(1);
+  for (const member of pair) await member.whenReady();
+  expect(await portal(pair[0].url, "endpoint scrub --cluster")).toMatch(/^0 /);
+});
+
 test("each repair releases its replica, and the health check counts them", async () => {
   const [member, other] = await startPair();
   for (let round = 0; round < 3; round++) {
     await member.damage();
     expect((await member.client.maintenance.scrub()).findings).toHaveLength(1);
+    await expect.poll(() => member.repairs()).toBe(round + 1);
     await member.whenReady();
   }
   expect(await portal(other.url, "endpoint scrub --cluster")).toMatch(

@@ -6,13 +6,11 @@ import { markHandled } from "../../base/async/mark-handled.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { formatDuration } from "../../base/text/durations.ts";
-import type { Disk } from "../../io/disk/disk.ts";
 import { failedReadinessChecks } from "../api/http/health-endpoints.ts";
 import { healthSourceOf } from "../api/http/health-source.ts";
 import { registerNetworkMetrics } from "../api/metrics/network-metrics.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
-import { watchLogFolder } from "../member/member-folders.ts";
 import type { MemberOptions, OpenedMember } from "../member/open-member.ts";
 import type { RepairingMemberHandler } from "../member/repair/repairing-member.ts";
 import type { MemberReplica } from "../member/replica.ts";
@@ -26,7 +24,6 @@ import type { PeerExtension, PeerNetwork } from "./peer-network.ts";
 
 export interface ReplicaHostDependencies extends ServiceDependencies {
   readonly member: MemberOptions;
-  readonly disk: Disk;
   readonly gated: GatedServices;
   readonly listeners: ClientListeners;
   readonly network: PeerNetwork | undefined;
@@ -103,7 +100,7 @@ export class ReplicaHost implements RepairingMemberHandler {
 
   async #serve(opened: OpenedMember, ended: AbortSignal): Promise<void> {
     const { replica } = opened;
-    const { member, gate, gated, network, peerExtension, disk, clock, log } = this.#dependencies;
+    const { member, gate, gated, network, peerExtension, clock, log } = this.#dependencies;
     warnOfSlowApplies(replica, this.#config, log);
     gated.services = memberServices(replica, ended, this.#config, this.#dependencies);
     const { callers, registry } = gated.services;
@@ -127,11 +124,6 @@ export class ReplicaHost implements RepairingMemberHandler {
     const maintenance = this.createMaintenance(replica);
     maintenance.start();
     ended.addEventListener("abort", () => maintenance.stop());
-    if (member.dataDir !== undefined) {
-      const fail = (error: Error) => replica.fail(error);
-      const logWatch = watchLogFolder(member.dataDir, member.walDir, { disk, clock }, fail);
-      ended.addEventListener("abort", () => logWatch.cancel());
-    }
     // This comes last, because a waiting request runs at once and may find damage.
     gate.onComplete();
   }

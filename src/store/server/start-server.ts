@@ -119,7 +119,7 @@ export async function startServer(
   const { openRegistry, signal, peerExtension, interceptors = [] } = options;
   const member = memberOptions(config, options.memory === true);
   const host = new ReplicaHost(config, {
-    ...{ member, disk, gated, listeners, network, peerExtension },
+    ...{ member, gated, listeners, network, peerExtension },
     ...{ gate, log, clock, tokenKeys, interceptors, limitsFile, samples: [] },
     advertisedUrls: () =>
       config.advertiseClientUrls.map((url) => withRealPort(url, config, clientUrls)),

@@ -63,6 +63,9 @@ export interface Backend {
   /** Unless this returns true when corruption is found, no commit succeeds afterwards. */
   toleratesDamage?: (() => boolean) | undefined;
 
+  /** If this returns true, a read that finds corruption fails with UNAVAILABLE, so that it is retried. */
+  isReplicated?: (() => boolean) | undefined;
+
   /** Treats corruption that the caller has found as if a read had found it. */
   reportDamage?(error: Error): void;
 
@@ -74,6 +77,9 @@ export interface Backend {
 
   /** Rewrites the manifest if it is damaged on the disk, and then resolves to the finding. */
   repairManifest?(): Promise<string | undefined>;
+
+  /** Implements `VersionSet.restoreFiles`. */
+  restoreFiles?(): Promise<string | undefined>;
 
   /**
    * Returns the value of `key` in the last committed state, or undefined. The buffer is a copy that
@@ -200,7 +206,7 @@ export function isDataLoss(error: unknown): error is StatusError {
 
 /** Calls `Backend.locate`, or emulates it with `view` if the backend lacks it. */
 export function locate(
-  backend: Backend,
+  backend: ReadableTables,
   table: TableName,
   key: Uint8Array,
   isExpected: boolean,
@@ -212,7 +218,7 @@ export function locate(
 
 /** Calls `Backend.scanRows`, or emulates it with `scan` if the backend lacks it. */
 export function scanRows(
-  backend: Backend,
+  backend: ReadableTables,
   table: TableName,
   range: ScanRange,
   visit: RowVisitor,
@@ -232,6 +238,9 @@ export function scanRows(
 
 /** The read-only interface that a database, a snapshot and an archive have in common. */
 export type Tables = Pick<Backend, "get" | "scan">;
+
+/** The reads that the MVCC tables need. */
+export type ReadableTables = Tables & Pick<Backend, "view" | "locate" | "scanRows">;
 
 /** The number of leading bytes that a receiver already has of each file, by the file's id. */
 export type HeldBytes = Readonly<Record<string, number>>;

@@ -4,6 +4,7 @@
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 import { damageBehind } from "../../io/disk/with-file.ts";
+import { damagedDataPrefix } from "../../wire/errors.ts";
 
 /** Reports that a database file is corrupt, missing or unreadable. */
 export class DatabaseDamagedError extends StatusError {
@@ -25,13 +26,23 @@ export class DatabaseDamagedError extends StatusError {
     const finding = `${file} is damaged at byte ${offsetBytes}: ${problem}`;
     super(
       code,
-      `Cannot read the database: ${finding}. A cluster member repairs itself from its peers, unless --auto-repair is off. ` +
+      `${damagedDataPrefix}${finding}. A cluster member repairs itself from its peers, unless --auto-repair is off. ` +
         "For a single member, stop it and run `portal snapshot salvage`, or restore a backup.",
     );
     this.file = file;
     this.offsetBytes = offsetBytes;
     this.problem = problem;
     this.finding = finding;
+  }
+}
+
+/** Reports that the directory of an open database was moved or unmounted. Its files are intact. */
+export class DatabaseMovedError extends StatusError {
+  constructor(folder: string) {
+    super(
+      Status.FAILED_PRECONDITION,
+      `Cannot continue: ${folder} was moved or unmounted while the member ran. Put it back, or start the member with its new location.`,
+    );
   }
 }
 

@@ -32,7 +32,12 @@ export function openingHealth(gate: Gate, diskMonitor?: Replica["diskMonitor"]):
 export function healthSourceOf(replica: Replica, timeoutMs: number, gate: Gate): HealthSource {
   return {
     isStarting: () => gate.isStarting,
-    damage: () => gate.damage,
+    // A cluster member that has stopped applying entries reports no leader, which is not the cause.
+    damage: () =>
+      gate.damage ??
+      (replica.leaderlessSinceMs === undefined
+        ? undefined
+        : replica.store.unapplied?.error.message),
     // A starting member may have applied the activation of an alarm and not yet its deactivation.
     alarms: () =>
       gate.isStarting ? [] : replica.alarms().map(({ type }) => alarmNames.get(type) ?? "UNKNOWN"),

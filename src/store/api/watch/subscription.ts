@@ -7,6 +7,8 @@ import {
   writeVarint,
   writeVarintBig,
 } from "../../../base/encoding/varint.ts";
+import { Status, type StatusCode } from "../../../base/status.ts";
+import type { EtcdError } from "../../../wire/errors.ts";
 import { tooLargeRevisionText } from "../../../wire/watch-limits.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
@@ -23,6 +25,7 @@ export interface SubscriptionStream {
   canAccept(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean;
   holdBack(subscription: Subscription): false;
   reserve(subscription: Subscription | undefined): void;
+  end(code: StatusCode, message: string): void;
   writeEvents(
     idField: Buffer,
     run: EventRun,
@@ -109,7 +112,7 @@ export class Subscription implements WatchSink {
     return true;
   }
 
-  compacted(compactRevision: number, reason = ""): boolean {
+  compacted(compactRevision: number, damage?: EtcdError): boolean {
     const stream = this.#stream;
     if (this.#sending === "whole") {
       // Nothing can follow half a message. The client resumes on a new stream and learns of the compaction there.
@@ -118,7 +121,9 @@ export class Subscription implements WatchSink {
     }
     if (this.#sending === "fragments") this.#release();
     else if (stream.isFull) return stream.holdBack(this);
-    stream.onLost(this, compactRevision, reason);
+    // Another member has the events, and the client resumes there if its stream ends.
+    if (damage?.code === Status.UNAVAILABLE) stream.end(damage.code, damage.message);
+    else stream.onLost(this, compactRevision, damage?.message ?? "");
     return true;
   }
 

@@ -30,6 +30,7 @@ import type { RangeFailure, RangeOptions, ReadPoint } from "../../mvcc/range/ran
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
+import { isDataLoss } from "../../storage/backend.ts";
 import { holdsFor, holdsForMissing, needsValue } from "./compare.ts";
 import { KeyValuesTag, maxReplyBytes, PackedKeyValues } from "./packed-key-values.ts";
 import { rangeEndOf, rangeErrorOf, rangeOptionsOf } from "./range-options.ts";
@@ -147,10 +148,22 @@ export class TxnRun {
   }
 
   #holdsNow(compare: Compare): boolean {
-    const current = this.#store.getCurrent(asBuffer(compare.key));
+    const current = this.#readFor(compare);
     if (!current) return holdsForMissing(compare);
     this.#work += current.length / bytesPerKey;
     return holdsFor(compare, new KeyValueView().read(current), current);
+  }
+
+  #readFor(compare: Compare): Uint8Array | undefined {
+    const key = asBuffer(compare.key);
+    try {
+      return this.#store.getCurrent(key);
+    } catch (error) {
+      // A damaged value does not keep a key's revisions from being compared.
+      if (needsValue(compare) || !isDataLoss(error)) throw error;
+      const result = this.#store.range({ key, keysOnly: true });
+      return "kvs" in result ? result.kvs[0] : undefined;
+    }
   }
 
   *#holdsForAll(compare: Compare): Steps<boolean> {

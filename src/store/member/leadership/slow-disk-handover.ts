@@ -23,6 +23,9 @@
 // election finish if all disks are slow. That takes two writes in a row, which could otherwise
 // always exceed the election timeout.
 //
+// A member that damage keeps from applying entries cannot renew leases either. It is just as reluctant
+// to lead, and as a leader it asks the other voters in turn to take over.
+//
 // All of this affects only when elections start, never who may win them, so it cannot break safety.
 
 import { emptyBytes } from "../../../base/bytes.ts";
@@ -38,6 +41,7 @@ export interface SlowDiskHandoverOptions {
 export interface SlowDiskHandoverDependencies
   extends Pick<ReplicaDependencies, "clock" | "raw" | "logger"> {
   readonly diskMonitor: Pick<DiskMonitor, "slowMs" | "stallMs" | "recentStallMs" | "problem">;
+  readonly containment?: Pick<ReplicaDependencies["containment"], "stall">;
 }
 
 interface Request {
@@ -73,20 +77,35 @@ export class SlowDiskHandover {
 
   /** Called after each tick of the Raft core. The caller must run the loop afterwards. */
   onTick(): void {
-    const { raw, diskMonitor } = this.#dependencies;
+    const { raw, diskMonitor, containment } = this.#dependencies;
+    const isDamaged = containment?.stall !== undefined;
     const { stallMs, recentStallMs, slowMs } = diskMonitor;
     const { heartbeatMs, electionTimeoutMs } = this.#options;
     const isStalled = stallMs > slowMs / 2;
     const delayMs = Math.min(delayPerStall * recentStallMs, maxDelayElections * electionTimeoutMs);
     raw.setReluctance({
-      delayTicks: Math.ceil(delayMs / heartbeatMs),
+      delayTicks: Math.ceil(Math.max(delayMs, isDamaged ? electionTimeoutMs : 0) / heartbeatMs),
       minLeaderStallMs: advantage * recentStallMs,
-      declinesPlainTransfers: stallMs >= slowMs,
+      declinesPlainTransfers: stallMs >= slowMs || isDamaged,
     });
     if (raw.role !== "leader") this.#asked.clear();
     this.#cancelIfDeclined();
+    if (raw.role === "leader" && isDamaged && raw.leadTransferee === 0n) this.#askNextVoter();
     if (raw.role !== "leader" || !isStalled) this.#trial = undefined;
     else if (raw.leadTransferee === 0n && raw.confState.voters.length > 1) this.#handOver(stallMs);
+  }
+
+  #askNextVoter(): void {
+    const { raw, clock } = this.#dependencies;
+    const askedMs = ({ id }: { readonly id: bigint }) => this.#lastRequest(id).atMs;
+    const [next] = raw
+      .status()
+      .progress.filter((one) => one.id !== raw.id && !one.isLearner && one.recentActive)
+      .sort((a, b) => askedMs(a) - askedMs(b));
+    if (!next || clock.now() - askedMs(next) < 4 * this.#options.electionTimeoutMs) return;
+    this.#target = next.id;
+    this.#asked.set(next.id, { atMs: clock.now(), stallMs: 0 });
+    raw.transferLeader(next.id);
   }
 
   /** A voter declines by not campaigning. The core would wait twice as long for it. */

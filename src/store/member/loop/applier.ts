@@ -66,7 +66,7 @@ export interface ApplierDependencies {
   readonly metrics: MemberMetrics;
   readonly raw: { readonly term: number };
   readonly delivery: Pick<WatchDelivery, "admitsEntry">;
-  readonly containment: Pick<DamageContainment, "contain">;
+  readonly containment: Pick<DamageContainment, "contain" | "undoForRetry">;
   /** Called after each slice that ends on an entry boundary. */
   onApplied(): void;
   /**
@@ -207,11 +207,18 @@ export class Applier {
     return true;
   }
 
-  /** Finishes an entry that has thrown. Rethrows the error unless the member can live with it. */
+  /** Handles an entry that has thrown. Rethrows the error unless the member can live with it. */
   #contain(error: unknown, entry: Entry): void {
     const { containment, proposals, stateMachine } = this.#dependencies;
+    const { idPrefix, idCounter } = stateMachine;
+    if (proposals.has(idPrefix, idCounter) && containment.undoForRetry(error)) {
+      // Perhaps only the reply needs the damaged block. The next slice applies the entry without one.
+      proposals.take(idPrefix, idCounter)?.fail(error.code, error.message);
+      this.#steps = this.#holdEndMs = undefined;
+      return;
+    }
     const contained = containment.contain(error, entry);
-    const proposer = proposals.take(stateMachine.idPrefix, stateMachine.idCounter);
+    const proposer = proposals.take(idPrefix, idCounter);
     this.#finishEntry(error as Outcome);
     this.#containing = contained.then(({ code, message }) => {
       this.#containing = undefined;

@@ -81,9 +81,8 @@ export class CorruptionChecks {
     const timeout = formatDuration(requestTimeoutMs);
     log.info("starting initial corruption check", { ...local, timeout });
     const own = await this.#ownHash("values").catch((error: unknown) => {
-      // The only voter keeps running with a damaged block, unless repair is off.
-      const voters = replica.members().filter(({ isLearner }) => !isLearner);
-      if (!isDataLoss(error) || replica.isStopped || voters.length > 1) throw error;
+      // A member keeps running with a damaged block, unless repair is off.
+      if (!isDataLoss(error) || replica.isStopped) throw error;
       log.warn("initial corruption check found a damaged block", { ...local, error });
     });
     if (!own) return;

@@ -191,7 +191,7 @@ export class WatchDelivery {
       hasMore = this.#hub.catchUp();
     } catch (error) {
       if (!isDataLoss(error)) throw error;
-      // A cluster member is about to stop, and its watchers resume on another member.
+      // With repair off, the member is about to stop, and its watchers resume on another member.
       if (!this.#containment?.isPossible && error instanceof DatabaseDamagedError) return false;
       this.#hub.failCatchUp(error);
     }

@@ -242,7 +242,7 @@ test("offers no outdated state after a replay has run into the block", async () 
   await expect(replica.leaseCalls.renew(1n)).rejects.toMatchObject(dataLoss);
   expect(() => replica.store.range({ key: bytes("k50"), revision: 64 })).toThrow("read-only");
   await world.pass(300);
-  expect(ended).toHaveBeenCalledWith(0, dataLoss.message);
+  expect(ended).toHaveBeenCalledWith(0, expect.objectContaining(dataLoss));
   await world.close();
   expect((await world.open()).store.consistentIndex).toBe(consistentIndex);
 });
@@ -256,7 +256,8 @@ test("cancels only the watchers that need a damaged value", async () => {
   ];
   await world.put("k00", "replaces the damaged value");
   await world.pass(200);
-  for (const { ended } of failing) expect(ended.mock.calls).toEqual([[0, dataLoss.message]]);
+  for (const { ended } of failing)
+    expect(ended.mock.calls).toEqual([[0, expect.objectContaining(dataLoss)]]);
   expect(others.map(({ sink }) => sink.keys())).toEqual([["k00"], ["k20", "k00"]]);
 });
 

@@ -1,8 +1,17 @@
-// Keeps a cluster's only voter running with a damaged database, unless a learner can supply a sound
-// one. Any other member fails, so that it is repaired.
+// Keeps a member running with a damaged database. A member with peers looks for a remedy meanwhile
+// (database/online-repair.ts).
 //
 // A read that needs a damaged block just fails. The hard case is a committed entry that needs one.
-// Its transaction is rolled back, and what follows depends on whether it can have been applied before:
+// Its transaction is rolled back, and what follows depends on whether another member can apply it.
+//
+// A member with other voters must not skip the entry. If only its reply needed the block, the entry is
+// applied again without one. Otherwise the member *stalls*: it applies no further write, is never flushed
+// again, and serves only serializable reads. A linearizable read would be wrong even for a key that was
+// not written, because its header would name an outdated revision. The member still votes, replicates
+// and applies membership changes. It refuses to propose a command that it knows would stall it, so that
+// damage to the same value on every member does not stall them all.
+//
+// For the only voter, it matters whether the entry can have been applied before:
 //
 // - An entry of the term that this member leads has never been applied or acknowledged, so it is
 //   skipped. A replay that could read the block would apply it, and shift every later revision. The
@@ -16,25 +25,32 @@
 //
 // A learner would apply a skipped entry and diverge. An entry is therefore skipped only while no learner
 // follows the log, and it is dropped from the log in memory, so that a learner needs a snapshot to get
-// past it. A member that has ever skipped an entry does not ask a learner for its database.
+// past it. A member that has ever skipped an entry takes nothing from a learner.
 
+import { assert } from "../../../base/assert.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
+import { asBuffer } from "../../../base/bytes.ts";
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { ConfChangeKind } from "../../../wire/conf-change.ts";
+import { MalformedRequestError } from "../../../wire/decode-request.ts";
+import { damagedDataPrefix } from "../../../wire/errors.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { UnappliedWrites } from "../../mvcc/unapplied-writes.ts";
 import type { LogStorage } from "../../raft/log-storage.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Entry } from "../../raft/types.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
+import { neededValues } from "../apply/needed-values.ts";
+import { rangeEndOf } from "../apply/range-options.ts";
 import { MetaKey, type StateMachine } from "../apply/state-machine.ts";
 import type { CatchUps } from "../loop/catch-ups.ts";
 import type { Log } from "../loop/log.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import type { Membership } from "../membership/membership.ts";
 import { CommandField } from "../replica-types.ts";
-import type { RepairStatus } from "./repair-status.ts";
+import type { Damage, RepairStatus } from "./repair-status.ts";
 import type { Scrubber } from "./scrub/scrubber.ts";
 
 export interface DamageContainmentDependencies {
@@ -54,6 +70,8 @@ export interface DamageContainmentDependencies {
 
 /** The most WAL that is kept for a salvage. */
 export const maxSalvageLogBytes = 1024 ** 3;
+/** `check` reads at most this many values of a command. */
+const maxCheckedValues = 128;
 const remedy = "stop the member and run `portal snapshot salvage`";
 const learnerAdvice =
   ". No learner has supplied a sound copy, and none can be sent one; first start a learner that had caught up, or remove the learners with `portal member remove`";
@@ -70,38 +88,50 @@ const readingCommands: ReadonlySet<number> = new Set([
 ]);
 
 export class DamageContainment {
+  /** False if repair is off, so that damage stops the member. */
+  readonly isPossible: boolean;
   /** The first damage that the member lives with. */
   damage: DatabaseDamagedError | undefined;
   /** The damage that has ended history compaction until the next start. */
   compactionDamage: DatabaseDamagedError | undefined;
+  /** Set while a member with other voters cannot apply entries. */
+  stall: { readonly error: StatusError; readonly sinceMs: number } | undefined;
+  /** Wakes at the first damage, and when the member stops applying entries. */
+  readonly worsened = new Wakeup();
   /** A skipped entry stays in the WAL, from which a new member could be served until a restart. */
   #hasSkipped = false;
-  #trustsLearners: boolean;
+  #hasEverSkipped: boolean;
   #effect = "";
-  readonly #isEnabled: boolean;
   readonly #dependencies: DamageContainmentDependencies;
   readonly #logger: Logger;
   readonly #damagedFiles = new Set<string>();
 
   constructor(
-    options: { readonly autoRepair?: boolean; readonly hasAskedLearners?: boolean },
+    options: { readonly autoRepair?: boolean },
     dependencies: DamageContainmentDependencies,
   ) {
-    this.#isEnabled = options.autoRepair !== false;
-    this.#trustsLearners =
-      !options.hasAskedLearners && !dependencies.store.getMeta(MetaKey.skippedEntries);
+    this.isPossible = options.autoRepair !== false;
+    this.#hasEverSkipped = dependencies.store.getMeta(MetaKey.skippedEntries) !== undefined;
     this.#dependencies = dependencies;
     this.#logger = dependencies.logger.named("repair/containment");
     dependencies.store.onDamage = (error) => this.#onDamage(error);
     dependencies.store.backend.toleratesDamage = () => this.isPossible;
+    dependencies.store.backend.isReplicated = () => this.#hasOtherVoters();
     // A read error can pass.
     dependencies.scrubber.onVerified = (path) => this.#damagedFiles.delete(path) && this.review();
   }
 
-  get isPossible(): boolean {
+  /** True if the member is damaged, and may use its peers' data to replace its database. */
+  get isRepairable(): boolean {
+    const hasPeers = this.#dependencies.membership.list().length > 1;
+    return (
+      this.damage !== undefined && hasPeers && (!this.#hasEverSkipped || this.#hasOtherVoters())
+    );
+  }
+
+  #hasOtherVoters(): boolean {
     const { membership, raw } = this.#dependencies;
-    const hasDonor = this.#trustsLearners && this.#isFollowed();
-    return this.#isEnabled && membership.isOnlyVoter(raw.id) && !raw.doubt && !hasDonor;
+    return !membership.isOnlyVoter(raw.id);
   }
 
   /** Returns true if another member is receiving this leader's entries as they are appended. */
@@ -110,15 +140,32 @@ export class DamageContainment {
     return raw.status().progress.some(({ id, state }) => id !== raw.id && state === "replicate");
   }
 
-  /** Fails a damaged member that has gained a donor, and forgets damage that is gone. */
+  /** Called when the store has switched to a snapshot, which ends all effects of the damage. */
+  onAdopted(): void {
+    this.stall = this.compactionDamage = undefined;
+    this.review();
+  }
+
+  /** Reports how the search for a remedy is going. The only voter's status keeps its own advice. */
+  reportRepair(activity: string, isBlocked: boolean): Damage {
+    const { repairStatus, clock } = this.#dependencies;
+    assert(this.damage !== undefined, "only a damaged member reports a repair");
+    const status = repairStatus.onFound("database", this.damage.finding, clock.wallNow());
+    if (!this.#hasOtherVoters()) return status;
+    if (activity !== status.activity)
+      this.#logger[isBlocked ? "warn" : "info"](`the repair is ${activity}`);
+    return Object.assign(status, { activity, isBlocked });
+  }
+
+  /** Forgets damage that is gone. */
   review(): void {
     if (!this.damage) return;
-    const { store, clock, repairStatus, fail } = this.#dependencies;
-    if (!this.isPossible) return fail(this.damage);
+    const { store, clock, repairStatus } = this.#dependencies;
     const files = store.backend.tableFiles?.();
     if (store.unapplied || [...this.#damagedFiles].some((path) => files?.has(path)))
-      return void this.#describe(this.damage.finding);
+      return void (this.#hasOtherVoters() || this.#describe(this.damage.finding));
     if (this.#hasSkipped || this.compactionDamage) {
+      if (this.#hasOtherVoters()) return;
       const status = repairStatus.onFound("database", this.damage.finding, clock.wallNow());
       status.activity = "the damage is gone; restart the member to complete its recovery";
       return;
@@ -144,6 +191,32 @@ export class DamageContainment {
     return hasRoom && readingCommands.has(field) ? undefined : store.unapplied.error;
   }
 
+  /** Returns the error for a command that is known to need a damaged block. */
+  check(field: number, message: Uint8Array, start: number, end: number): StatusError | undefined {
+    if (field === CommandField.compaction) return this.compactionDamage;
+    if (!this.#hasOtherVoters()) return undefined;
+    try {
+      let limit = maxCheckedValues;
+      for (const keys of neededValues(field, message, start, end)) {
+        const [key, rangeEnd] = [asBuffer(keys.key), keys.rangeEnd && rangeEndOf(keys.rangeEnd)];
+        const range = { key, limit, ...(rangeEnd && { rangeEnd }) };
+        if (limit > 0) this.#dependencies.store.visitRange(range, () => limit--);
+      }
+    } catch (error) {
+      if (error instanceof DatabaseDamagedError) return error;
+      if (!(error instanceof MalformedRequestError)) throw error;
+    }
+    return undefined;
+  }
+
+  /** Rolls an entry back and returns true, if it has run into damage and other voters will apply it. */
+  undoForRetry(error: unknown): error is DatabaseDamagedError {
+    const isRetried =
+      error instanceof DatabaseDamagedError && this.isPossible && this.#hasOtherVoters();
+    if (isRetried) this.#dependencies.store.openTxn?.rollBack();
+    return isRetried;
+  }
+
   /**
    * Handles an exception from applying `entry`, or rethrows it. The entry then counts as applied.
    * Resolves to the error for its client as soon as the next entry may be applied.
@@ -153,11 +226,16 @@ export class DamageContainment {
     const { store, stateMachine, raw, log, storage, catchUps } = this.#dependencies;
     this.#onDamage(error);
     store.openTxn?.rollBack();
-    if (raw.role !== "leader" || entry.term !== raw.term || this.#isFollowed())
+    assert(!store.unapplied, "a store that applies no writes cannot run into damage");
+    const isOwn = raw.role === "leader" && entry.term === raw.term && !raw.doubt;
+    if (!isOwn || this.#hasOtherVoters() || this.#isFollowed())
       return Promise.resolve(this.#becomeReadOnly(error, entry));
+    assert(
+      raw.confState.voters.length === 1,
+      "an entry that other voters apply must not be skipped",
+    );
     stateMachine.skip(entry);
-    this.#hasSkipped = true;
-    this.#trustsLearners = false;
+    this.#hasSkipped = this.#hasEverSkipped = true;
     const { index, term } = entry;
     storage.compact(index);
     catchUps.endAll();
@@ -173,10 +251,21 @@ export class DamageContainment {
   }
 
   #becomeReadOnly({ finding }: DatabaseDamagedError, entry: Entry): StatusError {
-    const { store, stateMachine, raw } = this.#dependencies;
-    const effect = `entry ${entry.index} of the log cannot be applied, so the member is read-only and serves only keys that were not written since`;
-    const message = `Cannot serve the request: ${finding}, and ${effect}. To recover, ${remedy}.`;
-    store.unapplied = new UnappliedWrites(new StatusError(Status.DATA_LOSS, message));
+    const { store, stateMachine, raw, clock } = this.#dependencies;
+    assert(store.consistentIndex < entry.index, "the database must end before an unapplied entry");
+    let effect = `entry ${entry.index} of the log cannot be applied, so the member `;
+    if (this.#hasOtherVoters()) {
+      effect += "serves only serializable reads until it is repaired";
+      const message = `${damagedDataPrefix}${finding}, and ${effect}.`;
+      // With a finding, the readers of the history recognize the error as damage.
+      const error = Object.assign(new StatusError(Status.UNAVAILABLE, message), { finding });
+      store.unapplied = new UnappliedWrites(error, { notesKeys: false });
+      this.stall = { error, sinceMs: clock.now() };
+    } else {
+      effect += "is read-only and serves only keys that were not written since";
+      const message = `Cannot serve the request: ${finding}, and ${effect}. To recover, ${remedy}.`;
+      store.unapplied = new UnappliedWrites(new StatusError(Status.DATA_LOSS, message));
+    }
     // In this state, applying an entry only notes its keys.
     stateMachine.apply(entry, raw.term);
     this.#report(finding, effect);
@@ -197,7 +286,12 @@ export class DamageContainment {
 
   #report(finding: string, effect: string): void {
     this.#effect = effect;
-    this.#logger.error("the database is damaged", { finding, hint: this.#describe(finding) });
+    if (this.#hasOtherVoters()) {
+      this.#logger.warn(`the database is damaged, and ${effect}`, { finding });
+      this.reportRepair("looking for a member with a sound database", false);
+    } else
+      this.#logger.error("the database is damaged", { finding, hint: this.#describe(finding) });
+    this.worsened.wake();
   }
 
   /** Updates the status, which depends on the membership, and returns its advice. */

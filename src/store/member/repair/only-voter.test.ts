@@ -76,6 +76,7 @@ test.each([
   cluster.onOffer = async (offer, { isProbe }) =>
     isProbe && how === "fails every download" ? offer : fail();
   await voter.damage();
+  await cluster.pass(6000);
   await expectServing();
 });
 

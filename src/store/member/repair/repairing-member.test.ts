@@ -1,8 +1,10 @@
 // Tests the repair of damaged databases in a cluster of three in-memory members.
 import { expect, test } from "vitest";
+import { withResolvers } from "../../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { systemError } from "../../../io/testing/memory-disk.ts";
 import type { TransportHandler } from "../../peer/types.ts";
+import { LogLostError } from "../../raft/errors.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { WalCorruptError } from "../../wal/errors.ts";
 import type { MemberOptions } from "../member-options.ts";
@@ -18,28 +20,27 @@ async function started(options?: Partial<MemberOptions>) {
   return { cluster, leader, second, third };
 }
 
-/** Refuses all downloads until the returned function is called. */
+/** Makes all downloads hang until the returned function is called. */
 function holdDownloads(cluster: RepairCluster): () => void {
-  const { onOffer } = cluster;
-  cluster.onOffer = async (offer, { isProbe }) =>
-    isProbe ? offer : Promise.reject(new Error("held"));
-  return () => Object.assign(cluster, { onOffer });
+  const { promise, resolve } = withResolvers();
+  cluster.onOffer = async (offer, { isProbe }) => (isProbe ? offer : promise.then(() => offer));
+  return () => resolve();
 }
 
-test("a damaged leader hands over before an election timeout, and keeps its old files", async () => {
+test("a damaged leader hands over before it is suspended, and keeps its old files", async () => {
   const { cluster, leader, second } = await started();
   const { replica } = leader;
   const files = await leader.tables();
-  await leader.damage();
+  await leader.suspend();
+  expect(cluster.leader).toBeDefined();
   await expect(replica.proposeAsync(...putCommand("key0", "x"))).rejects.toMatchObject({
     code: Status.UNAVAILABLE,
   });
   const forwarded = second.replica.proposeAsync(...putCommand("key0", "forwarded"));
-  await cluster.until(() => cluster.leader, 200);
   await cluster.run(forwarded);
   await cluster.healed();
   expect(leader.status.repaired).toEqual({ database: 1, hash: 0, log: 0 });
-  expect(await leader.tables(quarantine)).toHaveLength(files.length);
+  expect((await leader.tables(quarantine)).length).toBeGreaterThanOrEqual(files.length);
 });
 
 test("damage that surfaces during an apply loses no part of that entry", async () => {
@@ -73,6 +74,7 @@ test("a donor without a leader applies what the damaged member knows to be commi
   await cluster.write(1);
   leader.cutPower();
   await second.damage();
+  await cluster.pass(1000);
   Object.assign(third, { handler, isCut: false });
   await cluster.healed();
 });
@@ -94,7 +96,7 @@ test("a repair outlasts a disk that refuses every write", async () => {
   await second.damage();
   await cluster.write(3);
   await cluster.pass(3000);
-  expect(second.status.damages).toMatchObject([{ isBlocked: true }]);
+  await cluster.until(() => second.status.damages[0]?.isBlocked);
   second.disk.fault = () => undefined;
   await cluster.healed();
 });
@@ -102,7 +104,7 @@ test("a repair outlasts a disk that refuses every write", async () => {
 test("a witness votes and acknowledges entries after its leader has died", async () => {
   const { cluster, leader, second, third } = await started();
   const release = holdDownloads(cluster);
-  await second.damage();
+  await second.suspend();
   await cluster.write(5);
   leader.cutPower();
   await cluster.write(5);
@@ -114,7 +116,7 @@ test("a witness votes and acknowledges entries after its leader has died", async
 test("a witness passes a leadership transfer on", async () => {
   const { cluster, leader, second, third } = await started();
   holdDownloads(cluster);
-  await second.damage();
+  await second.suspend();
   await cluster.write(1);
   leader.replica.reconfigurer.moveLeader(second.id).catch(() => {});
   await cluster.pass(200);
@@ -136,7 +138,8 @@ test("a member keeps its log if the only database is too old for it", async () =
   third.isCut = true;
   for (let i = 0; i < 4; i++) await cluster.write(40);
   leader.cutPower();
-  await second.damage();
+  second.replica.fail(new DatabaseDamagedError(manifest, 0, "the checksum is wrong"));
+  await second.flipBits();
   third.isCut = false;
   await cluster.until(() => second.activity.includes("too old"));
   await third.stop();
@@ -170,7 +173,7 @@ test.each(["sound", "damaged"])("a database replaces a conflicting log that is %
 test("the leader serves a lagging witness from its WAL", async () => {
   const { cluster, second, third } = await started({ snapshotCatchupEntries: 2 });
   holdDownloads(cluster);
-  await second.damage();
+  await second.suspend();
   await cluster.pass(200);
   second.isCut = true;
   await cluster.write(30);
@@ -235,30 +238,30 @@ test("tries another donor if one hangs or finds its own damage", async () => {
   expect([leader, second, third].map(({ status }) => status.repaired.database)).toEqual([0, 1, 1]);
 });
 
-test("changes no database if all are damaged, and serves none after a restart", async () => {
+test("changes no database if every value is damaged everywhere, and keeps serving", async () => {
   const { cluster, second } = await started();
-  const files = () => Promise.all(cluster.members.map((member) => member.tables()));
-  const before = await files();
+  const files = () => Promise.all(cluster.members.map((member) => member.tables(quarantine)));
   for (const member of cluster.members) await member.flipBits();
   await second.damage();
-  const isBlocked = ({ activity }: ClusterMember) =>
-    /damaged too.*damaged too.*salvage/.test(activity);
+  const isBlocked = ({ activity, serving }: ClusterMember) =>
+    serving && /damaged too.*damaged too.*no member can supply.*salvage/.test(activity);
   await cluster.until(() => cluster.members.every(isBlocked));
+  await cluster.write(1);
   second.cutPower();
   await expect(second.start({ autoRepair: false })).rejects.toThrow("is damaged at byte");
   await second.start();
   await cluster.until(() => isBlocked(second));
-  await second.stop();
-  expect(await files()).toEqual(before);
+  await cluster.write(1);
+  expect(await files()).toEqual([[], [], []]);
 });
 
-test("members resume with their own files after read errors on all of them have passed", async () => {
+test("members recover without a donor after read errors on all of them have passed", async () => {
   const { cluster } = await started();
   for (const { disk } of cluster.members)
     disk.fault = (_, path) => (path.includes("/tables/") ? systemError("EIO", path) : undefined);
   await cluster.run(Promise.all(cluster.members.map(({ replica }) => replica.scrub())));
   await cluster.pass(1000);
-  expect(cluster.members.filter(({ serving }) => serving)).toHaveLength(0);
+  expect(cluster.members.filter(({ status }) => status.damages.length > 0)).toHaveLength(3);
   for (const { disk } of cluster.members) disk.fault = () => undefined;
   await cluster.healed();
 });
@@ -273,7 +276,7 @@ test("survives a power cut at each step of the replacement", async () => {
       second.cutPower();
       return systemError("EIO", path);
     };
-    await second.damage();
+    await second.suspend();
     await cluster.until(() => left === 0 || second.serving);
     if (left > 0) return expect(step).toBeGreaterThan(8);
     await second.start({ maxRepairsPerHour: 99 });
@@ -286,9 +289,11 @@ test("waits on a full disk, and gives up the damaged files if only one database 
   const { cluster, second, third } = await started();
   await cluster.write(200);
   const { totalBytes } = third.replica.store.size();
+  const { replica } = second;
   second.freeBytes = async () => 0;
   await second.damage();
   await cluster.until(() => second.activity.includes("MiB of free space"));
+  expect(second.serving).toBe(replica);
   expect((await second.tables()).length).toBeGreaterThan(1);
   second.freeBytes = async () => ((await second.tables()).length > 1 ? 1.5 : 2.5) * totalBytes;
   await cluster.healed();
@@ -321,15 +326,25 @@ test("stops if its disk keeps failing to store the download", async () => {
   expect(second.failure?.message).toMatch(/disk is probably failing.*EIO/);
 });
 
-test.each([
-  [true, /is damaged at byte.*run etcd or an earlier release/],
-  [false, /^Cannot read the database/],
-])("stops among peers that cannot help (autoRepair: %s)", async (autoRepair, message) => {
-  const { cluster, second } = await started({ autoRepair });
-  cluster.onOffer = () => Promise.reject(new StatusError(Status.UNIMPLEMENTED, "404"));
+test("serves with its damage among peers that run etcd, and stops only if it cannot", async () => {
+  const { cluster, second } = await started();
+  cluster.onOffer = () => Promise.reject(new StatusError(Status.UNIMPLEMENTED, "it runs etcd"));
+  const { replica } = second;
+  await second.damage();
+  await cluster.until(() => /runs etcd.*cannot rebuild/.test(second.activity));
+  await cluster.run(replica.proposeAsync(...putCommand("key0", "new")));
+  await second.stop();
+  await second.disk.remove("/data/member/tables");
+  await second.start();
+  await cluster.until(() => second.failure);
+  expect(second.failure?.message).toMatch(/is damaged at byte.*run etcd or an earlier release/);
+});
+
+test("stops at the first damage if repair is off", async () => {
+  const { cluster, second } = await started({ autoRepair: false });
   await second.damage();
   await cluster.until(() => second.failure);
-  expect(second.failure?.message).toMatch(message);
+  expect(second.failure?.message).toMatch(/^Cannot read the database/);
 });
 
 test("a donor refuses a stranger and another cluster", async () => {
@@ -353,7 +368,7 @@ test.each([".wal", "/member/tables/"])("a repair waits for a descriptor for %s",
     operation === "open" && !second.serving && path.includes(part)
       ? systemError("EMFILE", path)
       : undefined;
-  await second.damage();
+  await second.suspend();
   await cluster.pass(1500);
   expect([second.failure, second.serving]).toEqual([undefined, undefined]);
   second.disk.fault = () => undefined;
@@ -364,7 +379,8 @@ test.each([".wal", "/member/tables/"])("a repair waits for a descriptor for %s",
 async function loseLog({ disk, replica }: ClusterMember): Promise<void> {
   for (const name of await disk.list("/data/member/wal"))
     disk.replace(`/data/member/wal/${name}`, Buffer.alloc(0));
-  replica.fail(new WalCorruptError("/data/member/wal", 0, "the file is empty"));
+  // This member could rewrite a damaged log from memory, but not one that has lost entries.
+  replica.fail(new LogLostError(2, 1));
 }
 
 test("the signal of a completed start does not abort a later repair", async () => {

@@ -1,23 +1,26 @@
 // Runs a member across repairs, each of which replaces its replica. The directories stay locked
 // throughout. The member is always in one of these states:
 //
-//                    opened                 damage
-//     start ──► opening ─────► serving ─────────────► retiring
-//       │        │ ▲ ▲                                 │   │
-//       │        │ │ └──────── the log is damaged ─────┘   │
-//       │        │ │ replaced, or given up                 │
-//       │        ▼ │                                       │
-//       └─────► replacing ◄─── the database is damaged ────┘
+//                     opened              a remedy, or damage to the log
+//     start ──► opening ────► serving ─────────────────────────────────► retiring
+//       │       │ ▲ ▲ ▲                                                  │  │  │
+//       │       │ │ │ └─── rewriting ◄─── memory has the whole log ──────┘  │  │
+//       │       │ │ └──────────────────── memory lacks a part of it ────────┘  │
+//       │       │ │ replaced, or given up                                      │
+//       │       ▼ │                                                            │
+//       └────► replacing ◄─────────────── the database is damaged ─────────────┘
 //
 // - `opening` opens the files, which repairs the log, and starts a replica. A database that cannot be
 //   opened leads to `replacing`, and so does one that an earlier process has marked.
-// - `serving` has the only replica that clients can reach.
+// - `serving` has the only replica that clients can reach. It keeps a damaged database until a peer can
+//   send a sound one or it has rebuilt its own (database/online-repair.ts).
 // - `retiring` closes a replica that has failed, and records its damage for the next process.
+// - `rewriting` writes a new log from the closed replica's memory.
 // - `replacing` acts as a witness while it replaces the database. It starts again without the witness
 //   if the log turns out to be damaged too.
 // - `closed` follows any state when the member closes.
 //
-// `opening` and `replacing` are repeated while the disk is full or file descriptors are lacking. Any
+// A state without a replica is repeated while the disk is full or file descriptors are lacking. Any
 // other error stops the member.
 
 import { basename, join } from "node:path";
@@ -28,11 +31,16 @@ import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { LogLostError } from "../../raft/errors.ts";
-import { DatabaseDamagedError } from "../../storage/errors.ts";
+import { DatabaseDamagedError, DatabaseMovedError } from "../../storage/errors.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
-import { toRefusedError, WalCorruptError, WalRefusedError } from "../../wal/errors.ts";
+import {
+  toRefusedError,
+  WalCorruptError,
+  WalFailedError,
+  WalRefusedError,
+} from "../../wal/errors.ts";
 import { DataInconsistencyError } from "../maintenance/corruption-checks.ts";
-import { lockMemberFolders, requireNoRestore } from "../member-folders.ts";
+import { lockMemberFolders, logFolderOf, requireNoRestore } from "../member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "../member-options.ts";
 import { decodeConfState } from "../membership/conf-state.ts";
 import { type OpenedMember, openLocked, openMember } from "../open-member.ts";
@@ -40,9 +48,23 @@ import type { MemberReplica } from "../replica.ts";
 import { DatabaseRepair } from "./database/database-repair.ts";
 import { accusedBy, HashArbiter } from "./database/hash-arbiter.ts";
 import { lastSnapshotRecord } from "./database/log-reach.ts";
+import { OnlineRepair, type Remedy } from "./database/online-repair.ts";
 import { type DatabaseDamage, Replacement } from "./database/replacement.ts";
+import {
+  type LogDamage,
+  type Opening,
+  type Replacing,
+  type Retiring,
+  type Rewriting,
+  type Serving,
+  type State,
+  soundLog,
+} from "./member-states.ts";
 import { RepairRecord } from "./repair-record.ts";
 import { RepairStatus } from "./repair-status.ts";
+import { logInMemory, rewriteLog } from "./rewrite-log.ts";
+import { FileWatch } from "./scrub/file-watch.ts";
+import type { ScrubResult } from "./scrub/scrubber.ts";
 
 export interface RepairingMemberHandler {
   /** Receives each new replica. The caller publishes it, but neither closes it nor sets its hooks. */
@@ -95,40 +117,8 @@ export async function openRepairingMember(
 
 const fullDiskRetryMs = 1000;
 
-/** What the next replica must know about its log. Opening one uses these options up. */
-type LogOptions = Pick<
-  MemberOptions,
-  "rejoin" | "acceptsLogLoss" | "forceNewCluster" | "logDamage"
->;
-
-const soundLog: LogOptions = { rejoin: false, acceptsLogLoss: false, forceNewCluster: false };
-
-interface Opening {
-  readonly name: "opening";
-  readonly log: LogOptions;
-}
-
-interface Serving {
-  readonly name: "serving";
-  readonly opened: OpenedMember;
-}
-
-interface Retiring {
-  readonly name: "retiring";
-  readonly opened: OpenedMember;
-  readonly cause: DatabaseDamage | LogDamage;
-}
-
-interface Replacing {
-  readonly name: "replacing";
-  readonly log: LogOptions;
-  readonly damage: DatabaseDamage;
-  /** False if the damaged database has failed to open, so that only a peer's can help. */
-  readonly canServeDamaged: boolean;
-}
-
-type State = Opening | Serving | Retiring | Replacing | { readonly name: "closed" };
-type LogDamage = WalCorruptError | LogLostError;
+/** The pause after failed downloads, in election timeouts. It doubles until a repair succeeds. */
+const downloadPause = { min: 10, max: 600 };
 
 class RepairLoop {
   readonly #options: MemberOptions;
@@ -140,7 +130,7 @@ class RepairLoop {
   readonly #replacement: Replacement;
   readonly #closed = new AbortController();
   #state: State;
-  #hasAskedLearners = false;
+  #downloads = { atMs: 0, pause: downloadPause.min };
   #running: Promise<void> | undefined;
   /** Resolves `start`. It is undefined once that has happened. */
   #onStarted: (() => void) | undefined;
@@ -152,7 +142,7 @@ class RepairLoop {
   ) {
     const { rejoin = false, acceptsLogLoss = false, forceNewCluster, logDamage } = options;
     this.#state = { name: "opening", log: { rejoin, acceptsLogLoss, forceNewCluster, logDamage } };
-    this.#options = { ...options, ...soundLog, logDamage: undefined };
+    this.#options = { ...options, ...soundLog };
     this.#dependencies = dependencies;
     this.#handler = handler;
     this.#status = dependencies.repairStatus ?? new RepairStatus();
@@ -189,8 +179,9 @@ class RepairLoop {
     await this.#dependencies.beforeOpening?.();
     await this.#record.load();
     this.#state = await this.#resume(this.#state as Opening);
-    // A replica that has failed is retired even if the member is closing, so that its damage is marked.
-    while (!this.#closed.signal.aborted || this.#state.name === "retiring") {
+    // Even a closing member must mark its damage, and write the log that it has only in memory.
+    const mustFinish = () => ["retiring", "rewriting"].includes(this.#state.name);
+    while (!this.#closed.signal.aborted || mustFinish()) {
       const state = this.#state;
       this.#state = await this.#step(state).catch((error: unknown) => this.#retry(state, error));
     }
@@ -205,6 +196,8 @@ class RepairLoop {
         return this.#serve(state);
       case "retiring":
         return this.#retire(state);
+      case "rewriting":
+        return this.#rewrite(state);
       case "replacing":
         return this.#replace(state);
       case "closed":
@@ -217,7 +210,8 @@ class RepairLoop {
   /** A start fails without disk space or file descriptors, but a repair waits for them. */
   async #retry(state: State, error: unknown): Promise<State> {
     const isRefused = error instanceof WalRefusedError || toRefusedError("", error);
-    if (!isRefused || this.#onStarted || "opened" in state) throw error;
+    if (!isRefused || this.#onStarted || "opened" in state || this.#closed.signal.aborted)
+      throw error;
     const activity = "waiting for disk space or file descriptors";
     for (const damage of this.#status.damages) Object.assign(damage, { activity, isBlocked: true });
     this.#log.warn(`the repair is ${activity}`, { error });
@@ -228,6 +222,7 @@ class RepairLoop {
   /** Continues the repair that an earlier process has begun, if any. */
   async #resume(state: Opening): Promise<State> {
     await this.#replacement.finish();
+    await this.#dependencies.disk.remove(this.#replacement.rebuiltFolder);
     const damage = await this.#replacement.readMark();
     if (!damage) return state;
     // The last survivor's data is the best there is, and a single member can live with damage.
@@ -238,7 +233,7 @@ class RepairLoop {
     );
     if (this.#options.autoRepair === false) throw error;
     this.#suspend(error, damage);
-    return { name: "replacing", log: state.log, damage, canServeDamaged: true };
+    return { name: "replacing", log: state.log, damage, remedy: "download" };
   }
 
   async #open({ log }: Opening): Promise<State> {
@@ -250,7 +245,7 @@ class RepairLoop {
           error instanceof DataInconsistencyError && error.majority.includes(replica.memberId);
         if (!isRight || !mayRepair()) throw error;
       });
-    const options = { ...this.#options, ...log, hasAskedLearners: this.#hasAskedLearners };
+    const options = { ...this.#options, ...log };
     try {
       const opened = await openLocked(options, { ...this.#dependencies, checkData }, undefined);
       return { name: "serving", opened };
@@ -259,50 +254,81 @@ class RepairLoop {
       if (!damage || !mayRepair() || !(await this.#hadPeers())) throw error;
       this.#suspend(error as Error, damage);
       await this.#remember(damage, damage.kind === "hash");
-      return { name: "replacing", log, damage, canServeDamaged: false };
+      return { name: "replacing", log, damage, remedy: "wait" };
     }
   }
 
   /** Publishes the replica, and resolves when it needs a repair or the member closes. */
-  #serve(state: Serving): Promise<State> {
+  async #serve(state: Serving): Promise<State> {
     const { opened } = state;
     const { replica } = opened;
     const stopped = new AbortController();
+    const parts = { ...this.#repairDependencies(), replica, signal: stopped.signal };
+    const tasks: Promise<void>[] = [];
+    let remedy: Remedy | undefined;
     // A repair that has given up leaves its finding. The replica must find that damage for itself.
-    if (this.#status.damages.some(({ kind }) => kind === "database"))
-      replica.scrub().catch(() => {});
+    if (this.#status.damages.some(({ kind }) => kind === "database")) this.#findAgain(replica);
     const next = new Promise<State>((resolve, reject) => {
       const onClosed = () => resolve(state);
       this.#closed.signal.addEventListener("abort", onClosed, { signal: stopped.signal });
       replica.onRemoved = () => this.#handler.onRemoved();
       replica.onFatal = (error) => {
+        stopped.abort();
         this.#recordMembers(replica);
         const isSingle =
           replica.members().length === 1 && this.#record.membership.list().length <= 1;
-        const damage = isSingle ? undefined : databaseDamageOf(error);
-        const cause = isLogDamage(error) ? error : damage;
+        const cause = logDamageOf(error) ?? (isSingle ? undefined : databaseDamageOf(error));
         if (!cause || !this.#mayRepair()) return reject(error);
         this.#suspend(error, cause);
-        resolve({ name: "retiring", opened, cause });
+        // Damage that could not be contained would fail the next replica too.
+        remedy ??= replica.membership.isOnlyVoter(replica.memberId) ? "download" : "wait";
+        resolve({ name: "retiring", opened, cause, remedy });
       };
       if (replica.failure) return replica.onFatal(replica.failure);
-      const parts = { replica, record: this.#record, signal: stopped.signal };
-      const arbiter = new HashArbiter(this.#options, { ...this.#dependencies, ...parts });
+      const arbiter = new HashArbiter(this.#options, parts);
       replica.onClusterChange = () => {
         this.#recordMembers(replica);
         if (this.#mayRepair() && replica.members().length > 1) void arbiter.run();
       };
       replica.onClusterChange();
+      const onRemedy = (found: Remedy) => {
+        remedy = found;
+      };
+      const search = { ...parts, onRemedy, downloadAtMs: this.#downloads.atMs };
+      tasks.push(new OnlineRepair(this.#options, search).run());
+      void new FileWatch(parts).run();
       this.#handler.onOpened(opened);
       this.#onStarted?.();
     });
-    return next.finally(() => stopped.abort());
+    return next.finally(() => {
+      stopped.abort();
+      return Promise.all(tasks);
+    });
+  }
+
+  #findAgain(replica: MemberReplica): void {
+    const onScrubbed = ({ findings }: ScrubResult) => {
+      if (findings.length > 0 || replica.isStopped || replica.repairParts.containment.damage)
+        return;
+      this.#status.onRepaired("database");
+      this.#log.warn("the damaged files are readable again; no data was lost");
+    };
+    replica.scrub().then(onScrubbed, () => {});
   }
 
   /** Closes a replica that has failed because of damage. */
-  async #retire({ opened, cause }: Retiring): Promise<State> {
+  async #retire({ opened, cause, remedy }: Retiring): Promise<State> {
     const { replica } = opened;
-    // If this step fails, `close` must not find the replica.
+    const { store } = replica;
+    if (cause instanceof WalCorruptError) {
+      // The log's directory may have vanished together with the database's.
+      await replica.repairParts.scrubber.restoreFiles().catch((error: unknown) => {
+        if (error instanceof DatabaseMovedError) throw error;
+      });
+      // A single member keeps no applied entry in memory. Closing waits for the flush.
+      if (!store.openTxn) store.flush(replica.appliedIndex).catch(() => {});
+    }
+    // If the rest of this step fails, `close` must not find the replica.
     this.#state = { name: "closed" };
     // The damage may explain an alarm, unless this member has had the majority's hash under it.
     const isSuspect = replica.donor.verifiedRevision === undefined && accusedBy(replica).length > 0;
@@ -312,39 +338,40 @@ class RepairLoop {
         this.#log.warn("failed to close the damaged replica", { error });
       }),
     ]);
-    if (!isLogDamage(cause)) {
-      this.#hasAskedLearners = true;
-      return { name: "replacing", log: soundLog, damage: cause, canServeDamaged: true };
-    }
-    // The only voter's flushed database holds all acknowledged writes. A learner can have applied
-    // any committed entry, so those must be in it too.
-    const { store, isLeader, membership, memberId, appliedIndex } = replica;
-    const isAhead = membership.list().length === 1 || replica.raftStatus().commit <= appliedIndex;
-    const acceptsLogLoss =
-      isLeader && membership.isOnlyVoter(memberId) && isAhead && !store.isDirty && !store.unapplied;
-    this.#record.checkLimit(cause.finding);
+    if (!isLogDamage(cause)) return { name: "replacing", log: soundLog, damage: cause, remedy };
+    // A member whose log a leader has contradicted has never had the missing entries in memory.
+    const contents = cause instanceof WalCorruptError && logInMemory(replica);
+    return contents ? { name: "rewriting", cause, contents } : this.#reopen(cause, cause);
+  }
+
+  async #rewrite({ cause, contents }: Rewriting): Promise<State> {
+    const { disk, logger } = this.#dependencies;
+    await rewriteLog(disk, logFolderOf(this.#options), contents);
+    const text = "rewrote the log from memory, and has lost nothing; check the disk";
+    logger?.named("repair/log").warn(text, { finding: cause.finding });
+    return this.#reopen(cause, undefined);
+  }
+
+  /** Counts a repair of the log. `logDamage` is the damage that remains for the next replica. */
+  async #reopen({ finding }: LogDamage, logDamage: LogDamage | undefined): Promise<State> {
+    this.#record.checkLimit(finding);
     await this.#record.countRepair();
-    return { name: "opening", log: { ...soundLog, acceptsLogLoss, logDamage: cause } };
+    return { name: "opening", log: { ...soundLog, logDamage } };
   }
 
   async #replace(state: Replacing): Promise<State> {
-    const { log, damage, canServeDamaged } = state;
-    const { clock, logger, diskMonitor, databases } = this.#dependencies;
-    const { membership, facts } = this.#record;
-    const isOnlyVoter = membership.isOnlyVoter(BigInt(facts.ids?.[0] ?? 0));
+    const { log, damage, remedy } = state;
+    const { clock, disk } = this.#dependencies;
     this.#record.checkLimit(damage.finding);
     this.#onStarted?.();
     const repair = new DatabaseRepair(
       { ...this.#options, ...log },
       {
-        ...this.#dependencies,
-        databases: databases ?? new LsmDatabaseFiles({}, { clock, logger, diskMonitor }),
-        record: this.#record,
-        replacement: this.#replacement,
+        ...this.#repairDependencies(),
         damage,
         progress: this.#status.onFound(damage.kind, damage.finding, clock.wallNow()),
-        repairLog: this.#log,
-        mayGiveUp: isOnlyVoter && canServeDamaged && damage.kind === "database",
+        mayGiveUp: remedy !== "wait" && damage.kind === "database",
+        isRebuilt: remedy === "install",
         onRemoved: () => this.#handler.onRemoved(),
       },
     );
@@ -353,10 +380,16 @@ class RepairLoop {
     listenForAbort(signal, abort);
     try {
       // An earlier attempt may have run out of space after its commit point.
-      if ((await this.#replacement.finish()) || (await repair.run())) {
-        this.#hasAskedLearners = false;
+      const outcome = (await this.#replacement.finish()) ? "repaired" : await repair.run();
+      if (outcome === "repaired") {
         this.#status.onRepaired(damage.kind);
+        this.#downloads = { atMs: 0, pause: downloadPause.min };
+      } else if (outcome === "downloadFailed") {
+        const { pause } = this.#downloads;
+        const atMs = clock.now() + pause * this.#options.electionTimeoutMs;
+        this.#downloads = { atMs, pause: Math.min(2 * pause, downloadPause.max) };
       }
+      await disk.remove(this.#replacement.rebuiltFolder);
       return { name: "opening", log };
     } catch (error) {
       if (!isLogDamage(error) || log.logDamage) throw error;
@@ -364,6 +397,17 @@ class RepairLoop {
     } finally {
       signal.removeEventListener("abort", abort);
     }
+  }
+
+  #repairDependencies() {
+    const { clock, logger, diskMonitor, databases } = this.#dependencies;
+    return {
+      ...this.#dependencies,
+      databases: databases ?? new LsmDatabaseFiles({}, { clock, logger, diskMonitor }),
+      record: this.#record,
+      replacement: this.#replacement,
+      repairLog: this.#log,
+    };
   }
 
   /** Reports the damage, and takes the member out of service. */
@@ -407,12 +451,12 @@ class RepairLoop {
   /** Resolves to true if a member whose database cannot be opened belongs to a cluster. */
   async #hadPeers(): Promise<boolean> {
     const { disk, peerClient, discover, listMembers } = this.#dependencies;
-    const { initialCluster, clusterState, walDir, dataDir = "" } = this.#options;
+    const { initialCluster, clusterState } = this.#options;
     if (!peerClient) return false;
     if (this.#record.facts.membership) return this.#record.membership.list().length > 1;
     if (initialCluster.length > 1 || clusterState === "existing" || discover || listMembers)
       return true;
-    const { confState } = await lastSnapshotRecord(disk, walDir ?? join(dataDir, "member", "wal"));
+    const { confState } = await lastSnapshotRecord(disk, logFolderOf(this.#options));
     return decodeConfState(confState).voters.length > 1;
   }
 }
@@ -423,6 +467,14 @@ function databaseDamageOf(error: unknown): DatabaseDamage | undefined {
   if (!(error instanceof DataInconsistencyError) || error.majority.length === 0) return undefined;
   const finding = `${error.message}: its hash differs from the majority's`;
   return { kind: "hash", finding, donors: error.majority.map(String) };
+}
+
+function logDamageOf(error: Error): LogDamage | undefined {
+  if (isLogDamage(error)) return error;
+  // A new segment cannot be created once its directory or its prepared file has been deleted.
+  const { code, path = "" } = (error.cause ?? {}) as NodeJS.ErrnoException;
+  const isDeleted = error instanceof WalFailedError && code === "ENOENT";
+  return isDeleted ? new WalCorruptError(path, 0, "the file is missing") : undefined;
 }
 
 function isLogDamage(error: unknown): error is LogDamage {

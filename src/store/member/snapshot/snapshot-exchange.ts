@@ -54,7 +54,7 @@ export interface SnapshotExchangeDependencies {
   readonly log: Log;
   readonly transport: Transport;
   readonly metrics: MemberMetrics;
-  /** Returns the damage that the member lives with. Every transfer would run into it. */
+  /** Returns the damage that the member lives with. Every file would run into it. */
   readonly damage?: () => Error | undefined;
   /** Receives a log line for each failure that will be retried. */
   readonly trace?: ((line: string) => void) | undefined;
@@ -223,9 +223,10 @@ export class SnapshotExchange {
   }
 
   async #send(message: Message): Promise<void> {
+    // An invited follower can pull the database from any member.
+    if (await this.#dependencies.transport.invite?.(message)) return;
     const damage = this.#dependencies.damage?.();
     if (damage) throw damage;
-    if (await this.#dependencies.transport.invite?.(message)) return;
     const file = await this.#fileFor(message);
     file.receivers.add(message.to);
     const { index, term, confState, sizeBytes, path, isArchive, v2Store } = file;

@@ -1,6 +1,7 @@
 // A MemberWorld with the real LSM tree, whose blocks tests can find and damage.
 
-import { type TableName, tableNames } from "../../storage/backend.ts";
+import type { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { type Backend, type TableName, tableNames } from "../../storage/backend.ts";
 import { filterBytesFor } from "../../storage/lsm/format/bloom-filter.ts";
 import type { LsmBackend } from "../../storage/lsm/lsm-backend.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
@@ -49,20 +50,7 @@ export class DamageWorld extends MemberWorld {
 
   /** Lists the blocks of a sound database, oldest run first. */
   blocks(tables: readonly TableName[] = tableNames): Block[] {
-    const { current, folder } = this.backend.versions;
-    const blocks: Block[] = [];
-    for (const table of tables) {
-      for (const one of current[table].toReversed().flatMap((run) => run.segments)) {
-        const path = `${folder}/${one.file}`;
-        const last = one.rootOffset + one.rootBytes + filterBytesFor(one.rows);
-        for (let start = last - one.bytes, end = 0; start < last; start = end) {
-          end = start + this.disk.bytesOf(path).readUInt32BE(start);
-          const isRedundant = start >= one.rootOffset + (one.height > 0 ? 0 : 1);
-          blocks.push({ table, path, start, end, isRedundant });
-        }
-      }
-    }
-    return blocks;
+    return blocksOf(this.backend, this.disk, tables);
   }
 
   /** Durably flips a bit in the middle of a range. A second call undoes that. */
@@ -80,4 +68,31 @@ export class DamageWorld extends MemberWorld {
   truncate(path: string, bytes: number): void {
     this.disk.replace(path, Buffer.from(this.disk.bytesOf(path).subarray(0, bytes)));
   }
+}
+
+/** Lists the blocks of a database whose block lengths are sound, oldest run first. */
+export function blocksOf(
+  backend: Backend,
+  disk: MemoryDisk,
+  tables: readonly TableName[],
+): Block[] {
+  const { current, folder } = (backend as LsmBackend).versions;
+  const blocks: Block[] = [];
+  for (const table of tables) {
+    for (const one of current[table].toReversed().flatMap((run) => run.segments)) {
+      const path = `${folder}/${one.file}`;
+      const last = one.rootOffset + one.rootBytes + filterBytesFor(one.rows);
+      for (let start = last - one.bytes, end = 0; start < last; start = end) {
+        end = start + disk.bytesOf(path).readUInt32BE(start);
+        const isRedundant = start >= one.rootOffset + (one.height > 0 ? 0 : 1);
+        blocks.push({ table, path, start, end, isRedundant });
+      }
+    }
+  }
+  return blocks;
+}
+
+/** Durably zeroes the contents of a block, also for the files that are open. */
+export function zeroBlock(disk: MemoryDisk, { path, start, end }: Block): void {
+  disk.edit(path, (bytes) => Buffer.from(bytes).fill(0, start + 4, end));
 }

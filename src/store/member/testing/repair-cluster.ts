@@ -233,10 +233,17 @@ export class ClusterMember {
     }
   }
 
-  /** Damages the database and lets the scrubber find that. */
+  /** Damages every value and lets the scrubber find that. */
   async damage(): Promise<void> {
     await this.flipBits();
     await this.#cluster.run(this.replica.scrub());
+  }
+
+  /** Damages the database, and waits until the member has left service to download another. */
+  async suspend(): Promise<void> {
+    const { replica } = this;
+    await this.damage();
+    await this.#cluster.until(() => this.serving !== replica);
   }
 
   #transport(memberId: bigint): Transport {

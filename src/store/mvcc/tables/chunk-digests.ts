@@ -20,7 +20,12 @@ import {
   writeUint64,
 } from "../../../base/bytes.ts";
 import { concatCrc32c } from "../../../base/encoding/crc32c.ts";
-import { type Backend, scanRows, type WriteBatch } from "../../storage/backend.ts";
+import {
+  type Backend,
+  type ReadableTables,
+  scanRows,
+  type WriteBatch,
+} from "../../storage/backend.ts";
 import { metaKeys } from "./meta-table.ts";
 import {
   type Location,
@@ -60,13 +65,13 @@ export function concatDigests(a: Digest, b: Digest): Digest {
 }
 
 /** Returns whether the digests were completed by the compaction at `revision`. */
-export function hasDigestsAt(backend: Backend, revision: number): boolean {
+export function hasDigestsAt(backend: ReadableTables, revision: number): boolean {
   const row = backend.get("meta", metaKeys.digestedCompaction);
   return row !== undefined && readUint64(row, 0) === revision;
 }
 
 /** Yields the summaries of all pages in revision order, a few hundred at a time. */
-export function* readSummaries(backend: Backend): Generator<readonly PageSummary[]> {
+export function* readSummaries(backend: ReadableTables): Generator<readonly PageSummary[]> {
   const end = keyOf(summaryPrefix, endOfHistory);
   for (let [main, sub, rows] = [0, 0, rowsPerScan]; rows === rowsPerScan; sub++) {
     const summaries: PageSummary[] = [];

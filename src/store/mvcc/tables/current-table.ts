@@ -9,7 +9,7 @@
 
 import { emptyBytes, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
-import { type Backend, locate, type ScanRange, scanRows } from "../../storage/backend.ts";
+import { locate, type ReadableTables, type ScanRange, scanRows } from "../../storage/backend.ts";
 import { isBelow, type KeySpan } from "../key-span.ts";
 import {
   afterRow,
@@ -48,7 +48,7 @@ export class CurrentTable {
   /** The names of the folded rows that took more than `maxFoldedBytes` of memory when they were last read. */
   readonly fullRows = new Set<string>();
   readonly #maxFoldedBytes: number;
-  readonly #backend: Backend;
+  readonly #backend: ReadableTables;
   readonly #reader = new RowReader(Buffer.alloc(0));
   /** Reusable key buffers, indexed by length. Only keys too short to be folded use them. */
   readonly #keyBuffers: Buffer[] = [];
@@ -58,7 +58,11 @@ export class CurrentTable {
   readonly #maxCachedBytes: number;
 
   /** If `maxCachedBytes` is not 0, the owner must call `invalidate` whenever the table changes. */
-  constructor(backend: Backend, maxFoldedBytes = Number.POSITIVE_INFINITY, maxCachedBytes = 0) {
+  constructor(
+    backend: ReadableTables,
+    maxFoldedBytes = Number.POSITIVE_INFINITY,
+    maxCachedBytes = 0,
+  ) {
     this.#maxCachedBytes = maxCachedBytes;
     this.#maxFoldedBytes = maxFoldedBytes;
     this.#backend = backend;

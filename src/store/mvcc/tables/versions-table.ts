@@ -14,7 +14,7 @@ import { copyRange, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
 import {
-  type Backend,
+  type ReadableTables,
   type RowVisitor,
   type ScanRange,
   scanRows,
@@ -86,9 +86,9 @@ const maxScannedShortRows = 96;
 const costlyPageBytes = 64 * 1024;
 
 export class VersionsTable {
-  readonly #backend: Backend;
+  readonly #backend: ReadableTables;
 
-  constructor(backend: Backend) {
+  constructor(backend: ReadableTables) {
     this.#backend = backend;
   }
 

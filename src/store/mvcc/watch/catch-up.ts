@@ -6,6 +6,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
+import type { EtcdError } from "../../../wire/errors.ts";
 import { type CollectorLimits, EventCollector } from "./event-collector.ts";
 import type { EventRun, RunPool } from "./event-run.ts";
 import type { HeldHistory } from "./held-history.ts";
@@ -84,11 +85,11 @@ export class CatchUp {
   }
 
   /** Ends the watcher whose read has made `step` throw. */
-  fail({ message }: Error): void {
+  fail(error: EtcdError): void {
     const watcher = this.#cohort?.first ?? this.queue.values().next().value;
     this.restart();
     if (watcher?.state !== "ready") return;
-    if (watcher.sink.compacted(0, message)) watcher.cancel();
+    if (watcher.sink.compacted(0, error)) watcher.cancel();
     else this.#block(watcher);
   }
 

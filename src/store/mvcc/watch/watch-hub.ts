@@ -12,6 +12,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
 import { latin1 } from "../../../base/bytes.ts";
+import type { EtcdError } from "../../../wire/errors.ts";
 import { CatchUp, type CatchUpLimits } from "./catch-up.ts";
 import { EventCollector } from "./event-collector.ts";
 import { type EventRun, RunPool } from "./event-run.ts";
@@ -281,7 +282,7 @@ export class WatchHub {
   }
 
   /** Ends the watcher for which the last `catchUp` has thrown `error`. */
-  failCatchUp(error: Error): void {
+  failCatchUp(error: EtcdError): void {
     this.#catchUp.fail(error);
   }
 

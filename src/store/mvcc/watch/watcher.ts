@@ -1,6 +1,7 @@
 // A watcher, the sink that receives its events, and the group of watchers with the same range and
 // options. Only the hub modifies their state.
 
+import type { EtcdError } from "../../../wire/errors.ts";
 import type { EventRun } from "./event-run.ts";
 import { type IntervalEnd, openEnd } from "./interval-tree.ts";
 import type { LargeRevision } from "./large-revision.ts";
@@ -47,9 +48,9 @@ export interface WatchSink {
   /**
    * Reports that the watcher's next events have been compacted, which ends the watcher. Returns
    * false if the sink is full, and is then called again after `resume`. If the events are damaged
-   * instead, the revision is 0 and `reason` describes the damage.
+   * instead, the revision is 0 and `damage` is the error.
    */
-  compacted(compactRevision: number, reason?: string): boolean;
+  compacted(compactRevision: number, damage?: EtcdError): boolean;
   /**
    * Reports that the watcher was behind and has now received everything up to the current revision.
    */

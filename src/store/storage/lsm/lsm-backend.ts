@@ -77,6 +77,7 @@ const emptyDatabaseBytes = 4096;
 export class LsmBackend implements Backend {
   onDamage: ((error: Error) => void) | undefined;
   toleratesDamage: (() => boolean) | undefined;
+  isReplicated: (() => boolean) | undefined;
   readonly versions: VersionSet;
   readonly #dependencies: LsmBackendDependencies;
   readonly #reader: TableReader;
@@ -236,6 +237,10 @@ export class LsmBackend implements Backend {
     return `${this.versions.path} was damaged and has been rewritten: ${problem}`;
   }
 
+  restoreFiles(): Promise<string | undefined> {
+    return this.versions.restoreFiles();
+  }
+
   deferReclaim(): void {
     this.#compactor.deferReclaim();
   }
@@ -352,8 +357,8 @@ export class LsmBackend implements Backend {
       // Notify asynchronously, because the code that called the read may be in the middle of an
       // update.
       queueMicrotask(() => this.onDamage?.(error));
-      // An owner that does not tolerate damage stops serving, so its client should try elsewhere.
-      if (this.toleratesDamage?.() === false)
+      // An owner that does not tolerate damage stops serving, so its client should try elsewhere too.
+      if (this.isReplicated?.() || this.toleratesDamage?.() === false)
         return new DatabaseDamagedError(
           error.file,
           error.offsetBytes,

@@ -27,13 +27,14 @@
 //
 // A VersionSet writes and removes nothing before its first change.
 
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../io/disk/durable-folder.ts";
 import { isNoSpace } from "../../../io/disk/no-space.ts";
 import { damageBehind, readUncached, withFile } from "../../../io/disk/with-file.ts";
+import { DatabaseMovedError } from "../errors.ts";
 import { type Manifest, ManifestEncoder } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
 import type { ColdReads } from "./read/cold-reads.ts";
@@ -57,6 +58,8 @@ export function tablesFolderOf(manifestPath: string, id: number | "" = ""): stri
   return join(dirname(manifestPath), "tables", String(id));
 }
 
+const copyBytes = 1024 * 1024;
+
 export class VersionSet {
   readonly id: number;
   readonly folder: string;
@@ -79,6 +82,7 @@ export class VersionSet {
   #prepared: Promise<void> | undefined;
   readonly #installs = new SerialQueue();
   readonly #removals = new SerialQueue();
+  readonly #restores = new SerialQueue();
   #frozenReason: StatusError | undefined;
 
   constructor({ path, id, version, tuning }: VersionSetOptions, disk: Disk, coldReads: ColdReads) {
@@ -159,6 +163,56 @@ export class VersionSet {
   }
 
   /**
+   * Writes the manifest and the table files again if they were deleted, and then resolves to a finding.
+   * All table files are open, so their contents still exist. Rejects with a DatabaseMovedError if the
+   * whole directory has only been moved, because a second copy would compete with that one.
+   */
+  restoreFiles(): Promise<string | undefined> {
+    return this.#restores.run(async () => {
+      // No version is installed meanwhile, so no file of the current one is removed on purpose.
+      const missing = await this.#installs.run(() => this.#findMissing());
+      if (missing.length === 0) return undefined;
+      await this.change(async (number) => {
+        await makeDurableFolder(this.#disk, this.folder);
+        for (const path of missing) if (path !== this.path) await this.#copyOpenFile(path, number);
+        return (version) => version;
+      });
+      const others = missing.length > 1 ? ` and ${missing.length - 1} more files` : "";
+      return `${missing[0]}${others} had been deleted, and could be restored`;
+    });
+  }
+
+  async #findMissing(): Promise<string[]> {
+    if (this.#frozenReason) return [];
+    const disk = this.#disk;
+    const names = [...filesOf(allRuns(this.current)).keys()];
+    const found = new Set(await disk.list(this.folder));
+    const missing = names.filter((name) => !found.has(name)).map((name) => join(this.folder, name));
+    if (await disk.exists(this.path)) return missing;
+    const handle = names[0] === undefined ? undefined : this.files.get(names[0]).handle;
+    if (!(await disk.exists(dirname(this.path))) && (await handle?.hasName?.()) !== false)
+      throw new DatabaseMovedError(dirname(this.path));
+    return handle ? [...missing, this.path] : [];
+  }
+
+  async #copyOpenFile(path: string, number: number): Promise<void> {
+    // A compaction may have replaced the file since.
+    if (!filesOf(allRuns(this.current)).has(basename(path))) return;
+    const release = this.hold();
+    const { handle } = this.files.get(basename(path));
+    const [temporaryPath, buffer] = [join(this.folder, `${number}-copy`), Buffer.alloc(copyBytes)];
+    await withFile(this.#disk, temporaryPath, "create-exclusive-durable", async (copy) => {
+      for (let at = 0, count = copyBytes; count === copyBytes; at += count) {
+        if (this.#frozenReason) throw this.#frozenReason;
+        count = await handle.read(buffer, at);
+        await copy.write(buffer, 0, count, at);
+      }
+    })
+      .then(() => this.#disk.rename(temporaryPath, path))
+      .finally(release);
+  }
+
+  /**
    * Renames the manifest within its directory. The rename is serialized with the installation of
    * changes.
    */
@@ -177,6 +231,7 @@ export class VersionSet {
     reason = new StatusError(Status.UNAVAILABLE, "the database is closed"),
   ): Promise<void> {
     this.#frozenReason ??= reason;
+    await this.#restores.whenIdle();
     await this.#installs.whenIdle();
     await this.#removals.whenIdle();
   }

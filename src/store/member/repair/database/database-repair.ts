@@ -1,17 +1,20 @@
 // One attempt to replace a damaged database. The member acts as a witness if its log is sound, and
-// asks its peers until one has sent a database that the log can continue.
+// installs the database that it has rebuilt, or asks its peers for one that the log can continue. If
+// none sends one, a member that can serve with its damage gives up, and any other keeps asking.
 //
-// Invariant: no file of the damaged database is moved or removed until a peer has sent a complete
-// archive. If every member is damaged, the files therefore remain for salvage.
+// Invariant: no file of the damaged database is moved or removed until a complete database exists to
+// replace it. If no member can be repaired, the files therefore remain for salvage.
 
 import { basename, join } from "node:path";
-import { orAborted } from "../../../../base/async/abort.ts";
+import { assert } from "../../../../base/assert.ts";
+import { anySignal, orAborted } from "../../../../base/async/abort.ts";
 import { closeAndThrow } from "../../../../base/async/close-all.ts";
+import { SerialQueue } from "../../../../base/async/serial-queue.ts";
 import { errorText } from "../../../../base/error-text.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
-import type { DatabaseOffer } from "../../../peer/types.ts";
+import type { DatabaseOffer, DatabaseRequest } from "../../../peer/types.ts";
 import type { LogPosition } from "../../../raft/raft-log.ts";
 import type { Backend } from "../../../storage/backend.ts";
 import type { DatabaseFiles } from "../../../storage/database-files.ts";
@@ -19,22 +22,25 @@ import { finishRebuild } from "../../../wal/create-log.ts";
 import { toRefusedError, WalCorruptError } from "../../../wal/errors.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
 import { scanLog } from "../../../wal/scan-log.ts";
+import { logFolderOf } from "../../member-folders.ts";
 import type { MemberDependencies, MemberOptions, TransportIdentity } from "../../member-options.ts";
 import { encodeConfState } from "../../membership/conf-state.ts";
 import { NoTransport } from "../../no-peers.ts";
 import { appliedOf } from "../../open-state.ts";
 import { DatabaseDownload, maxReservedBytes } from "../../snapshot/database-download.ts";
 import { databasePath } from "../../snapshot/database-swap.ts";
+import { pointOf } from "../../snapshot/write-database-file.ts";
 import { type OpenedLog, openLog } from "../log/open-log.ts";
 import { findOwnMember } from "../log/rejoin.ts";
 import { readVoteRecord, writeVoteRecord } from "../log/vote-record.ts";
 import type { RepairRecord } from "../repair-record.ts";
 import type { Damage } from "../repair-status.ts";
 import { verifyTableFile } from "../scrub/verify-files.ts";
-import { unavailable } from "./donor.ts";
 import { type Candidate, DonorSearch } from "./donor-search.ts";
+import { offerHistory } from "./history-exchange.ts";
 import { canReplayTo, lastSnapshotRecord, oldestStart, readLogAfter } from "./log-reach.ts";
 import type { DatabaseDamage, Replacement } from "./replacement.ts";
+import { unavailable } from "./unavailable.ts";
 import { Witness } from "./witness.ts";
 
 export interface DatabaseRepairDependencies extends MemberDependencies {
@@ -44,14 +50,21 @@ export interface DatabaseRepairDependencies extends MemberDependencies {
   readonly damage: DatabaseDamage;
   readonly progress: Damage;
   readonly repairLog: Logger;
-  /** True for the only voter, which rather serves with the damage than waits for a learner. */
+  /** True if the member would rather serve with the damage than wait for a donor. */
   readonly mayGiveUp: boolean;
+  /** True if `replacement.rebuiltFolder` holds a complete database. */
+  readonly isRebuilt: boolean;
   onRemoved(): void;
 }
 
 interface Fetched extends Pick<DatabaseOffer, "raftTerm" | "sizeBytes"> {
   readonly point: WalSnapshot;
+  /** The directory of the new database, unless it was downloaded. */
+  readonly source?: string;
 }
+
+/** The member gives up if no peer offers a usable database, or if the downloads keep failing. */
+export type RepairOutcome = "repaired" | "noDonor" | "downloadFailed";
 
 const minRetryMs = 100;
 const maxRetryMs = 2000;
@@ -73,72 +86,121 @@ export class DatabaseRepair {
   #witness: Witness | undefined;
   #recheck = { atMs: 0, waitMs: minRetryMs };
   #hasShrunk = false;
-  #hasGivenUp = false;
+  /** Opens the damaged database for one task at a time. */
+  readonly #reads = new SerialQueue();
+  readonly #readsEnded = new AbortController();
 
   constructor(options: MemberOptions, dependencies: DatabaseRepairDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#memberFolder = join(options.dataDir ?? "", "member");
-    this.#logFolder = options.walDir ?? join(this.#memberFolder, "wal");
+    this.#logFolder = logFolderOf(options);
     this.#part = new DatabaseDownload(this.#memberFolder, dependencies);
   }
 
-  /**
-   * Resolves to true when a sound database is in place, and to false if it has given up. Rejects if
-   * the witness fails or no peer can ever help.
-   */
-  async run(): Promise<boolean> {
+  /** Rejects if the witness fails, or if the member must wait for peers that can never help. */
+  async run(): Promise<RepairOutcome> {
     const { replacement, record, repairLog } = this.#dependencies;
     const peers = await this.#join();
     try {
-      const fetched = await this.#fetch(peers);
-      await (fetched ? this.#install(fetched) : replacement.unmark());
-      if (!fetched) await this.#part.discard();
-      const outcome = fetched
-        ? `the damaged files are in ${replacement.quarantine}`
-        : "its own files are readable again";
-      if (this.#hasGivenUp) this.#report("given up, because no learner can send a database", true);
-      else repairLog.warn(`repaired the database; ${outcome}`);
-      if (!this.#hasGivenUp) await record.countRepair();
+      const result = (await this.#takeRebuilt()) ?? (await this.#fetch(peers));
+      await this.#endReads();
+      await (typeof result === "object" ? this.#install(result) : replacement.unmark());
+      await this.#part.discard();
+      if (result === "noDonor" || result === "downloadFailed") {
+        this.#report("postponed, because no member has sent a sound database", true);
+        await this.#witness?.close();
+        return result;
+      }
+      const outcome =
+        result === "readable"
+          ? "its own files are readable again"
+          : `the damaged files are in ${replacement.quarantine}`;
+      repairLog.warn(`repaired the database; ${outcome}`);
+      await record.countRepair();
     } catch (error) {
+      await this.#endReads();
       return closeAndThrow(error, () => this.#witness?.close());
     }
     await this.#witness?.close();
-    return !this.#hasGivenUp;
+    return "repaired";
   }
 
   abort(reason: unknown): void {
     this.#abort.abort(reason);
   }
 
-  async #install({ point, raftTerm, sizeBytes }: Fetched): Promise<void> {
+  async #install({ point, raftTerm, sizeBytes, source }: Fetched): Promise<void> {
     const { databases, replacement, damage } = this.#dependencies;
+    assert(point.index > 0 || this.#start.index === 0, "an empty database cannot continue a log");
     await (this.#witness?.adopt(point, raftTerm) ?? this.#raiseTerm(raftTerm));
     if ((await databases.freeBytes(this.#memberFolder)) < quarantineFreeFactor * sizeBytes)
       await replacement.shrink(damage);
-    await replacement.commit();
+    await replacement.commit(source);
+  }
+
+  /** The rebuilt database is older than the damaged one, so only a sound log can continue it. */
+  async #takeRebuilt(): Promise<Fetched | undefined> {
+    const { databases, replacement, damage, isRebuilt } = this.#dependencies;
+    const source = replacement.rebuiltFolder;
+    if (!isRebuilt || !this.#witness) return undefined;
+    const backend = await databases.open(databasePath(source));
+    const describe = async () => ({
+      point: pointOf(backend),
+      sizeBytes: backend.size().totalBytes,
+    });
+    const { point, sizeBytes } = await describe().finally(() => backend.close());
+    if (!(await this.#continues(point.index))) return undefined;
+    await replacement.mark(damage);
+    const confState = encodeConfState(point.confState);
+    return { point: { ...point, confState }, raftTerm: point.term, sizeBytes, source };
+  }
+
+  #withDamagedDatabase<Result>(use: (backend: Backend) => Promise<Result>): Promise<Result> {
+    return this.#reads.run(async () => {
+      this.#readsEnded.signal.throwIfAborted();
+      const backend = await this.#dependencies.databases.open(databasePath(this.#memberFolder));
+      return use(backend).finally(() => backend.close());
+    });
+  }
+
+  #endReads(): Promise<void> {
+    this.#readsEnded.abort(unavailable("it is replacing its database"));
+    return this.#reads.whenIdle();
+  }
+
+  /** Lets a peer rebuild its database, which may be the only way for this member to get one. */
+  async #offerHistory(
+    peers: DonorSearch,
+    { memberId, history }: DatabaseRequest,
+    ended: AbortSignal,
+  ): Promise<DatabaseOffer> {
+    const { clock, damage, record } = this.#dependencies;
+    if (!peers.has(memberId) || !history)
+      throw new StatusError(Status.PERMISSION_DENIED, "it does not know this member");
+    if (damage.kind === "hash" || record.facts.endsAlarm)
+      throw unavailable("its data may be wrong");
+    const { signal, dispose } = anySignal([ended, this.#readsEnded.signal]);
+    const offer = (backend: Backend) =>
+      offerHistory(backend.snapshot(), history, { clock, signal });
+    return this.#withDamagedDatabase(offer).finally(dispose);
   }
 
   /** Verifies the local database again, with backoff, because a read error may have been transient. */
   async #hasRecovered(): Promise<boolean> {
-    const { clock, disk, databases, damage } = this.#dependencies;
+    const { clock, disk, damage } = this.#dependencies;
     if (damage.kind === "hash" || clock.now() < this.#recheck.atMs) return false;
-    let backend: Backend | undefined;
-    try {
-      backend = await databases.open(databasePath(this.#memberFolder));
+    const isReadable = await this.#withDamagedDatabase(async (backend) => {
       const isNamed = ([path]: [string, number]) => Number(basename(path) === damage.fileName);
       const files = [...(backend.tableFiles?.() ?? [])].sort((a, b) => isNamed(b) - isNamed(a));
       for (const [path, bytes] of files)
         for await (const _ of verifyTableFile(disk, path, bytes, 0))
           this.#abort.signal.throwIfAborted();
-      return await this.#continues(appliedOf(backend).index);
-    } catch {
-      return false;
-    } finally {
-      const waitMs = Math.min(2 * this.#recheck.waitMs, maxRecheckMs);
-      this.#recheck = { atMs: clock.now() + waitMs, waitMs };
-      await backend?.close();
-    }
+      return this.#continues(appliedOf(backend).index);
+    }).catch(() => false);
+    const waitMs = Math.min(2 * this.#recheck.waitMs, maxRecheckMs);
+    this.#recheck = { atMs: clock.now() + waitMs, waitMs };
+    return isReadable;
   }
 
   /** Determines this member's ids, and starts the witness if the log allows that. */
@@ -168,6 +230,7 @@ export class DatabaseRepair {
         transport,
         peers,
         onFailed,
+        offerHistory: (request, signal) => this.#offerHistory(peers, request, signal),
       });
       return peers;
     } catch (error) {
@@ -212,8 +275,8 @@ export class DatabaseRepair {
       await writeVoteRecord(disk, this.#logFolder, { ...record, term, vote: 0n });
   }
 
-  /** Resolves to undefined if no peer sends a database, and the member continues with its own. */
-  async #fetch(peers: DonorSearch): Promise<Fetched | undefined> {
+  /** Resolves to a reason if no peer sends a database, and the member continues with its own. */
+  async #fetch(peers: DonorSearch): Promise<Fetched | "readable" | "noDonor" | "downloadFailed"> {
     const { clock, disk, damage, record, mayGiveUp } = this.#dependencies;
     const { signal } = this.#abort;
     await this.#part.recover(signal);
@@ -223,11 +286,14 @@ export class DatabaseRepair {
       signal.throwIfAborted();
       const outdated = this.#outdated;
       const donor = await this.#choose(candidates, peers.eligible(candidates, this.#part));
-      if (!donor && (await this.#hasRecovered())) return undefined;
-      // The backoff reaches its maximum after several failed downloads.
-      this.#hasGivenUp = mayGiveUp && !this.#hasShrunk && (!donor || waitMs === maxRetryMs);
-      if (this.#hasGivenUp) return undefined;
-      this.#checkSupported(candidates);
+      if (!donor && (await this.#hasRecovered())) return "readable";
+      if (mayGiveUp && !this.#hasShrunk && !peers.awaitsDonor(this.#part)) {
+        // The backoff reaches its maximum after several failed downloads.
+        if (waitMs === maxRetryMs && donor) return "downloadFailed";
+        // A peer whose database is too old first gets a chance to apply more of its log.
+        if (!donor && (waitMs > minRetryMs || this.#outdated === outdated)) return "noDonor";
+      }
+      if (!mayGiveUp || this.#hasShrunk) this.#checkSupported(candidates);
       // A peer whose log ends before the snapshot record may still have an older position.
       if (!donor && this.#outdated !== outdated)
         peers.askFor(await oldestStart(disk, this.#logFolder, this.#start));
@@ -276,7 +342,7 @@ export class DatabaseRepair {
     }
     const list = reasons.sort().join("; ") || "none is known, so check --initial-cluster";
     this.#report(
-      `waiting for a member with a sound database (${list}). If every database is damaged, stop the members and run \`portal snapshot salvage\``,
+      `waiting for a member with a sound database (${list}). If no member can help, stop them all and run \`portal snapshot salvage\``,
       true,
     );
     return undefined;

@@ -12,7 +12,7 @@ import type { MemberDependencies, MemberOptions } from "../../member-options.ts"
 import type { Membership } from "../../membership/membership.ts";
 import { unreachable } from "../../no-peers.ts";
 import type { DatabaseDownload } from "../../snapshot/database-download.ts";
-import { unavailable } from "./donor.ts";
+import { unavailable } from "./unavailable.ts";
 
 type Peer = Pick<Member, "ID" | "peerURLs"> & Partial<Member>;
 type Request = Omit<DatabaseRequest, "isProbe">;
@@ -26,6 +26,7 @@ export interface Candidate {
   /** The reason why there is no offer. */
   readonly refusal?: string;
   readonly isUnsupported?: boolean;
+  readonly isDamaged?: boolean;
 }
 
 const maxPeers = 64;
@@ -65,6 +66,10 @@ export class DonorSearch {
   /** Sets the committed position up to which later requests ask the peers to apply. */
   askFor(committed: Request["committed"]): void {
     this.#request = { ...this.#request, committed };
+  }
+
+  has(id: bigint): boolean {
+    return this.#peers.has(id);
   }
 
   isRemoved(id: bigint): boolean {
@@ -116,8 +121,12 @@ export class DonorSearch {
           offer: await this.#fetch(url, { isProbe: true }, signal, async (offer) => offer),
         };
       } catch (error) {
-        const isUnsupported = (error as StatusError).code === Status.UNIMPLEMENTED;
-        return { ...peer, refusal: errorText(error), isUnsupported };
+        const { code } = error as StatusError;
+        const [isUnsupported, isDamaged] = [
+          code === Status.UNIMPLEMENTED,
+          code === Status.DATA_LOSS,
+        ];
+        return { ...peer, refusal: errorText(error), isUnsupported, isDamaged };
       }
     };
     const asked = [...this.#peers.values()].flatMap((one) =>
@@ -132,12 +141,20 @@ export class DonorSearch {
     return this.#candidates;
   }
 
-  /** Returns the candidates that the next attempt may use. */
-  eligible(candidates: readonly Candidate[], download: DatabaseDownload): readonly Candidate[] {
+  /** Returns true while the download should wait for the donor with which it began. */
+  awaitsDonor(download: DatabaseDownload): boolean {
     const { donor, doneBytes } = download;
+    if (doneBytes === 0 || this.#candidates.some(({ id, isDamaged }) => id === donor && isDamaged))
+      return false;
     const minMs = donorWait.minElectionTimeouts * this.#options.electionTimeoutMs;
     const waitMs = Math.min(minMs + doneBytes / donorWait.bytesPerMs, donorWait.maxMs);
-    if (doneBytes === 0 || download.stalledMs(this.#dependencies.clock.now()) >= waitMs) {
+    return download.stalledMs(this.#dependencies.clock.now()) < waitMs;
+  }
+
+  /** Returns the candidates that the next attempt may use. */
+  eligible(candidates: readonly Candidate[], download: DatabaseDownload): readonly Candidate[] {
+    const { donor } = download;
+    if (!this.awaitsDonor(download)) {
       // The current donor still gets the first attempt, for example after a long election.
       const isFirst = ({ id, url }: Candidate) => Number(id === donor && !this.#attempts.has(url));
       return candidates.toSorted((a, b) => isFirst(b) - isFirst(a));
@@ -156,16 +173,26 @@ export class DonorSearch {
     return this.#fetch(url, { isProbe: false, held }, signal, use);
   }
 
+  /** Like `download`, but for the changes at the start of a span of the history. */
+  fetchHistory<Result>(
+    url: string,
+    history: DatabaseRequest["history"],
+    signal: AbortSignal,
+    use: (offer: DatabaseOffer) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#fetch(url, { isProbe: false, history }, signal, use);
+  }
+
   async #fetch<Result>(
     url: string,
-    { isProbe, held }: Pick<DatabaseRequest, "isProbe" | "held">,
+    { isProbe, held, history }: Pick<DatabaseRequest, "isProbe" | "held" | "history">,
     outer: AbortSignal,
     use: (offer: DatabaseOffer) => Promise<Result>,
   ): Promise<Result> {
     const { clock, peerClient } = this.#dependencies;
     const ended = new AbortController();
     const { signal, dispose } = anySignal([outer, ended.signal]);
-    const timeoutMs = Math.max(2 * this.#options.electionTimeoutMs, isProbe ? 0 : downloadIdleMs);
+    const timeoutMs = Math.max(2 * this.#options.electionTimeoutMs, held ? downloadIdleMs : 0);
     // Only the waits for the peer are timed, so that a slow local disk does not end the transfer.
     const fromPeer = async <Value>(work: Promise<Value>): Promise<Value> => {
       const timer = clock.setTimer(timeoutMs, () => ended.abort(unavailable("it does not answer")));
@@ -178,7 +205,7 @@ export class DonorSearch {
       }
     };
     try {
-      const request = { ...this.#request, isProbe, held };
+      const request = { ...this.#request, isProbe, held, history };
       const offer = await fromPeer(
         peerClient?.fetchDatabase?.(url, request, signal) ?? unreachable(),
       );

@@ -1,5 +1,6 @@
 // Tests the repair of members whose data is readable but differs from the majority's.
 import { expect, test } from "vitest";
+import { withResolvers } from "../../../../base/async/with-resolvers.ts";
 import { silentLogger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { AlarmRequest, CompactionRequest } from "../../../../wire/generated/rpc.ts";
@@ -135,6 +136,28 @@ test("ends an alarm that fresh hashes disprove, as soon as the member that it na
   await cluster.until(() => leader.replica.alarms().length === 0);
   await cluster.healed();
   expect(repairs()).toEqual([0, 0, 0]);
+});
+
+test("ignores hashes that were taken after the alarm had ended and the keys had changed", async () => {
+  const { cluster, leader, odd, raise, repairs } = await diverged(0);
+  const { hashKv } = cluster.peerClient;
+  const { promise: written, resolve } = withResolvers();
+  let asked = 0;
+  cluster.peerClient.hashKv = async (...request) => {
+    asked++;
+    await written;
+    return hashKv(...request);
+  };
+  await raise(odd.id);
+  // Each member has hashed its own keys, and waits for the other two.
+  await cluster.until(() => asked === 6);
+  const disarm = AlarmRequest.encode({ action: 2, memberID: odd.id, alarm: 2 }).finish();
+  await cluster.run(leader.replica.proposeAsync(CommandField.alarm, disarm));
+  await cluster.write(1);
+  resolve();
+  await cluster.pass(2000);
+  expect(repairs()).toEqual([0, 0, 0]);
+  expect(leader.replica.alarms()).toEqual([]);
 });
 
 test("repairs a member whose values are right but whose digests are not", async () => {

@@ -67,6 +67,17 @@ export function canReplayTo(
   return count <= 0 || (applied.index > 0 && entries[count - 1]?.term === snapshot.term);
 }
 
+/** Resolves to true if the WAL has every entry after a database at `index`. */
+export async function isContinuedByLog(
+  disk: Disk,
+  folder: string,
+  index: number,
+): Promise<boolean> {
+  const start = await lastSnapshotRecord(disk, folder);
+  if (index >= start.index) return true;
+  return canReplayTo(start, { index }, (await readLogAfter(disk, folder, index))?.entries ?? []);
+}
+
 /** Resolves to the oldest position at the start of a segment from which the WAL reaches `snapshot`. */
 export async function oldestStart(
   disk: Disk,

@@ -2,7 +2,8 @@
 // member's directory are:
 //
 // 1. `db.damaged` marks the database, which is then no longer served.
-// 2. The new database is downloaded to `fetched.part/`, which resumes after a crash.
+// 2. The new database is downloaded to `fetched.part/`, which resumes after a crash. A member
+//    that has found no donor has built it in `rebuilt.part/` before step 1 instead.
 // 3. That directory is renamed to `fetched/`. This is the commit point.
 // 4. The damaged files move to `quarantine/`, and the marker follows them.
 // 5. The new files move into place, and `fetched/` is removed.
@@ -10,6 +11,7 @@
 // A start resumes steps 4 and 5. The marker tells it whose files `db` and `tables/` are.
 
 import { join } from "node:path";
+import { assert } from "../../../../base/assert.ts";
 import type { Disk } from "../../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../../io/disk/durable-folder.ts";
 import { withFile } from "../../../../io/disk/with-file.ts";
@@ -28,19 +30,21 @@ export interface DatabaseDamage {
 const markerName = "db.damaged";
 
 export class Replacement {
+  readonly folder: string;
   readonly partFolder: string;
+  readonly rebuiltFolder: string;
   readonly quarantine: string;
   readonly #marker: string;
   readonly #fetched: string;
-  readonly #folder: string;
   readonly #disk: Disk;
 
   constructor(memberFolder: string, disk: Disk) {
     this.partFolder = join(memberFolder, downloadFolderName);
+    this.rebuiltFolder = join(memberFolder, "rebuilt.part");
     this.quarantine = join(memberFolder, "quarantine");
     this.#marker = join(memberFolder, markerName);
     this.#fetched = join(memberFolder, "fetched");
-    this.#folder = memberFolder;
+    this.folder = memberFolder;
     this.#disk = disk;
   }
 
@@ -52,7 +56,7 @@ export class Replacement {
     ).catch(async (error: unknown) => {
       if (!(await this.#disk.exists(this.#marker))) throw error;
     });
-    await this.#disk.syncFolder(this.#folder);
+    await this.#disk.syncFolder(this.folder);
   }
 
   async readMark(): Promise<DatabaseDamage | undefined> {
@@ -65,11 +69,13 @@ export class Replacement {
     return this.#disk.remove(this.#marker);
   }
 
-  /** Switches to the durable database in `partFolder`. The old one must be marked. */
-  async commit(): Promise<void> {
+  /** Switches to the durable database in `source`. The old one must be marked. */
+  async commit(source = this.partFolder): Promise<void> {
+    // Without the marker, `finish` would take the damaged files for the new ones.
+    assert(await this.#disk.exists(this.#marker), "only a marked database can be replaced");
     await this.#disk.remove(this.quarantine);
-    await makeDurableFolder(this.#disk, this.quarantine, this.#folder);
-    await this.#disk.rename(this.partFolder, this.#fetched);
+    await makeDurableFolder(this.#disk, this.quarantine, this.folder);
+    await this.#disk.rename(source, this.#fetched);
     await this.finish();
   }
 
@@ -77,21 +83,21 @@ export class Replacement {
   async finish(): Promise<boolean> {
     const disk = this.#disk;
     if (!(await disk.exists(this.#fetched))) return false;
-    await disk.syncFolder(this.#folder);
+    await disk.syncFolder(this.folder);
     if (await disk.exists(this.#marker)) {
       await disk.makeFolder(this.quarantine);
-      await this.#move(["db", "db.next", "db.part", "tables"], this.#folder, this.quarantine);
-      await this.#move([markerName], this.#folder, this.quarantine);
+      await this.#move(["db", "db.next", "db.part", "tables"], this.folder, this.quarantine);
+      await this.#move([markerName], this.folder, this.quarantine);
     }
-    await this.#move(["tables", "db"], this.#fetched, this.#folder);
+    await this.#move(["tables", "db"], this.#fetched, this.folder);
     await disk.remove(this.#fetched);
-    await disk.syncFolder(this.#folder);
+    await disk.syncFolder(this.folder);
     return true;
   }
 
   /** Removes the damaged database's table files, except the one with the damage. */
   async shrink({ fileName }: DatabaseDamage): Promise<void> {
-    const tables = join(this.#folder, "tables");
+    const tables = join(this.folder, "tables");
     for (const id of await this.#disk.list(tables)) {
       for (const name of await this.#disk.list(join(tables, id)))
         if (name !== fileName) await this.#disk.remove(join(tables, id, name));

@@ -5,7 +5,7 @@
 import { closeAll } from "../../../../base/async/close-all.ts";
 import { repeat } from "../../../../base/async/repeat.ts";
 import type { Timer } from "../../../../io/time/clock.ts";
-import type { Transport } from "../../../peer/types.ts";
+import type { Transport, TransportHandler } from "../../../peer/types.ts";
 import { LogStorage } from "../../../raft/log-storage.ts";
 import {
   emptyConfState,
@@ -23,8 +23,8 @@ import { LogWriter } from "../../loop/log-writer.ts";
 import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
 import { coreConfig } from "../../open-member.ts";
 import type { OpenedLog } from "../log/open-log.ts";
-import { unavailable } from "./donor.ts";
 import type { DonorSearch } from "./donor-search.ts";
+import { damagedToo } from "./unavailable.ts";
 
 export interface WitnessDependencies extends MemberDependencies {
   /** The log after `start`. The witness closes it and the transport. */
@@ -32,6 +32,7 @@ export interface WitnessDependencies extends MemberDependencies {
   readonly start: LogPosition;
   readonly transport: Transport;
   readonly peers: DonorSearch;
+  offerHistory: NonNullable<TransportHandler["offerDatabase"]>;
   onFailed(error: Error): void;
   onRemoved(): void;
 }
@@ -60,7 +61,7 @@ export class Witness {
     this.#transport = transport;
     this.#peers = peers;
     this.#onFailed = onFailed;
-    const refuse = () => Promise.reject(unavailable("its database is damaged too"));
+    const refuse = () => Promise.reject(damagedToo());
     this.#writer = new LogWriter(opened.log, hardState, clock, {
       onWritten: (message) => this.#onWritten(message),
       onBatchWritten: () => this.#writer.isIdle && this.#onIdle?.(),
@@ -82,7 +83,8 @@ export class Witness {
       onRemovedFromCluster: onRemoved,
       snapshotPath: () => undefined,
       onSnapshot: refuse,
-      offerDatabase: refuse,
+      offerDatabase: (request, signal) =>
+        request.history ? dependencies.offerHistory(request, signal) : refuse(),
       onInvitation: refuse,
     });
     peers.connect(transport);

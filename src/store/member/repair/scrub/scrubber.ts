@@ -126,6 +126,23 @@ export class Scrubber {
     return signal ? orAborted(this.#requested, signal) : this.#requested;
   }
 
+  /** Restores the database's deleted files, and resolves to the finding if there were any. */
+  async restoreFiles(): Promise<string | undefined> {
+    const { store, repairStatus } = this.#dependencies;
+    const finding = await store.backend.restoreFiles?.();
+    if (finding === undefined) return undefined;
+    repairStatus.onRepairedAtOnce("database");
+    this.#logger.warn("restored deleted database files; find out what deletes them", { finding });
+    // A compaction may have missed a file, which counts as damaged until a pass has verified it.
+    if (this.#record.damagedFile) this.scrub().catch(() => {});
+    return finding;
+  }
+
+  /** Verifies the part of the WAL that a restart would need, and rejects at the first damage. */
+  verifyLog(): Promise<void> {
+    return this.#scrubLog({ files: 0, bytes: 0, findings: [] }, this.#stop.signal);
+  }
+
   /** Records damage that the member lives with, for the next start. */
   remember(damagedFile: string): void {
     this.#record.damagedFile = damagedFile;
@@ -158,7 +175,7 @@ export class Scrubber {
   }
 
   async #run(signal: AbortSignal, isPaced: boolean): Promise<ScrubResult> {
-    const { clock, store, repairStatus } = this.#dependencies;
+    const { clock, store, repairStatus, onLogDamage } = this.#dependencies;
     const result: ScrubResult = { files: 0, bytes: 0, findings: [] };
     let delayMs = retryMs;
     this.#timer?.cancel();
@@ -167,9 +184,13 @@ export class Scrubber {
       for (let backend: unknown; backend !== store.backend; ) {
         signal.throwIfAborted();
         backend = store.backend;
+        result.findings.push(...[(await this.restoreFiles()) ?? []].flat());
         await this.#scrubTables(result, signal, isPaced);
       }
-      await this.#scrubLog(result, signal);
+      await this.#scrubLog(result, signal).catch((error: unknown) => {
+        if (error instanceof WalCorruptError) onLogDamage(error);
+        throw error;
+      });
       await this.#scrubManifest(result);
       signal.throwIfAborted();
       this.#record.next = undefined;
@@ -227,7 +248,7 @@ export class Scrubber {
 
   /** The needed part of the WAL is short and soon obsolete, so it is read without pauses. */
   async #scrubLog(result: ScrubResult, signal: AbortSignal): Promise<void> {
-    const { disk, log, store, onLogDamage } = this.#dependencies;
+    const { disk, log, store } = this.#dependencies;
     const extents = log.extentsFrom(store.consistentIndex);
     const beforeRead = () => signal.throwIfAborted();
     for (const [at, extent] of extents.entries()) {
@@ -238,10 +259,7 @@ export class Scrubber {
         signal.throwIfAborted();
         const needed = log.extentsFrom(store.consistentIndex);
         if (!needed.some(({ path }) => path === extent.path)) continue;
-        if (error instanceof WalCorruptError) {
-          result.findings.push(error.finding);
-          onLogDamage(error);
-        }
+        if (error instanceof WalCorruptError) result.findings.push(error.finding);
         throw error;
       }
     }

@@ -1,0 +1,190 @@
+// Tests the rebuild of a database from members that have flushed and compacted at different times.
+import { expect, test } from "vitest";
+import { byLength } from "../../../../../test/support/length.ts";
+import { Random } from "../../../../base/random.ts";
+import { Status } from "../../../../base/status.ts";
+import { ManualClock, settle } from "../../../../io/testing/manual-clock.ts";
+import { MemoryDisk } from "../../../../io/testing/memory-disk.ts";
+import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
+import type { HistorySpan } from "../../../mvcc/import-export/history-pages.ts";
+import { Store } from "../../../mvcc/store.ts";
+import { readMetadata } from "../../../mvcc/tables/meta-table.ts";
+import type { TableName } from "../../../storage/backend.ts";
+import { LsmDatabaseFiles } from "../../../storage/lsm/lsm-database-files.ts";
+import { MemoryBackend } from "../../../storage/memory-backend.ts";
+import { tinyTuning } from "../../../storage/testing/tiny-tuning.ts";
+import { blocksOf, zeroBlock } from "../../testing/damage-world.ts";
+import { DatabaseRebuild } from "./database-rebuild.ts";
+import { offerHistory, readable, receiveHistory } from "./history-exchange.ts";
+
+const clock = new ManualClock();
+const { signal } = new AbortController();
+
+/** A list of changes, in which a missing value is a delete, or the revision of a compaction. */
+type Command = readonly { readonly key: string; readonly value?: string }[] | number;
+
+function drawCommands(random: Random): Command[] {
+  const keys = Array.from({ length: 30 }, (_, at) => `${"long".repeat(at < 3 ? 300 : 0)}key${at}`);
+  const change = (key: string) =>
+    random.chance(0.3) ? { key } : { key, value: `${random.uint32()}`.repeat(random.below(120)) };
+  const commands: Command[] = [];
+  for (let revision = 2; revision < 150; revision++) {
+    const chosen = random.shuffle([...keys]).slice(0, random.pick([0, 1, 1, 4]));
+    commands.push([...chosen.map(change), { key: `own${revision % 40}`, value: "v" }]);
+    if (revision % 50 === 40) commands.push(revision - random.below(10));
+  }
+  return commands;
+}
+
+/** `share` is the chance that the store does another step of its last compaction. */
+async function createMember(random: Random, commands: readonly Command[], share: number) {
+  const disk = new MemoryDisk(1);
+  await disk.makeFolder("/data");
+  const files = new LsmDatabaseFiles(tinyTuning, { disk, clock });
+  const backend = await files.open("/data/db");
+  const store = Store.open({ compactionBatchLimit: 1, stepKeys: 1 }, { backend });
+  const compact = async (chance: number) => {
+    while (random.chance(chance) && store.compactionStep()) await settle();
+  };
+  for (const [at, command] of commands.entries()) {
+    if (typeof command === "number") {
+      await compact(1);
+      store.compact(command);
+    } else {
+      const txn = store.begin();
+      for (const { key, value } of command) {
+        if (value === undefined) txn.deleteKey(key);
+        else txn.put(Buffer.from(key), Buffer.from(value), 0n, false);
+      }
+      txn.end();
+    }
+    const isDue = typeof command === "number" || at === commands.length - 1 || random.chance(0.1);
+    if (isDue) await store.flush(at + 1);
+  }
+  await compact(share);
+  await backend.close();
+  const reopened = await files.open("/data/db");
+  const damage = (table: TableName, choose = () => random.float()) => {
+    const blocks = blocksOf(reopened, disk, [table]);
+    const block = blocks[Math.floor(choose() * blocks.length)];
+    if (block) zeroBlock(disk, block);
+  };
+  return { backend: reopened, damage };
+}
+
+type Member = Awaited<ReturnType<typeof createMember>>;
+
+async function rebuild({ backend }: Member, peers: readonly Member[]) {
+  const tables = readable(backend.snapshot(), signal);
+  const state = { tables, metadata: readMetadata(tables), plainRows: () => [] };
+  const fetchPage = (span: HistorySpan) =>
+    Promise.any(
+      peers.map(async (peer) =>
+        receiveHistory(await offerHistory(peer.backend.snapshot(), span, { clock, signal }), span),
+      ),
+    );
+  const work = new DatabaseRebuild({ state, slicer: new TimeSlicer(clock), fetchPage });
+  const result = new MemoryBackend();
+  await work.prepare();
+  await work.build(result, () => {});
+  return { store: Store.open({}, { backend: result }), fetchedPages: work.fetchedPages };
+}
+
+/** Returns everything that a client can read, and the history that remains after the compaction. */
+async function contentsOf(store: Store) {
+  while (store.compactionStep()) await settle();
+  const all = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
+  const revisions = [store.compactRevision, store.compactRevision + 3, 0];
+  const ranges = revisions.map((revision) => store.range({ ...all, revision }));
+  return { ranges: JSON.stringify(ranges), hash: store.hashKv(0), stored: store.hash() };
+}
+
+test.each(Array.from({ length: byLength({ short: 4, full: 24 }) }, (_, seed) => seed))(
+  "rebuilds the exact state at any stage of a compaction (seed %i)",
+  async (seed) => {
+    const random = new Random(seed);
+    const commands = drawCommands(random);
+    const create = (list = commands) => createMember(random, list, random.pick([0, 0.95, 0.99, 1]));
+    const [own, sound, damaged] = [await create(), await create(), await create()];
+    const lagging = await create(commands.slice(0, random.between(60, 140)));
+    const expected = await contentsOf(Store.open({}, await create()));
+    for (let count = 0; count < 4; count++)
+      for (const member of [own, damaged]) member.damage("history");
+    const tables = ["current", "versions", "counts"] as const;
+    if (seed % 2 === 0) for (const member of [own, damaged]) member.damage(random.pick(tables));
+    const peers = seed % 2 === 0 ? [damaged, sound] : [lagging, damaged, sound];
+    expect(await contentsOf((await rebuild(own, peers)).store)).toEqual(expected);
+  },
+);
+
+test("needs no peer for damage outside the history, even during a compaction", async () => {
+  const random = new Random(1);
+  const commands = drawCommands(random);
+  const own = await createMember(random, commands, 0.95);
+  for (const table of ["current", "versions", "counts"] as const) own.damage(table, () => 0);
+  const expected = await contentsOf(Store.open({}, await createMember(random, commands, 1)));
+  expect(await contentsOf((await rebuild(own, [])).store)).toEqual(expected);
+});
+
+test("two members complete each other, also where one has lost the first block of a run", async () => {
+  const random = new Random(2);
+  const commands = drawCommands(random).filter((command) => typeof command !== "number");
+  const [own, peer] = [
+    await createMember(random, commands, 1),
+    await createMember(random, commands, 1),
+  ];
+  const expected = await contentsOf(Store.open({}, await createMember(random, commands, 1)));
+  own.damage("history", () => 0);
+  for (let at = 0.6; at < 1; at += 0.01) peer.damage("history", () => at);
+  for (const [one, other] of [
+    [own, peer],
+    [peer, own],
+  ] as const) {
+    const { store, fetchedPages } = await rebuild(one, [other]);
+    expect(fetchedPages).toBeGreaterThan(0);
+    expect(await contentsOf(store)).toEqual(expected);
+  }
+});
+
+test("takes nothing from a peer that has compacted further", async () => {
+  const random = new Random(3);
+  const commands = drawCommands(random);
+  const own = await createMember(random, commands, 1);
+  own.damage("history", () => 0);
+  const peer = await createMember(random, [...commands, 149], 0);
+  await expect(rebuild(own, [peer])).rejects.toMatchObject({
+    errors: [{ message: "it has compacted further" }],
+  });
+});
+
+test.each([
+  ["the digest", { key: "first", value: "other" }, true],
+  ["the list of keys", { key: "other", value: "value" }, false],
+])("rejects a peer's history that contradicts %s", async (evidence, change, isCompacted) => {
+  const random = new Random(4);
+  const rest = drawCommands(random).filter((one) => isCompacted || typeof one !== "number");
+  const own = await createMember(random, [[{ key: "first", value: "value" }], ...rest], 1);
+  const peer = await createMember(random, [[change], ...rest], 1);
+  own.damage("history", () => 0);
+  await expect(rebuild(own, [peer])).rejects.toThrow(evidence);
+});
+
+test("rejects a reply that was changed, cut off or oversized", async () => {
+  const random = new Random(5);
+  const { backend } = await createMember(random, drawCommands(random).slice(0, 20), 1);
+  const span = { main: 1, sub: 0, revision: 20, compactRevision: -1 };
+  const changes: ((reply: Buffer) => Buffer)[] = [
+    (reply) => reply.fill(7, 30, 31),
+    (reply) => reply.subarray(1),
+    (reply) => Buffer.concat([reply, reply]),
+  ];
+  for (const change of changes) {
+    const offer = await offerHistory(backend.snapshot(), span, { clock, signal });
+    const chunks = (async function* () {
+      for await (const chunk of offer.chunks) yield change(Buffer.from(chunk));
+    })();
+    await expect(receiveHistory({ ...offer, chunks }, span)).rejects.toMatchObject({
+      code: Status.UNAVAILABLE,
+    });
+  }
+});

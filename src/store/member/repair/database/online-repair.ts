@@ -1,0 +1,224 @@
+// Looks for a remedy while a cluster member serves with a damaged database. The member is suspended
+// only once there is one, because it could otherwise wait for peers that are all waiting too:
+//
+// - A peer with a sound database has answered a probe. `DatabaseRepair` then downloads it.
+// - Otherwise the member has rebuilt its own database (database-rebuild.ts). It is then a donor for
+//   the others.
+//
+// A peer may not have noticed its own damage yet. The download then reveals it, and this member resumes.
+// The member that notices last finds no donor, so some member serves throughout.
+//
+// Members begin to rebuild one election timeout apart, and the leader last. Usually only the first one
+// has to, and the cluster keeps its leader until another member is sound.
+
+import { AssertionError } from "../../../../base/assert.ts";
+import { anySignal } from "../../../../base/async/abort.ts";
+import { errorText } from "../../../../base/error-text.ts";
+import type { Logger } from "../../../../base/log/logger.ts";
+import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
+import type { HistorySpan } from "../../../mvcc/import-export/history-pages.ts";
+import type { DatabaseFiles } from "../../../storage/database-files.ts";
+import { logFolderOf } from "../../member-folders.ts";
+import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
+import type { MemberReplica } from "../../replica.ts";
+import { maxReservedBytes } from "../../snapshot/database-download.ts";
+import { buildNextDatabase, installNextDatabase } from "../../snapshot/database-swap.ts";
+import { maxSalvageLogBytes } from "../damage-containment.ts";
+import type { RepairRecord } from "../repair-record.ts";
+import { DatabaseRebuild } from "./database-rebuild.ts";
+import { type Candidate, DonorSearch } from "./donor-search.ts";
+import { type PeerPage, receiveHistory } from "./history-exchange.ts";
+import { isContinuedByLog } from "./log-reach.ts";
+import { type PinnedState, withPinnedState } from "./pinned-state.ts";
+import type { Replacement } from "./replacement.ts";
+import { unavailable } from "./unavailable.ts";
+
+/**
+ * `download` and `install` return to the damaged database if they fail. `wait` does not, because that
+ * database has fallen too far behind the log.
+ */
+export type Remedy = "download" | "install" | "wait";
+
+export interface OnlineRepairDependencies extends MemberDependencies {
+  readonly replica: MemberReplica;
+  readonly databases: DatabaseFiles;
+  readonly record: RepairRecord;
+  readonly replacement: Replacement;
+  readonly repairLog: Logger;
+  /** Aborts when the replica stops. */
+  readonly signal: AbortSignal;
+  /** The member asks for no download before this time, because the last one has failed. */
+  readonly downloadAtMs: number;
+  /** Called synchronously before the replica is failed. */
+  onRemedy(remedy: Remedy): void;
+}
+
+/** After a rebuild has failed, the member waits this many times as long as it took. */
+const pausePerRebuild = 4;
+
+export class OnlineRepair {
+  readonly #options: MemberOptions;
+  readonly #dependencies: OnlineRepairDependencies;
+  #rebuildAtMs: number | undefined;
+  #rebuildProblem = "";
+  #attempts = 0;
+
+  constructor(options: MemberOptions, dependencies: OnlineRepairDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+  }
+
+  /** Resolves once the replica has stopped and nothing reads its database. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, replica, signal, repairLog } = this.#dependencies;
+    const { containment } = replica.repairParts;
+    const pause = (ms?: number) =>
+      containment.worsened.waitAtMost(clock, ms, { signal, unref: true });
+    while (!signal.aborted) {
+      if (!containment.damage) {
+        this.#rebuildAtMs = undefined;
+        this.#rebuildProblem = "";
+        await pause();
+      }
+      const flushedIndex = replica.store.consistentIndex;
+      // Peers that are damaged too have a moment to notice, unless this member is of no use meanwhile.
+      const isUrgent = replica.store.unapplied && this.#rebuildAtMs === undefined;
+      if (!isUrgent || !containment.isRepairable) await pause(this.#options.electionTimeoutMs / 2);
+      if (signal.aborted || !containment.isRepairable) continue;
+      await this.#round(flushedIndex).catch((error: unknown) => {
+        if (error instanceof AssertionError) replica.fail(error);
+        else if (!signal.aborted) repairLog.warn("failed to look for a donor", { error });
+      });
+    }
+  }
+
+  async #round(flushedIndex: number): Promise<void> {
+    const { clock, replica, record, signal, downloadAtMs } = this.#dependencies;
+    const { memberId, clusterId, membership, store, appliedIndex: index } = replica;
+    const { stateMachine, containment, log } = replica.repairParts;
+    const ids = membership.list().map(({ ID }) => ID);
+    const rank = replica.isLeader ? ids.length : ids.filter((id) => id < memberId).length;
+    this.#rebuildAtMs ??= clock.now() + rank * this.#options.electionTimeoutMs;
+    const request = { memberId, clusterId, committed: { index, term: stateMachine.appliedTerm } };
+    const peers = new DonorSearch(this.#options, this.#dependencies, request, record.membership);
+    for (const member of membership.list()) peers.add(member);
+    const candidates = await peers.probe(signal);
+    // With this little space, a download could not even take the place of the damaged files.
+    const isFull = (await this.#freeBytes()) < Math.min(store.size().inUseBytes, maxReservedBytes);
+    for (const { id, offer } of isFull || clock.now() < downloadAtMs ? [] : candidates)
+      if (offer && (offer.index >= Math.max(1, flushedIndex) || (await this.#reaches(offer.index))))
+        return this.#suspend("download", id);
+    if (clock.now() >= this.#rebuildAtMs && (await this.#tryRebuild(peers, candidates)))
+      return this.#suspend("install");
+    if (containment.stall && log.bytesAfter(store.consistentIndex) >= maxSalvageLogBytes)
+      return this.#suspend("wait");
+    const reasons = candidates.map(({ name, refusal }) => `${name}: ${refusal ?? "unusable"}`);
+    const activity = `waiting for a member with a sound database (${reasons.sort().join("; ")})`;
+    if (!signal.aborted && containment.damage)
+      containment.reportRepair(activity + this.#rebuildProblem, this.#rebuildProblem !== "");
+  }
+
+  #freeBytes(): Promise<number> {
+    return this.#dependencies.databases.freeBytes(this.#dependencies.replacement.folder);
+  }
+
+  async #reaches(index: number): Promise<boolean> {
+    return (
+      index > 0 && isContinuedByLog(this.#dependencies.disk, logFolderOf(this.#options), index)
+    );
+  }
+
+  async #suspend(remedy: Remedy, donor?: bigint): Promise<void> {
+    const { disk, replica, replacement, signal, onRemedy } = this.#dependencies;
+    const { containment } = replica.repairParts;
+    // A failed replica cannot vote for its successor, which may need that vote.
+    if (replica.isLeader && donor !== undefined)
+      await replica.reconfigurer.moveLeader(donor, this.#options.electionTimeoutMs).catch(() => {});
+    if (signal.aborted || !containment.damage || !containment.isRepairable)
+      return disk.remove(replacement.rebuiltFolder);
+    onRemedy(remedy);
+    replica.fail(containment.damage);
+  }
+
+  /** Resolves to true when the rebuilt database is durable. */
+  async #tryRebuild(peers: DonorSearch, candidates: readonly Candidate[]): Promise<boolean> {
+    const { clock, disk, replica, replacement } = this.#dependencies;
+    const startedMs = clock.now();
+    const { signal, dispose } = anySignal([
+      this.#dependencies.signal,
+      replica.donor.databaseClosed,
+    ]);
+    const slicer = new TimeSlicer(clock, signal);
+    // Each attempt begins with another peer, in case one has sent wrong data.
+    const first = this.#attempts++ % candidates.length;
+    const sources = [...candidates.slice(first), ...candidates.slice(0, first)];
+    const fetchPage = (span: HistorySpan) => fetchFromAny(peers, sources, span, signal);
+    try {
+      await withPinnedState(replica, { slicer, signal }, (state) =>
+        this.#rebuild(state, new DatabaseRebuild({ state, slicer, fetchPage })),
+      );
+      return true;
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      await disk.remove(replacement.rebuiltFolder).catch(() => {});
+      const pauseMs = pausePerRebuild * (clock.now() - startedMs);
+      this.#rebuildAtMs = clock.now() + Math.max(this.#options.electionTimeoutMs, pauseMs);
+      const problem = (error as { finding?: string }).finding ?? errorText(error);
+      // etcd and earlier releases can send a database only to an empty member.
+      const advice = candidates.some(({ isUnsupported }) => isUnsupported)
+        ? "Upgrade another member, or empty this member's data directory and start it with --rejoin"
+        : "If no member can help, stop them all and run `portal snapshot salvage`";
+      this.#rebuildProblem = `, and cannot rebuild its own: ${problem}. ${advice}`;
+      return false;
+    } finally {
+      dispose();
+    }
+  }
+
+  async #rebuild({ metadata }: PinnedState, rebuild: DatabaseRebuild): Promise<void> {
+    const { disk, databases, replica, replacement, repairLog } = this.#dependencies;
+    const { containment } = replica.repairParts;
+    const folder = replacement.rebuiltFolder;
+    const { totalBytes } = replica.store.size();
+    const neededBytes = totalBytes + Math.min(totalBytes, maxReservedBytes);
+    await disk.remove(folder);
+    if ((await this.#freeBytes()) < neededBytes)
+      throw unavailable(`the disk needs ${Math.ceil(neededBytes / 2 ** 20)} MiB of free space`);
+    await rebuild.prepare();
+    if (!containment.damage) throw unavailable("it is no longer damaged");
+    const progress = containment.reportRepair("rebuilding the database", false);
+    progress.totalBytes = totalBytes;
+    const onProgress = (share: number) => {
+      progress.doneBytes = Math.round(share * totalBytes);
+    };
+    try {
+      await buildNextDatabase(databases, folder, (backend) => rebuild.build(backend, onProgress));
+      await installNextDatabase(databases, folder);
+    } finally {
+      progress.doneBytes = progress.totalBytes = 0;
+    }
+    const fields = { index: metadata.consistentIndex, "fetched-pages": rebuild.fetchedPages };
+    repairLog.warn("rebuilt the database, because no member could send a sound one", fields);
+  }
+}
+
+/** The peer that answers moves to the front, so that one that hangs delays only the first page. */
+async function fetchFromAny(
+  peers: DonorSearch,
+  sources: Candidate[],
+  span: HistorySpan,
+  signal: AbortSignal,
+): Promise<PeerPage> {
+  const reasons: string[] = [];
+  for (const [at, { name, url }] of sources.entries()) {
+    try {
+      const page = await peers.fetchHistory(url, span, signal, (one) => receiveHistory(one, span));
+      sources.unshift(...sources.splice(at, 1));
+      return page;
+    } catch (error) {
+      signal.throwIfAborted();
+      reasons.push(`${name}: ${errorText(error)}`);
+    }
+  }
+  throw unavailable(`no member can supply revision ${span.main} (${reasons.sort().join("; ")})`);
+}
