@@ -18,7 +18,7 @@ import { checkWatch } from "./checkers/watch-order.ts";
 import { Caller, History, KvClient, LeaseClient, ReadClient } from "./clients.ts";
 import { drawOptions, drawRepairOptions } from "./draw-options.ts";
 import { EventLog } from "./event-log.ts";
-import { Machine, type MachineDependencies } from "./machine.ts";
+import { Machine, type MachineDependencies, type MachineOptions } from "./machine.ts";
 import { MembershipChanges } from "./membership-changes.ts";
 import { type FaultKind, Nemesis } from "./nemesis.ts";
 import { digestOf, Observer } from "./observer.ts";
@@ -87,6 +87,7 @@ class Cluster {
   readonly leases: LeaseRules;
   readonly peers: PeerNetwork;
   violation: Violation | undefined;
+  readonly #options: MachineOptions;
   readonly #random: Random;
   readonly #turns = new Turns();
   readonly #observer: Observer;
@@ -132,7 +133,11 @@ class Cluster {
       scrubIntervalMs: 200_000,
       ...(repair && drawRepairOptions(random)),
       ...(hasReaders && { stepKeys: 1, applyPauseMs: 8 }),
+      ...(repair?.absentVoterTimeoutMs !== undefined && {
+        absentVoterTimeoutMs: repair.absentVoterTimeoutMs,
+      }),
     };
+    this.#options = options;
     const initialSize = random.pick([repair && seed % 2 === 1 ? 3 : 1, 3, 3, 3, 3, 5]);
     const named = Array.from({ length: initialSize }, (_, i) => ({
       name: `m${i + 1}`,
@@ -144,7 +149,7 @@ class Cluster {
         random: random.fork(),
         isCold: seed % 4 === 0,
         onBug: (machine, error) => this.#onBug(machine, error),
-        onWarning: (line) => this.#repair?.noteWarning(line),
+        onWarning: (machine, line) => this.#repair?.noteWarning(machine, line),
         ...(plant ? { plant } : {}),
         ...(onOpened ? { onOpened } : {}),
       };
@@ -253,8 +258,13 @@ class Cluster {
 
   /** Heals all faults and resolves to whether the cluster recovers within the time limit. */
   async #checkLiveness(): Promise<boolean> {
-    this.#repair?.heal();
-    this.#nemesis.heal();
+    const heal = (): void => {
+      this.#repair?.heal();
+      this.#nemesis.heal();
+    };
+    const pass = (ms: number) => this.#runUntil(this.queue.nowMs + ms).then(() => !this.violation);
+    await this.#repair?.checkAvailability(this.#options, { heal, pass, report: this.#report });
+    heal();
     const healedMs = this.queue.nowMs;
     const endMs = healedMs + livenessMs;
     await this.#runUntil(healedMs + clientsMs);

@@ -42,6 +42,7 @@ export function drawRepairOptions(random: Random): Partial<MachineOptions> {
     // A small database is scrubbed about 50 times per interval.
     scrubIntervalMs: random.pick([20_000, 150_000]),
     maxWals: random.pick([1, 5]),
+    absentVoterTimeoutMs: random.pick([0, 2000]),
     // Rare flushes leave many entries of which the WAL has the only copy.
     ...(random.chance(0.5) && {
       flushChanges: 1000,

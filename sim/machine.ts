@@ -41,7 +41,7 @@ export interface MachineDependencies {
   readonly plant?: (dependencies: MemberDependencies, machine: Machine) => MemberDependencies;
   readonly onOpened?: (machine: Machine, replica: MemberReplica) => void;
   /** Receives each warning and error in a member's log. */
-  readonly onWarning?: (line: string) => void;
+  readonly onWarning?: (machine: Machine, line: string) => void;
 }
 
 export type MachineOptions = Omit<
@@ -79,6 +79,8 @@ export class Machine {
   memberId = 0n;
   /** Makes the member start with `--rejoin` until it has opened once. */
   rejoins = false;
+  /** Keeps the machine from starting. */
+  isAway = false;
   /** The status of the current process. */
   repairStatus = new RepairStatus();
   /** The statuses of all processes so far. */
@@ -126,7 +128,7 @@ export class Machine {
   }
 
   start(): void {
-    if (this.state !== "down") return;
+    if (this.state !== "down" || this.isAway) return;
     const { eventLog, queue, random, peers } = this.#dependencies;
     this.life.closeFiles();
     const life = new ProcessLife();
@@ -263,7 +265,7 @@ export class Machine {
     const { eventLog, onWarning } = this.#dependencies;
     const write = (line: string): void => {
       eventLog.note(this.name, () => line.slice(line.indexOf(" ")).trim());
-      onWarning?.(line);
+      onWarning?.(this, line);
     };
     return createLogger({ level: "warn", format: "short", write, now: () => 0 });
   }

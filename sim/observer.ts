@@ -65,7 +65,8 @@ export class Observer {
 
   observe(machine: Machine): void {
     const { replica } = machine;
-    if (replica === undefined) return;
+    // A member that damage has stalled counts entries as applied that it has only passed.
+    if (replica === undefined || replica.repairParts.containment.stall) return;
     let progress = this.#progress.get(machine);
     if (progress?.replica !== replica) {
       progress = {
@@ -88,7 +89,7 @@ export class Observer {
     }
   }
 
-  /** A single member keeps writing although its older history may be unreadable. */
+  /** A member keeps writing although its older history may be unreadable. */
   #readPastDamage(machine: Machine, progress: MemberProgress): void {
     const read = (): void => this.#readEvents(machine, progress);
     unlessDamaged(read, () => {

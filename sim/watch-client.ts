@@ -3,6 +3,7 @@
 // reading for a while, to exercise backpressure.
 
 import type { Random } from "../src/base/random.ts";
+import { Status } from "../src/base/status.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import type { EventRun } from "../src/store/mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../src/store/mvcc/watch/watcher.ts";
@@ -121,8 +122,12 @@ export class WatchClient {
       maxMeasuredBytes: 0,
       deliver: (run, from, to) => take(run, from, to, true),
       deliverPart: (run, _, isLast) => take(run, 0, run.count, isLast),
-      compacted: (compactRevision) => {
+      compacted: (compactRevision, damage) => {
         if (!isCurrent()) return true;
+        if (damage?.code === Status.UNAVAILABLE) {
+          this.#connection = undefined;
+          return true;
+        }
         this.#world.eventLog.note(
           this.name,
           () => `watch is canceled by the compaction at revision ${compactRevision}`,

@@ -2,6 +2,8 @@
 // member in doubt are mostly planted in Raft groups, whose seeds are far cheaper.
 
 import type { MemberDependencies } from "../../src/store/member/open-member.ts";
+import { DatabaseRebuild } from "../../src/store/member/repair/database/database-rebuild.ts";
+import { AbsenceTracker } from "../../src/store/raft/doubt/absences.ts";
 import { Doubt } from "../../src/store/raft/doubt/doubt.ts";
 import type { RawNode } from "../../src/store/raft/raw-node.ts";
 import type { ClusterSeedOptions } from "../cluster.ts";
@@ -106,8 +108,18 @@ export const plantedDoubtBugs: readonly PlantedRaftBug[] = [
 ].map((bug) => ({ ...bug, losesLogs: true }));
 
 function only(scenario: Scenario, plant?: ClusterSeedOptions["plant"]): ClusterSeedOptions {
-  return { faults: ["wallClock"], repair: { scenarios: [scenario], limit: "heals" }, plant };
+  const more = { checksAvailability: false, absentVoterTimeoutMs: 0 };
+  return {
+    faults: ["wallClock"],
+    repair: { scenarios: [scenario], limit: "heals", ...more },
+    plant,
+  };
 }
+
+const withMinorityAway: ClusterSeedOptions = {
+  faults: ["wallClock"],
+  repair: { scenarios: ["powerCut"], checksAvailability: true, absentVoterTimeoutMs: 2000 },
+};
 
 function hidingDoubtMarkers(
   dependencies: MemberDependencies,
@@ -129,7 +141,9 @@ function withIdleWitness(
 ): MemberDependencies {
   const open: typeof disk.open = async (path, mode) => {
     const file = await disk.open(path, mode);
-    const isWitness = machine.repairStatus.damages.some(({ kind }) => kind === "database");
+    const isWitness =
+      machine.state === "repairing" &&
+      machine.repairStatus.damages.some(({ kind }) => kind === "database");
     return isWitness && /\/wal\//.test(path) ? { ...file, write: async () => {} } : file;
   };
   return { ...others, disk: { ...disk, open } };
@@ -181,5 +195,20 @@ export const plantedRepairBugs: readonly PlantedClusterBug[] = [
     likelySeed: 17,
     maxSeeds: 100,
     options: only("bareMajority", withoutCreationTimes),
+  },
+  {
+    name: "no member rebuilds its database",
+    likelySeed: 1,
+    maxSeeds: 50,
+    options: only("allDatabases"),
+    plant: () =>
+      replaceMethod(DatabaseRebuild, "prepare", () => () => Promise.reject(new Error("planted"))),
+  },
+  {
+    name: "a leader does not record absent voters",
+    likelySeed: 1,
+    maxSeeds: 50,
+    options: withMinorityAway,
+    plant: () => replaceMethod(AbsenceTracker, "onSilent", () => () => {}),
   },
 ];

@@ -98,7 +98,7 @@ export class CopyLedger {
   /** Returns true if the damage so far permits the violation. */
   excuses({ property }: Violation): boolean {
     if (property === "assertion") return false;
-    if (property === "progress") return this.outlook !== "heals";
+    if (property === "progress" || property === "availability") return this.outlook !== "heals";
     return this.outlook === "mayDiverge" || (this.outlook === "mayLose" && this.hasWarned);
   }
 

@@ -3,6 +3,7 @@
 
 import type { Random } from "../../src/base/random.ts";
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
+import { Caller, type ClientWorld } from "../clients.ts";
 import type { Machine } from "../machine.ts";
 import type { NemesisWorld } from "../nemesis.ts";
 import {
@@ -28,6 +29,7 @@ import type { RepairOracle } from "./repair-oracle.ts";
 const scenarios = [
   "oneMember",
   "allMembers",
+  "allDatabases",
   "differentGaps",
   "bareMajority",
   "witnessInQuorum",
@@ -43,13 +45,14 @@ const databaseTargets: readonly DamageTarget[] = ["table", "table", "manifest"];
 const allTargets: readonly DamageTarget[] = [...logTargets, ...databaseTargets, "table", "vote"];
 const maxBackups = 4;
 const maxDraws = 4;
+const coldKeys = 9;
 /** The members have published their client URLs by this entry. */
 const publishedIndex = 20;
 
 export class DamageNemesis {
   /** How often each scenario, target and method has occurred. */
   readonly counts: Record<string, number> = {};
-  readonly #world: NemesisWorld;
+  readonly #world: NemesisWorld & ClientWorld;
   readonly #oracle: RepairOracle;
   readonly #random: Random;
   readonly #backups = new Map<bigint, Backup[]>();
@@ -58,7 +61,7 @@ export class DamageNemesis {
   #isHealed = false;
 
   constructor(
-    world: NemesisWorld,
+    world: NemesisWorld & ClientWorld,
     oracle: RepairOracle,
     random: Random,
     only?: readonly Scenario[],
@@ -74,11 +77,13 @@ export class DamageNemesis {
     };
     this.#after(800, 2500, next);
     this.#takeBackups();
+    if (chosen.includes("allDatabases"))
+      this.#after(1200, 1500, () => this.#writeColdKeys(coldKeys));
   }
 
   /**
    * Ends the damage. A member whose WAL no longer names it needs a serving peer or `--rejoin`, so it
-   * gets the flag if no peer has helped it so far.
+   * gets the flag if no peer that knows it is serving.
    */
   heal(): void {
     this.#isHealed = true;
@@ -86,9 +91,21 @@ export class DamageNemesis {
       const files = filesOn(machine.disk, "visible");
       const hasVoteRecord = files.has(votePath) && !this.#oracle.badVoteRecords.has(machine);
       if (machine.replica || hasVoteRecord || hasSegmentHeader(files)) continue;
+      const isKnownTo = (peer: Machine) =>
+        peer.replica?.membership.get(machine.memberId) && this.#oracle.isFit(peer);
+      if (this.#members.some(isKnownTo)) continue;
       machine.crash(false);
       machine.rejoins = true;
     }
+  }
+
+  /** Damages keys or values on all these machines at the same moment. Usually they all notice at once. */
+  damageDatabases(machines: readonly Machine[]): void {
+    const random = this.#random;
+    const hit = machines.filter((one) => this.#damage(one, ["rows"], 3 * maxDraws));
+    if (hit.length === machines.length) this.#count("allDatabases");
+    if (random.chance(0.7)) for (const { replica } of hit) replica?.scrub().catch(() => {});
+    if (random.chance(0.2)) for (const machine of hit) this.#stop(machine, 0, 600);
   }
 
   noteMessage(message: Message): void {
@@ -109,6 +126,8 @@ export class DamageNemesis {
         return this.#damageSome([first], allTargets, 0.4);
       case "allMembers":
         return this.#damageSome(members, allTargets, this.#random.pick([0, 0.5, 1]));
+      case "allDatabases":
+        return this.damageDatabases(members);
       case "differentGaps":
         return this.#damageSome(members, ["tail"], 1);
       case "bareMajority":
@@ -208,11 +227,11 @@ export class DamageNemesis {
     });
   }
 
-  #damage(machine: Machine, targets: readonly DamageTarget[]): void {
+  #damage(machine: Machine, targets: readonly DamageTarget[], draws = maxDraws): boolean {
     const random = this.#random;
     const { disk, memberId, hasData } = machine;
     const backups = this.#backups.get(memberId);
-    for (let draw = 0; hasData && draw < maxDraws; draw++) {
+    for (let draw = 0; hasData && draw < draws; draw++) {
       const target = random.pick(targets);
       const backup = backups && random.pick(backups);
       const damage = drawDamage(random, target, filesOn(disk, "visible"), backup);
@@ -228,8 +247,9 @@ export class DamageNemesis {
         this.#count(`damage.${name}`);
       const place = offset === undefined ? path : `${path} at byte ${offset}`;
       this.#world.eventLog.note(machine.name, () => `damage: ${method} ${place}`);
-      return;
+      return true;
     }
+    return false;
   }
 
   #stop(machine: Machine, minMs: number, maxMs: number, isPowerLost = this.#random.chance(0.5)) {
@@ -246,6 +266,23 @@ export class DamageNemesis {
         peers.network.cut(other.name, name);
       }
     }
+  }
+
+  /** The clients' keys are all hot, so their whole history would fit in a block or two. */
+  #writeColdKeys(count: number): void {
+    const caller = new Caller("cold", this.#world, this.#random);
+    caller.switchMachine();
+    const put = {
+      kind: "put",
+      key: `c${count}`,
+      value: `${count}`.repeat(2100),
+      lease: 0n,
+    } as const;
+    caller.call({ kind: "write", compares: [], success: [put], failure: [] }, () => {
+      if (count > 1) return this.#after(0, 10, () => this.#writeColdKeys(count - 1));
+      for (const { replica } of this.#members)
+        if (!replica?.store.openTxn) replica?.store.flush(replica.appliedIndex).catch(() => {});
+    });
   }
 
   #takeBackups(): void {

@@ -6,6 +6,7 @@ import type { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { sectorBytes } from "../../src/store/wal/format.ts";
 import {
   type Files,
+  lazyRowSpans,
   manifestPath,
   memberFolder,
   segmentPaths,
@@ -15,8 +16,18 @@ import {
   walFolder,
 } from "./read-holdings.ts";
 
-/** `tail` is the last few records of the WAL, which the database does not cover yet. */
-export type DamageTarget = "tail" | "segment" | "vote" | "table" | "manifest" | "directory";
+/**
+ * `tail` is the last few records of the WAL, which the database does not cover yet. `rows` is a block of
+ * keys or values, with which a member can start.
+ */
+export type DamageTarget =
+  | "tail"
+  | "segment"
+  | "vote"
+  | "table"
+  | "rows"
+  | "manifest"
+  | "directory";
 
 /** `putBack` restores an old copy as a new file. `revert` also restores the creation time. */
 export type DamageMethod = "flip" | "zero" | "truncate" | "delete" | "putBack" | "revert";
@@ -45,6 +56,7 @@ export function drawDamage(
   files: Files,
   backup: Backup | undefined,
 ): FileDamage | undefined {
+  if (target === "rows") return drawRowDamage(random, files);
   const paths = pathsOf(target, files).filter((path) => target === "directory" || files.has(path));
   if (paths.length === 0) return undefined;
   const path = random.pick(paths);
@@ -73,6 +85,23 @@ export function drawDamage(
     return copy;
   };
   return { target, method, path, offset, edit };
+}
+
+function drawRowDamage(random: Random, files: Files): FileDamage | undefined {
+  // A large SSTable is listed several times, so that the cold values are hit too.
+  const spans = lazyRowSpans(files).flatMap((one) =>
+    Array.from({ length: Math.ceil((one.end - one.start) / 1000) }, () => one),
+  );
+  if (spans.length === 0) return undefined;
+  const { path, start, end } = random.pick(spans);
+  const offset = random.between(start, end - 1);
+  const edit = (bytes: Buffer): Buffer =>
+    Buffer.from(bytes).fill(
+      (bytes[offset] ?? 0) ^ 16,
+      Math.min(offset, bytes.length),
+      Math.min(offset + 1, bytes.length),
+    );
+  return { target: "rows", method: "flip", path, offset, edit };
 }
 
 /** Returns the files as they would be after the damage. */
@@ -107,7 +136,7 @@ export function isAt(name: string, path: string): boolean {
   return `${name}/`.startsWith(`${path}/`);
 }
 
-function pathsOf(target: DamageTarget, files: Files): string[] {
+function pathsOf(target: Exclude<DamageTarget, "rows">, files: Files): string[] {
   switch (target) {
     case "tail":
       return segmentPaths(files).slice(-1);

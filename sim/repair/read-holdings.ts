@@ -5,6 +5,7 @@ import { updateCrc32c } from "../../src/base/encoding/crc32c.ts";
 import { FieldReader } from "../../src/base/encoding/varint.ts";
 import { metaKeys } from "../../src/store/mvcc/tables/meta-table.ts";
 import { isValidBlock, seedOf } from "../../src/store/storage/lsm/format/block.ts";
+import { filterBytesFor } from "../../src/store/storage/lsm/format/bloom-filter.ts";
 import { decodeManifest } from "../../src/store/storage/lsm/format/manifest.ts";
 import { RowBlock } from "../../src/store/storage/lsm/format/row-block.ts";
 import { allRuns, filesOf, type SSTable } from "../../src/store/storage/lsm/format/version.ts";
@@ -24,9 +25,15 @@ export const votePath = `${walFolder}/vote`;
 /** The size of a segment's checksum and metadata records. */
 const maxHeaderBytes = 56;
 
-export function readHoldings(files: Files): Holdings {
+/** `rebuiltIndex` is the position of a damaged database that counts as sound, because it can be rebuilt. */
+export function readHoldings(files: Files, rebuiltIndex?: number): Holdings {
   const entries = new Map<number, HeldEntry>();
-  const holdings = { databaseIndex: readDatabaseIndex(files), entries, term: 0, commit: 0 };
+  const holdings = {
+    databaseIndex: rebuiltIndex ?? readDatabaseIndex(files),
+    entries,
+    term: 0,
+    commit: 0,
+  };
   // Remnants can only continue a database, and a rebuilt log accepts no older one.
   const paths = segmentPaths(files).filter(
     (path) => holdings.databaseIndex !== undefined || path.endsWith(".wal"),
@@ -74,6 +81,21 @@ export function tablePaths(files: Files): string[] {
   const manifest = readManifest(files);
   if (manifest === undefined) return [];
   return [...filesOf(allRuns(manifest.version)).keys()].map((name) => tablePath(manifest.id, name));
+}
+
+/** Returns the place of each SSTable's rows in the tables that a start does not read. */
+export function lazyRowSpans(files: Files): { path: string; start: number; end: number }[] {
+  const manifest = readManifest(files);
+  if (manifest === undefined) return [];
+  const { history, current, versions } = manifest.version;
+  // The history is listed three times, because only its damage needs the peers.
+  const runs = [history, history, history, current, versions].flat();
+  return runs.flatMap(({ segments }) =>
+    segments.map(({ file, rootOffset, rootBytes, bytes, rows }) => {
+      const end = rootOffset + rootBytes;
+      return { path: tablePath(manifest.id, file), start: end + filterBytesFor(rows) - bytes, end };
+    }),
+  );
 }
 
 /** Returns the length of a file without its trailing zeros. */

@@ -8,7 +8,8 @@ import type { EventLog } from "../event-log.ts";
 import type { Machine } from "../machine.ts";
 import { CopyLedger, type Holdings, isWithin, type Outlook } from "./copy-ledger.ts";
 import { type FileDamage, filesOn, isAt, withDamage } from "./file-damage.ts";
-import { readHoldings, segmentPaths, votePath, walFolder } from "./read-holdings.ts";
+import { canRebuild, readOpenable } from "./read-database.ts";
+import { memberFolder, readHoldings, segmentPaths, votePath, walFolder } from "./read-holdings.ts";
 
 export interface OracleWorld {
   readonly eventLog: EventLog;
@@ -28,6 +29,9 @@ export class RepairOracle {
   /** The members that may be appending to a segment which no longer has a name. */
   readonly #unlinked = new UntilReopened();
   readonly #copied = new UntilReopened();
+  /** The members whose log was damaged, and which may not have read it since. */
+  readonly #unreadLogs = new UntilReopened();
+  readonly #damagedLogs = new Set<Machine>();
   #hasDamagedDatabase = false;
 
   constructor(world: OracleWorld, limit: Outlook) {
@@ -66,11 +70,45 @@ export class RepairOracle {
     if (!isWithin(isUnseen ? "mayDiverge" : outlook, this.#limit)) return false;
     this.#lowerTo(outlook);
     this.#hasDamagedDatabase ||= !isAt(path, walFolder);
+    if (isLog) this.#unreadLogs.add(machine);
+    if (isLog) this.#damagedLogs.add(machine);
     if (unlinks) this.#unlinked.add(machine);
     if (isUnseen) this.#unaware.set(machine.memberId, this.ledger.frontier);
     if (path === votePath) this.badVoteRecords.add(machine);
     if (isLog && backup) this.#copied.add(machine);
     return true;
+  }
+
+  /**
+   * Notes that a member has assumed a power cut or a move. That is always right, unless damage has
+   * left the same evidence.
+   */
+  noteAssumption(machine: Machine): void {
+    if (this.#damagedLogs.has(machine)) this.#lowerTo("mayDiverge");
+  }
+
+  /** Returns false if damage keeps the member from starting, or may have cost it a promise. */
+  isFit(machine: Machine): boolean {
+    const files = filesOn(machine.disk, "visible");
+    const isMarked = files.has(`${memberFolder}/db.damaged`) && machine.state === "down";
+    const canOpen = readOpenable(files) !== undefined && !isMarked;
+    const hasPromises =
+      !this.#damagedLogs.has(machine) ||
+      !(
+        this.#unreadLogs.has(machine) ||
+        this.isInDoubt(machine) ||
+        this.#unaware.has(machine.memberId)
+      );
+    return canOpen && hasPromises && !machine.rejoins;
+  }
+
+  isInDoubt({ disk }: Machine): boolean {
+    return disk.files("visible").some(({ path }) => path.startsWith(`${walFolder}/doubt-`));
+  }
+
+  /** Returns true if these machines alone have everything that the cluster needs to heal. */
+  canHeal(machines: readonly Machine[]): boolean {
+    return this.ledger.outlook === "heals" && this.ledger.judge(holdingsOf(machines)) === "heals";
   }
 
   excuses(violation: Violation): boolean {
@@ -85,13 +123,12 @@ export class RepairOracle {
   }
 
   /** Says why a running member is not whole, or returns an empty string. */
-  findDamage({ name, disk, replica, repairStatus }: Machine): string {
+  findDamage(machine: Machine): string {
+    const { name, disk, replica, repairStatus } = machine;
     const [damage] = repairStatus.damages;
     if (damage) return `${name} is still repairing: ${damage.finding} (${damage.activity})`;
-    const files = filesOn(disk, "visible");
-    if ([...files.keys()].some((path) => path.startsWith(`${walFolder}/doubt-`)))
-      return `${name} is still in doubt`;
-    const { databaseIndex, entries } = readHoldings(files);
+    if (this.isInDoubt(machine)) return `${name} is still in doubt`;
+    const { databaseIndex, entries } = readHoldings(filesOn(disk, "visible"));
     if (databaseIndex === undefined) return `${name} has not noticed that its database is damaged`;
     for (let index = databaseIndex + 1; index <= (replica?.appliedIndex ?? 0); index++)
       if (!entries.has(index)) return `${name} has not noticed that its WAL lacks entry ${index}`;
@@ -101,9 +138,7 @@ export class RepairOracle {
   #judge(damaged?: Machine, damage?: FileDamage): Outlook {
     const ids = this.#world.voters();
     const voters = this.#world.machines.filter(({ memberId }) => ids.includes(memberId));
-    return this.ledger.judge(
-      voters.map((machine) => holdingsOf(machine, machine === damaged ? damage : undefined)),
-    );
+    return this.ledger.judge(holdingsOf(voters, damaged, damage));
   }
 
   #lowerTo(outlook: Outlook): void {
@@ -128,20 +163,37 @@ class UntilReopened {
   }
 }
 
-/** Returns what the machine holds whether or not it loses power. */
-function holdingsOf({ disk }: Machine, damage: FileDamage | undefined): Holdings {
-  const read = (view: "visible" | "durable"): Holdings =>
-    readHoldings(damage ? withDamage(filesOn(disk, view), damage) : filesOn(disk, view));
-  const [visible, durable] = [read("visible"), read("durable")];
-  return {
+/** Returns what each machine holds whether or not it loses power, after `damage` to one of them. */
+function holdingsOf(
+  machines: readonly Machine[],
+  damaged?: Machine,
+  damage?: FileDamage,
+): Holdings[] {
+  const read = (view: "visible" | "durable"): Holdings[] => {
+    const disks = machines.map((one) =>
+      one === damaged && damage
+        ? withDamage(filesOn(one.disk, view), damage)
+        : filesOn(one.disk, view),
+    );
+    const holdings = disks.map((files) => readHoldings(files));
+    if (holdings.some(({ databaseIndex }) => databaseIndex)) return holdings;
+    const databases = disks.map(readOpenable);
+    return disks.map((files, at) => {
+      const own = databases[at];
+      const peers = databases.flatMap((one) => (one === own ? [] : (one ?? [])));
+      return readHoldings(files, own && canRebuild(own, peers) ? own.index : undefined);
+    });
+  };
+  const visible = read("visible");
+  return read("durable").map((durable, at) => ({
     ...durable,
     // An empty database cannot be a donor.
-    databaseIndex: (visible.databaseIndex && durable.databaseIndex) || undefined,
-  };
+    databaseIndex: (visible[at]?.databaseIndex && durable.databaseIndex) || undefined,
+  }));
 }
 
 function describeDisk(machine: Machine): string {
-  const { databaseIndex = "none", entries, term, commit } = holdingsOf(machine, undefined);
+  const { databaseIndex = "none", entries, term, commit } = holdingsOf([machine])[0] as Holdings;
   const runs = [...entries]
     .sort(([a], [b]) => a - b)
     .map(([index, entry]) => {

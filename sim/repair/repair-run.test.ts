@@ -31,9 +31,21 @@ it("loses nothing and heals whenever a sound copy of every write remains", async
     "powerCut",
     "duringRepair",
   ];
+  expect(total["availability.served"]).toBeGreaterThan(total["availability.excused"] ?? 0);
   expect([...damages, ...scenarios].filter((name) => !total[name])).toEqual([]);
   expect(total["repaired.log"]).toBeGreaterThan(maxSeeds);
   expect(total["repaired.database"]).toBeGreaterThan(maxSeeds / 3);
   // An oracle that excused most runs would prove little.
   expect(total["outlook.heals"]).toBeGreaterThan(0.6 * maxSeeds);
+});
+
+it("heals damage to the databases of all members", async () => {
+  let rebuilds = 0;
+  for (let seed = 1; seed <= byLength({ short: 1, full: 8 }); seed++) {
+    const repair = { scenarios: ["allDatabases"], limit: "heals" } as const;
+    const { violation, counts } = await runClusterSeed(2 * seed - 1, { repair });
+    expect(violation, `seed ${2 * seed - 1}`).toBeUndefined();
+    rebuilds += counts.rebuilds ?? 0;
+  }
+  if (!isShort) expect(rebuilds).toBeGreaterThan(3);
 });

@@ -96,7 +96,9 @@ export class PeerNetwork {
           cluster: replica.clusterVersion || "not_decided",
         })),
       downgradeEnabled: (url, timeoutMs) =>
-        call(url, timeoutMs, (replica) => replica.downgrade.enabled),
+        call(url, timeoutMs, (replica) =>
+          replica.readIndexAsync().then(() => replica.downgrade.enabled),
+        ),
       promote: (url, id, timeoutMs) =>
         call(url, timeoutMs, (replica) => replica.reconfigurer.promoteLocally(id)),
       renewLease: (url, id, timeoutMs) =>
@@ -109,8 +111,12 @@ export class PeerNetwork {
         return times;
       },
       fetchDatabase: (url, request, signal) => this.#fetchDatabase(machine, url, request, signal),
-      hashKv: () =>
-        Promise.reject(unavailable("the simulator does not implement the peer HashKV call")),
+      hashKv: (url, _clusterId, revision, timeoutMs) =>
+        call(url, timeoutMs, ({ store }) => {
+          const hash = store.hashKv(revision);
+          if ("error" in hash) throw unavailable(`the revision is ${hash.error}`);
+          return { ...hash, hashRevision: hash.revision, currentRevision: store.currentRevision };
+        }),
     };
   }
 
