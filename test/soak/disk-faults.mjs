@@ -1,16 +1,22 @@
 // The faults of the disk soak. Each round starts on a whole cluster, and stays within the promise of
-// docs/internals/repair.md: it damages at most one member's log and at most two members' databases.
-// Power cuts, hung disks and partitions destroy nothing durable, so they can hit any members.
+// docs/internals/repair.md: it damages at most one stopped member's log, and it damages all databases only
+// in different values. Power cuts, hung disks and partitions destroy nothing durable, so they can hit any
+// members.
 import assert from "node:assert/strict";
-import { rmSync, statSync } from "node:fs";
-import { relative } from "node:path";
+import { cpSync, renameSync, rmSync, statSync } from "node:fs";
+import { join, relative } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { flipBit, spotIn, sstablesOf, zeroWalTail } from "../support/damage.mjs";
+import { retry } from "../support/cluster.mjs";
+import { flipBit, spotIn, spotsOfValues, sstablesOf, zeroWalTail } from "../support/damage.mjs";
 import { cutPower } from "../support/loop-disk.mjs";
-import { readRepairs, revealDamage } from "../support/repair.mjs";
+import { flush, readRepairs, revealDamage } from "../support/repair.mjs";
 
 /** How long a round waits for a repair to begin. A flush or a compaction may erase the damage. */
 const discoveryMs = 5_000;
+/** A leader records an absent voter within two election timeouts. */
+const absenceMs = 3_000;
+/** Matches the large values of `RecordedLoad`, each of which fills a block. */
+const largeValue = /c\d+\.\d+\*\d{5,};/g;
 
 export class DiskFaults {
   /** How often each fault was injected, as `{ total, duringRepair }`. */
@@ -20,6 +26,8 @@ export class DiskFaults {
   #note;
   #damages;
   #outages;
+  #sharedDamages;
+  #absences;
   #damagedTables = [];
 
   /** `note(text)` receives a line for each fault. */
@@ -46,6 +54,40 @@ export class DiskFaults {
       (member) => this.#hangDisk(member),
       (member) => this.#partition(member),
     ]);
+    this.#sharedDamages = deal(random, [
+      (members) => this.#flipValuesWhileRunning(members),
+      (members) => this.#flipValuesWhileOff(members),
+      (members) => this.#deleteLogs(members),
+    ]);
+    this.#absences = deal(random, [
+      ([member]) => this.#cyclePower([member], undefined, 500),
+      (members) => this.#cyclePower(members),
+      ([member]) => this.#moveDirectory(member),
+      (members) => this.#flipValuesWhileRunning(members),
+      (members) => this.#flipValuesWhileOff(members),
+      (members) => this.#deleteLogs(members),
+    ]);
+  }
+
+  /** Damages every member at once. If `isDisturbed`, an outage follows during the repairs. */
+  async injectSharedDamage(isDisturbed) {
+    const victims = await this.#chooseVictims();
+    await this.#sharedDamages.next().value(victims);
+    if (!isDisturbed) return;
+    await sleep(this.#random.between(0, 3_000));
+    await this.#outages.next().value(victims[0]);
+  }
+
+  /** Stops one member and disturbs the other two. It returns after `whileAway` has resolved. */
+  async injectAbsence(whileAway) {
+    const [away, ...others] = await this.#chooseVictims();
+    await this.#count("absent member", away.name);
+    await away.kill();
+    await whileAway();
+    await sleep(absenceMs);
+    await this.#absences.next().value(others);
+    await whileAway();
+    await away.start({ wait: false });
   }
 
   /** Disturbs the cluster without damaging a file. */
@@ -90,14 +132,72 @@ export class DiskFaults {
 
   /** Flips a bit on the device, where only a read that bypasses the page cache can see it. */
   async #flipWhileRunning(member, kind) {
+    await this.#flipOnDevice(member, kind, () => spotIn[kind](member.dataDir, this.#random));
+    await revealDamage(member);
+  }
+
+  async #flipOnDevice(member, kind, chooseSpot) {
     const { disk } = member;
     // A frozen file system has written all its pages, and cannot give the block to another file.
     await disk.freeze();
-    const spot = spotIn[kind](member.dataDir, this.#random);
-    const offset = await disk.locate(spot.path, spot.offset);
+    const spot = chooseSpot();
+    const offset = spot && (await disk.locate(spot.path, spot.offset));
     if (offset !== undefined) await this.#flip(member, kind, spot, { path: disk.image, offset });
     await disk.thaw();
-    await revealDamage(member);
+  }
+
+  async #flipValuesWhileRunning(members) {
+    const taken = new Set();
+    await this.#count("damage on all running members", members.map(({ name }) => name).join(" "));
+    for (const member of members) await flush(member);
+    for (const member of members)
+      await this.#flipOnDevice(member, "table", () => this.#takeValue(member, taken));
+    await Promise.all(members.map(revealDamage));
+  }
+
+  /** No page cache has a sound copy afterwards, so a member needs its peers' history. */
+  async #flipValuesWhileOff(members) {
+    const taken = new Set();
+    await this.#count("damage on all stopped members", members.map(({ name }) => name).join(" "));
+    for (const member of members) await flush(member);
+    await this.#cyclePower(members, async () => {
+      for (const member of members) {
+        const spot = this.#takeValue(member, taken);
+        if (spot) await this.#flip(member, "table", spot);
+      }
+    });
+    await Promise.all(members.map(revealDamage));
+  }
+
+  /** Returns a spot in a large value that is not in `taken`, if there is one, and adds that value. */
+  #takeValue({ dataDir }, taken) {
+    const spots = [...spotsOfValues(dataDir, largeValue)].filter(([value]) => !taken.has(value));
+    if (spots.length === 0) return undefined;
+    const [value, spot] = this.#random.pick(spots);
+    taken.add(value);
+    return spot;
+  }
+
+  /** A power cut before a member has noticed would lose writes, so this waits for the repairs. */
+  async #deleteLogs(members) {
+    await this.#count("deleted WAL", members.map(({ name }) => name).join(" "));
+    const repairs = async (member) => (await retry(() => readRepairs(member))).repaired.log;
+    const before = await Promise.all(members.map(repairs));
+    for (const { dataDir } of members)
+      rmSync(join(dataDir, "member/wal"), { recursive: true, maxRetries: 3 });
+    for (const [at, member] of members.entries())
+      await retry(async () => assert.ok((await repairs(member)) > before[at], member.output));
+  }
+
+  async #moveDirectory(member) {
+    const { name, dataDir, disk } = member;
+    await this.#count("moved directory", name);
+    await member.terminate();
+    cpSync(dataDir, `${dataDir}.new`, { recursive: true });
+    rmSync(dataDir, { recursive: true });
+    renameSync(`${dataDir}.new`, dataDir);
+    await disk.sync();
+    await member.start({ wait: false });
   }
 
   async #flipWhileOff(member, kinds) {
@@ -138,13 +238,13 @@ export class DiskFaults {
     return this.#random.chance(0.25) ? this.#cluster.members : [member];
   }
 
-  async #cyclePower(members, whileOff) {
+  async #cyclePower(members, whileOff, maxOffMs = members.length === 1 ? 5_000 : 500) {
     const fault = `power cut (${members.length === 1 ? "one member" : "all members"})`;
     await this.#count(fault, members.map(({ name }) => name).join(" "));
     await cutPower(members);
     await whileOff?.();
     // After a few seconds, a single member needs a snapshot to catch up.
-    await sleep(this.#random.between(0, members.length === 1 ? 5_000 : 500));
+    await sleep(this.#random.between(0, maxOffMs));
     for (const member of members) await member.start({ wait: false });
     if (!this.#random.chance(0.15)) return;
     await sleep(this.#random.between(200, 1_000));

@@ -15,10 +15,18 @@ import { assertWhole, flush, runPortal, waitUntilRepaired } from "../support/rep
 import { Seeded } from "../support/seeded.mjs";
 import { DiskFaults } from "./disk-faults.mjs";
 
-const usage = "npm run soak:disks -- [--minutes 30] [--seed 1] [--log FILE]";
+const usage =
+  "npm run soak:disks -- [--minutes 30] [--seed 1] [--log FILE] [--rounds one,outage,all,away]";
 /** Only catches hangs, because the machine may be busy. */
 const patienceMs = 600_000;
-const roundsPerCompaction = 5;
+const roundsPerCompaction = 4;
+/** The kinds of round, which `--rounds` names. Each receives whether it should disturb its repair. */
+const roundKinds = {
+  one: (isDisturbed) => faults.injectDamage(isDisturbed),
+  outage: () => faults.injectOutage(),
+  all: (isDisturbed) => faults.injectSharedDamage(isDisturbed),
+  away: () => faults.injectAbsence(waitForWrites),
+};
 
 const options = readOptions();
 const obstacle = prepareLoopDisks();
@@ -29,7 +37,7 @@ console.log(`Seed ${options.seed}. The faults and the members' logs go to ${opti
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 /** Counted from the logs, because a member's counters do not survive a power cut. */
-const repairs = { database: 0, log: 0, manifest: 0 };
+const repairs = { database: 0, log: 0, manifest: 0, rebuild: 0 };
 const cluster = await startCluster({
   kinds: ["portal", "portal", "portal"],
   hasLoopDisks: true,
@@ -41,6 +49,7 @@ const cluster = await startCluster({
     appendFileSync(options.log, `${name} ${line}\n`);
     const kind = /"(?:repaired the|rewrote a damaged) (database|log|manifest)/.exec(line)?.[1];
     if (kind) repairs[kind] += 1;
+    if (line.includes('"rebuilt the database')) repairs.rebuild += 1;
   },
 });
 const load = new RecordedLoad({
@@ -73,8 +82,9 @@ async function runRounds() {
   await waitForWrites();
   for (const member of cluster.members) await retry(() => flush(member));
   for (let round = 1; performance.now() < deadline; round += 1) {
-    if (round % 4 === 0) await faults.injectOutage();
-    else await faults.injectDamage(round % 4 !== 2);
+    const kind = options.rounds[(round - 1) % options.rounds.length];
+    const cycle = Math.floor((round - 1) / options.rounds.length);
+    await roundKinds[kind](cycle % 3 !== 1);
     const startedMs = performance.now();
     await waitUntilRepaired(cluster);
     assertNoExit();
@@ -128,7 +138,8 @@ async function checkEnd() {
   );
   await check("the run repaired members and disturbed a repair", () => {
     assert.ok(repairs.database + repairs.log > 0);
-    assert.ok([...faults.counts.values()].some(({ duringRepair }) => duringRepair > 0));
+    if (options.rounds.includes("one"))
+      assert.ok([...faults.counts.values()].some(({ duringRepair }) => duringRepair > 0));
   });
 }
 
@@ -159,11 +170,21 @@ function readOptions() {
   const text = (fallback) => ({ type: "string", default: fallback });
   const log = text(join(root, "node_modules/.cache/portal/disk-soak.log"));
   try {
-    const { values } = parseArgs({ options: { minutes: text("30"), seed: text("1"), log } });
+    const { values } = parseArgs({
+      options: {
+        minutes: text("30"),
+        seed: text("1"),
+        rounds: text("one,all,one,away,outage"),
+        log,
+      },
+    });
+    const rounds = values.rounds.split(",");
+    const unknown = rounds.find((kind) => !Object.hasOwn(roundKinds, kind));
+    if (unknown !== undefined) throw new Error(`--rounds has no kind "${unknown}"`);
     const numbers = { minutes: Number(values.minutes), seed: Number(values.seed) };
     const wrong = Object.keys(numbers).find((name) => !(numbers[name] > 0));
     if (wrong) throw new Error(`--${wrong} must be a number greater than 0`);
-    return { ...values, ...numbers };
+    return { ...values, ...numbers, rounds };
   } catch (error) {
     return fail(`${error.message}\n${usage}`);
   }

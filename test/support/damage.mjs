@@ -44,6 +44,18 @@ export function sstablesOf(dataDir) {
     .sort((a, b) => b.bytes - a.bytes);
 }
 
+/** Maps each text in the SSTables that matches the global `pattern` to its first spot. */
+export function spotsOfValues(dataDir, pattern) {
+  const spots = new Map();
+  for (const { path, bytes, rootOffset, rootBytes } of sstablesOf(dataDir)) {
+    const start = Math.max(0, rootOffset + rootBytes - bytes);
+    const text = readFileSync(path).toString("latin1", start, rootOffset + rootBytes);
+    for (const { 0: value, index } of text.matchAll(pattern))
+      if (!spots.has(value)) spots.set(value, { path, rootOffset, offset: start + index });
+  }
+  return spots;
+}
+
 /** Returns the spot in the last WAL segment at which its preallocated zeros begin. */
 export function endOfWal(dataDir) {
   const folder = join(dataDir, "member/wal");
