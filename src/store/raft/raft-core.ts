@@ -9,6 +9,7 @@ import { assert } from "../../base/assert.ts";
 import { AbsenceTracker, noAbsences } from "./doubt/absences.ts";
 import type { Doubt } from "./doubt/doubt.ts";
 import type { Report } from "./doubt/inquiry.ts";
+import { joinersIn } from "./doubt/joiners.ts";
 import { payloadSizeOf } from "./entry-size.ts";
 import { type MessageDraft, waitsForDisk } from "./make-message.ts";
 import { type Message, MessageType } from "./message.ts";
@@ -131,6 +132,7 @@ export class RaftCore {
       ledTerm: this.#ledTerm,
       applied: log.applied,
       voters: this.tracker.voters,
+      joiners: joinersIn(log.entriesFrom(log.applied + 1, Number.POSITIVE_INFINITY) ?? []),
       spans: doubt?.spans ?? [],
       absences: this.absences.record,
     };

@@ -1,6 +1,7 @@
 // Scenarios in which a member in doubt meets a voter that stays away.
 
 import { expect, test, vi } from "vitest";
+import { MessageType } from "../message.ts";
 import { LossGroup, writes } from "../testing/loss-group.ts";
 import { noAbsences } from "./absences.ts";
 
@@ -126,6 +127,23 @@ test.each([
   group.at(3).restart();
   group.run(2 * waitTicks);
   expect(group.verdicts.get(2)).toEqual({ kind: "unreported", missing: [1n] });
+  group.at(1).restart();
+  group.expectWhole();
+});
+
+test("a wait that ends while another voter answers does not release that voter", () => {
+  const group = new LossGroup(3, [3], bounded);
+  const onGivenUp = vi.fn();
+  group.cut(2, 6, { cause: "powerCut", onGivenUp });
+  // Member 1 answers, but cannot be elected.
+  group.isLost = ({ type }) => type === MessageType.vote;
+  group.run(2 * waitTicks);
+  group.at(1).crash();
+  group.run(60);
+  group.isLost = () => false;
+  group.at(3).restart();
+  group.run(waitTicks - 5);
+  expect([group.leader, onGivenUp.mock.calls]).toEqual([undefined, []]);
   group.at(1).restart();
   group.expectWhole();
 });

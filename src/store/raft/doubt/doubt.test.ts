@@ -174,7 +174,7 @@ test("a report survives encoding, and other contexts are not mistaken for one", 
   ];
   const numbers = { nonce: 1, commit: 4, commitTerm: 1, ledTerm: 6, applied: 7 };
   const absences = { term: 6, matches: new Map([[2n ** 64n - 2n, 4]]), isCurrent: true };
-  const members = { voters: [2n ** 64n - 3n], absences };
+  const members = { voters: [2n ** 64n - 3n], joiners: [2n ** 64n - 4n], absences };
   const report = { ...numbers, ...members, last, held, spans: [[2, 6, 9]] as never };
   const { context: bytes, entries } = encodeReport(report);
   expect(decodeReport({ context: bytes, entries })).toEqual(report);

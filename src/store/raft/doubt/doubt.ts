@@ -134,14 +134,22 @@ export class Doubt {
     return voters.filter((id) => id !== this.#id);
   }
 
+  /** Returns the other members that a leader may have counted: the voters and the joiners. */
+  awaited(own: Report): bigint[] {
+    // A change that is older than the most recent configuration is already part of it.
+    const applied = Math.max(own.applied, this.#newest?.applied ?? 0);
+    const ahead = this.#reports(own).filter(({ last }) => last.index > applied);
+    const joiners = ahead.flatMap((one) => one.joiners).filter((id) => id !== this.#id);
+    return [...new Set([...this.otherVoters(own), ...joiners])];
+  }
+
   /**
    * Returns a term beyond which the member's forgotten votes cannot matter, if the answers show one.
    * Each candidate remembers the terms in which it asked for votes. One that does not answer can no
    * longer win once a quorum without this member has accepted a newer entry.
    */
   learnedTerm(own: Report): number | undefined {
-    const others = this.otherVoters(own);
-    const haveAllAnswered = others.length > 0 && others.every((id) => this.answers.has(id));
+    const haveAllAnswered = this.otherVoters(own).length > 0 && this.#missing(own).length === 0;
     if (!haveAllAnswered && !this.#leader.hasAdvanced && !this.#hasGivenUp) return undefined;
     return Math.max(this.#leader.term, ...[...this.answers.values()].map(({ term }) => term));
   }
@@ -152,17 +160,20 @@ export class Doubt {
    */
   tickWait(own: Report, config: Pick<CompleteConfig, "electionTick" | "absentVoterTicks">): void {
     const others = this.otherVoters(own);
-    const missing = others.filter((id) => !this.answers.has(id));
-    const hasMajority = 1 + others.length - missing.length >= majorityOf(others.length + 1);
+    const missing = this.#missing(own);
+    const heard = others.filter((id) => this.answers.has(id));
+    const hasMajority = 1 + heard.length >= majorityOf(others.length + 1);
     this.#majorityTicks = hasMajority && missing.length > 0 ? this.#majorityTicks + 1 : 0;
     const minTicks = patienceTimeouts * config.electionTick;
     const isOver = this.loss.acceptsLoss
       ? this.ticks >= minTicks
       : this.#majorityTicks >= this.#waitTicks(own, missing, minTicks, config.absentVoterTicks);
-    if (this.#hasGivenUp || !isOver) return;
-    const wasWaiting = this.judgeBest(own).kind === "unreported";
+    if (this.#hasGivenUp || !isOver || this.judgeBest(own).kind !== "unreported") return;
+    // The member gives up only if that ends its wait now. Otherwise the decision would take effect
+    // later and without a warning, when the answers that make it unnecessary or useless have expired.
     this.#hasGivenUp = true;
-    if (wasWaiting && this.judgeBest(own).kind !== "unreported") this.loss.onGivenUp?.(missing);
+    if (this.judgeBest(own).kind === "unreported") this.#hasGivenUp = false;
+    else this.loss.onGivenUp?.(missing);
   }
 
   /** Returns the ticks after which the member assumes the harmless cause, or Infinity. */
@@ -194,11 +205,11 @@ export class Doubt {
   judge(candidate: bigint, last: LogPosition, own: Report): Verdict {
     if (this.#isComplete(last)) return { kind: "complete" };
     const others = this.otherVoters(own);
-    const missing = others.filter((id) => !this.answers.has(id));
+    const missing = this.#missing(own);
     // A member that replays its cluster's history may appear to be the only voter.
     const isAwaited = others.length === 0 || missing.some((id) => !this.#isExcused(id, last, own));
     if (isAwaited && !this.#hasGivenUp) return { kind: "unreported", missing };
-    const answers = others.flatMap((id) => this.answers.get(id) ?? []);
+    const answers = this.awaited(own).flatMap((id) => this.answers.get(id) ?? []);
     const reports = [own, ...answers.flatMap(({ report }) => report ?? [])];
     const takesRemnants = candidate === this.#id || this.answers.get(candidate)?.report;
     const isBehind =
@@ -221,12 +232,18 @@ export class Doubt {
       : { kind: "lost", index: last.index + 1 };
   }
 
-  /** Judges the most recent log that is known, which tells why there is no leader. */
+  /** Judges the voters' most recent log, which tells why there is no leader. */
   judgeBest(own: Report): Verdict {
     let best = { id: this.#id, last: own.last };
-    for (const [id, { last }] of this.answers)
+    for (const id of this.awaited(own)) {
+      const last = this.answers.get(id)?.last;
       if (last && isBefore(best.last, last)) best = { id, last };
+    }
     return this.judge(best.id, best.last, own);
+  }
+
+  #missing(own: Report): bigint[] {
+    return this.awaited(own).filter((id) => !this.answers.has(id));
   }
 
   #reports(own: Report): Report[] {
@@ -235,8 +252,7 @@ export class Doubt {
 
   /** Returns true if a log that ends at `last` has every entry for which a voter was counted. */
   #isExcused(id: bigint, last: LogPosition, own: Report): boolean {
-    const final = [...this.answers.values()].flatMap((one) => (one.last && one.report) ?? []);
-    return [own, ...final].some(
+    return this.#reports(own).some(
       ({ absences: { term, matches, isCurrent } }) =>
         isCurrent &&
         term === this.loss.term &&

@@ -1,7 +1,7 @@
 // The inquiry that a member in doubt sends to its peers, and their report. Both travel in the
 // context of pre-vote messages, as a tag followed by 64-bit big-endian integers. An inquiry has a
 // past term, so a peer that does not know the tag rejects it and thereby reveals its own term. The
-// absences of a report travel as the message's only entry, which release 0.3.0 ignores.
+// absences and the joiners of a report travel as the message's entries, which release 0.3.0 ignores.
 
 import { viewOf } from "../../../base/bytes.ts";
 import type { Message } from "../message.ts";
@@ -33,6 +33,8 @@ export interface Report {
   /** The index as of which `voters` is valid. */
   readonly applied: number;
   readonly voters: readonly bigint[];
+  /** See joiners.ts. */
+  readonly joiners: readonly bigint[];
   readonly spans: readonly Span[];
   readonly absences: Absences;
 }
@@ -40,10 +42,11 @@ export interface Report {
 /** The fields of a message that hold a report. */
 export type EncodedReport = Pick<Message, "context" | "entries">;
 
-/** "LogQuery", "LogState" and "Absences" in ASCII. */
+/** "LogQuery", "LogState", "Absences" and "NewVoter" in ASCII. */
 const inquiryTag = 0x4c6f_6751_7565_7279n;
 const reportTag = 0x4c6f_6753_7461_7465n;
 const absencesTag = 0x4162_7365_6e63_6573n;
+const joinersTag = 0x4e65_7756_6f74_6572n;
 const reportHeadFields = 10;
 /** Limits a report to about 100 kB. A log has a span for each gap and each term beyond one. */
 const maxSpans = 4096;
@@ -74,14 +77,15 @@ export function encodeReport(report: Report): EncodedReport {
   ];
   const tail = spans.slice(0, maxSpans).flat();
   const { term, isCurrent, matches } = report.absences;
-  const data = pack([absencesTag, term, Number(isCurrent), ...[...matches].flat()]);
+  const absences = pack([absencesTag, term, Number(isCurrent), ...[...matches].flat()]);
+  const extras = [absences, pack([joinersTag, ...report.joiners])];
   return {
     context: pack([reportTag, ...head, voters.length, ...voters, ...tail]),
-    entries: [{ term: 0, index: 0, type: EntryType.normal, data }],
+    entries: extras.map((data) => ({ term: 0, index: 0, type: EntryType.normal, data })),
   };
 }
 
-export function decodeReport({ context, entries: [entry] }: EncodedReport): Report | undefined {
+export function decodeReport({ context, entries }: EncodedReport): Report | undefined {
   const fields = unpack(reportTag, context);
   if (fields.length < reportHeadFields) return undefined;
   let at = 0;
@@ -92,8 +96,9 @@ export function decodeReport({ context, entries: [entry] }: EncodedReport): Repo
   const voters = fields.slice(at, at + voterCount);
   const spans: Span[] = [];
   for (at += voterCount; at + 3 <= fields.length; ) spans.push([next(), next(), next()]);
-  const absences = entry ? decodeAbsences(entry.data) : noAbsences;
-  return { ...log, commitTerm, ledTerm, applied, voters, spans, absences };
+  const absences = entries[0] ? decodeAbsences(entries[0].data) : noAbsences;
+  const joiners = entries[1] ? unpack(joinersTag, entries[1].data) : [];
+  return { ...log, commitTerm, ledTerm, applied, voters, joiners, spans, absences };
 }
 
 function decodeAbsences(data: Uint8Array): Absences {

@@ -51,7 +51,7 @@ export function tickDoubt(core: RaftCore, doubt: Doubt): void {
     offerFor(doubt.loss.remnants, own.last, own.applied, Number.POSITIVE_INFINITY),
   );
   if (doubt.ticks++ % inquiryTicks === 0) {
-    for (const id of new Set([...doubt.otherVoters(own), ...doubt.contacts]))
+    for (const id of new Set([...doubt.awaited(own), ...doubt.contacts]))
       sendInquiry(core, doubt, id);
     doubt.contacts.clear();
   }

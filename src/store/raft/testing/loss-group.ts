@@ -9,6 +9,7 @@ import type { Message } from "../message.ts";
 import { configOf, type MemberSettings, TestMember } from "./test-member.ts";
 
 export const writes = ["a", "b", "c", "d", "e", "f"];
+const events = { handledReady() {}, applied() {}, mayRead() {} };
 
 export class LossGroup {
   readonly members: TestMember[];
@@ -17,12 +18,14 @@ export class LossGroup {
   readonly plain = new Set<bigint>();
   /** The members that store no absences for now. */
   readonly hungDisks = new Set<bigint>();
+  isLost = (_: Message) => false;
+  readonly #settings: MemberSettings;
 
   /** Member 1 leads term 2, and commits `writes` as entries 3 to 8 without the members in `away`. */
   constructor(size: number, away: number[] = [], extra: MemberSettings = {}) {
     const ids = Array.from({ length: size }, (_, i) => BigInt(i + 1));
-    const events = { handledReady() {}, applied() {}, mayRead() {} };
     const settings = { preVote: true, checkQuorum: true, ...extra };
+    this.#settings = settings;
     this.members = ids.map((id) => new TestMember(id, configOf(ids, []), settings, events, 1));
     this.at(1).raft.campaign();
     this.run(1);
@@ -33,6 +36,12 @@ export class LossGroup {
 
   at(id: number) {
     return this.members[id - 1] as TestMember;
+  }
+
+  /** Starts a member that knows the founders and is not in their configuration yet. */
+  addMember() {
+    const id = BigInt(this.members.length + 1);
+    this.members.push(new TestMember(id, this.at(1).state.confState, this.#settings, events, 1));
   }
 
   get leader() {
@@ -93,6 +102,7 @@ export class LossGroup {
   #deliver(message: Message) {
     const { isUp, raft } = this.at(Number(message.to));
     const isStripped = this.plain.has(message.to) && decodeInquiry(message.context);
-    if (isUp) raft.step(isStripped ? { ...message, context: new Uint8Array(0) } : message);
+    if (isUp && !this.isLost(message))
+      raft.step(isStripped ? { ...message, context: new Uint8Array(0) } : message);
   }
 }
