@@ -268,7 +268,7 @@ function damageChecks(
   >,
 ) {
   const shared = { clock, disk, logger, repairStatus, store, log };
-  const scrubber = new Scrubber(options, { ...shared, onLogDamage: member.fail });
+  const scrubber = new Scrubber(options, { ...shared, onFailed: member.fail });
   const containment = new DamageContainment(options, { ...shared, ...member, scrubber });
   return { logger, scrubber, containment };
 }

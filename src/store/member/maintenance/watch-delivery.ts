@@ -13,6 +13,7 @@
 // and a stalled client affects none.
 
 import { failpoints } from "../../../base/failpoint.ts";
+import { Status } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { responsesPerFlush, type WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { isDataLoss } from "../../storage/backend.ts";
@@ -55,7 +56,7 @@ export interface WatchDeliveryDependencies {
   readonly watchHub: WatchHub;
   readonly clock: Clock;
   readonly raw: { readonly commit: number };
-  readonly containment?: { readonly isPossible: boolean };
+  readonly containment?: { readonly isPossible: boolean; readonly isEverywhere?: boolean };
 }
 
 export class WatchDelivery {
@@ -193,7 +194,9 @@ export class WatchDelivery {
       if (!isDataLoss(error)) throw error;
       // With repair off, the member is about to stop, and its watchers resume on another member.
       if (!this.#containment?.isPossible && error instanceof DatabaseDamagedError) return false;
-      this.#hub.failCatchUp(error);
+      // A watcher that no member may be able to serve is cancelled, or its stream would never last.
+      const code = this.#containment?.isEverywhere ? Status.DATA_LOSS : error.code;
+      this.#hub.failCatchUp({ code, message: error.message });
     }
     const load = this.#hub.history.prefetcher?.takePending();
     if (!load) return hasMore;

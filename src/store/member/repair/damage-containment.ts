@@ -96,6 +96,8 @@ export class DamageContainment {
   compactionDamage: DatabaseDamagedError | undefined;
   /** Set while a member with other voters cannot apply entries. */
   stall: { readonly error: StatusError; readonly sinceMs: number } | undefined;
+  /** True while every peer is damaged too, and this member has failed to rebuild its database. */
+  isEverywhere = false;
   /** Wakes at the first damage, and when the member stops applying entries. */
   readonly worsened = new Wakeup();
   /** A skipped entry stays in the WAL, from which a new member could be served until a restart. */
@@ -171,6 +173,7 @@ export class DamageContainment {
       return;
     }
     this.damage = undefined;
+    this.isEverywhere = false;
     this.#damagedFiles.clear();
     repairStatus.onRepaired("database");
     this.#logger.warn("the damaged files were replaced or are readable again; no data was lost");

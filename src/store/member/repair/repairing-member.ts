@@ -221,7 +221,10 @@ class RepairLoop {
 
   /** Continues the repair that an earlier process has begun, if any. */
   async #resume(state: Opening): Promise<State> {
-    await this.#replacement.finish();
+    if (await this.#replacement.finish()) {
+      this.#log.warn("repaired the database; an earlier process had begun to replace it");
+      this.#status.onRepairedAtOnce("database");
+    }
     await this.#dependencies.disk.remove(this.#replacement.rebuiltFolder);
     const damage = await this.#replacement.readMark();
     if (!damage) return state;

@@ -132,7 +132,7 @@ export class DatabaseRepair {
 
   async #install({ point, raftTerm, sizeBytes, source }: Fetched): Promise<void> {
     const { databases, replacement, damage } = this.#dependencies;
-    assert(point.index > 0 || this.#start.index === 0, "an empty database cannot continue a log");
+    assert(this.#readsEnded.signal.aborted, "the damaged database must be closed before it moves");
     await (this.#witness?.adopt(point, raftTerm) ?? this.#raiseTerm(raftTerm));
     if ((await databases.freeBytes(this.#memberFolder)) < quarantineFreeFactor * sizeBytes)
       await replacement.shrink(damage);

@@ -54,6 +54,16 @@ function read({ serving }: ClusterMember, number: number): boolean {
   return serving?.store.getCurrent(bytes(`key${number}`)) !== undefined;
 }
 
+/** Resolves to the damage with which a watch of the whole history ends. */
+async function watchFailure(cluster: RepairCluster, { replica }: ClusterMember) {
+  const compacted = vi.fn((_: number, _damage?: object) => true);
+  const sink = { maxMeasuredBytes: 0, deliver: () => true, deliverPart: () => true, caughtUp() {} };
+  const spec = { key: bytes("key5"), rangeEnd: undefined, startRevision: 2 };
+  replica.watchHub.watch(spec, { ...sink, compacted });
+  await cluster.until(() => compacted.mock.calls.length > 0);
+  return compacted.mock.calls[0]?.[1];
+}
+
 test.each<(number | TableName)[]>([
   [3, 9, 15],
   ["current", "current", "current"],
@@ -142,14 +152,7 @@ test("a stalled leader hands over, refuses linearizable reads and never skips th
   await expect(leader.replica.readIndexAsync()).rejects.toThrow("cannot be applied");
   await expect(propose(putCommand("key0", ""), leader)).rejects.toThrow("cannot be applied");
   expect(read(leader, 5)).toBe(true);
-  const compacted = vi.fn(() => true);
-  const sink = { maxMeasuredBytes: 0, deliver: compacted, deliverPart: compacted, caughtUp() {} };
-  leader.replica.watchHub.watch(
-    { key: bytes("key5"), rangeEnd: undefined, startRevision: 2 },
-    { ...sink, compacted },
-  );
-  await cluster.pass(200);
-  expect(compacted.mock.calls).toMatchObject([[0, { code: Status.UNAVAILABLE }]]);
+  expect(await watchFailure(cluster, leader)).toMatchObject({ code: Status.UNAVAILABLE });
   cluster.onOffer = onOffer;
   await expectHealed();
 });
@@ -162,6 +165,8 @@ test("damage to one value on every member stops only the requests that need it",
   await cluster.until(() => members.every(({ status }) => status.damages[0]?.isBlocked));
   const failure = { code: Status.UNAVAILABLE, message: expect.stringContaining("is damaged") };
   await expect(propose(keepValue(9))).rejects.toMatchObject(failure);
+  await cluster.until(() => replicas[0]?.repairParts.containment.isEverywhere);
+  expect(await watchFailure(cluster, members[0])).toMatchObject({ code: Status.DATA_LOSS });
   // This transaction is not flat, and compares the revision of the damaged key.
   const compare = [{ key: bytes("key9"), target: 2, result: 1 }];
   const success = [{ request: { $case: "requestRange" as const, value: { key: bytes("key1") } } }];

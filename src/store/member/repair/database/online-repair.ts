@@ -110,12 +110,16 @@ export class OnlineRepair {
         return this.#suspend("download", id);
     if (clock.now() >= this.#rebuildAtMs && (await this.#tryRebuild(peers, candidates)))
       return this.#suspend("install");
-    if (containment.stall && log.bytesAfter(store.consistentIndex) >= maxSalvageLogBytes)
-      return this.#suspend("wait");
+    const isFarBehind =
+      log.bytesAfter(store.consistentIndex) >= maxSalvageLogBytes ||
+      store.memtableBytes >= 2 * store.maxBacklogBytes;
+    if (containment.stall && isFarBehind) return this.#suspend("wait");
+    const isBlocked = this.#rebuildProblem !== "";
+    containment.isEverywhere = isBlocked && candidates.every(({ isDamaged }) => isDamaged);
     const reasons = candidates.map(({ name, refusal }) => `${name}: ${refusal ?? "unusable"}`);
     const activity = `waiting for a member with a sound database (${reasons.sort().join("; ")})`;
     if (!signal.aborted && containment.damage)
-      containment.reportRepair(activity + this.#rebuildProblem, this.#rebuildProblem !== "");
+      containment.reportRepair(activity + this.#rebuildProblem, isBlocked);
   }
 
   #freeBytes(): Promise<number> {

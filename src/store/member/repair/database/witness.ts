@@ -2,6 +2,7 @@
 // replaced. Its core has an empty configuration, so it never campaigns. It drops committed entries
 // from memory instead of applying them, and releases none from the WAL.
 
+import { assert } from "../../../../base/assert.ts";
 import { closeAll } from "../../../../base/async/close-all.ts";
 import { repeat } from "../../../../base/async/repeat.ts";
 import type { Timer } from "../../../../io/time/clock.ts";
@@ -142,6 +143,7 @@ export class Witness {
     try {
       input();
       while (this.#raw.hasReady()) this.#route(this.#raw.ready().messages);
+      assert(this.#raw.role === "follower", "a witness must never campaign");
       this.#storage.compact(Math.min(this.#raw.applied, this.#storage.lastIndex()));
     } catch (error) {
       this.#fail(error as Error);

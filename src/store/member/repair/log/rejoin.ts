@@ -30,7 +30,10 @@ export async function findOwnMember(
   const ownUrls = [...options.peerUrls].sort();
   for (const endMs = clock.now() + patienceMs; ; await delay(clock, retryMs, signal)) {
     signal?.throwIfAborted();
-    const clusters = await askPeers(urls, dependencies);
+    // A peer that has lost its own membership can neither confirm nor deny this member's.
+    const clusters = (await askPeers(urls, dependencies)).filter(
+      ({ members }) => members.length > 0,
+    );
     for (const { clusterId, members } of clusters) {
       const own =
         members.find(({ peerURLs }) => sameUrlTexts(peerURLs, ownUrls)) ??

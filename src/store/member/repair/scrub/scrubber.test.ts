@@ -127,7 +127,7 @@ async function withRows(rows: number) {
       repairStatus,
       logger: silentLogger,
       log: { extentsFrom: () => [] },
-      onLogDamage() {},
+      onFailed() {},
     };
     const scrubber = new Scrubber({ dataDir: "/d", scrubIntervalMs }, dependencies);
     await scrubber.start();

@@ -6,6 +6,7 @@
 // is still listed afterwards. Files that are written during a pass are left to the next one.
 
 import { dirname, join } from "node:path";
+import { AssertionError, assert } from "../../../../base/assert.ts";
 import { orAborted } from "../../../../base/async/abort.ts";
 import { SerialQueue } from "../../../../base/async/serial-queue.ts";
 import { Wakeup } from "../../../../base/async/wakeup.ts";
@@ -36,7 +37,8 @@ export interface ScrubberDependencies {
   readonly store: Pick<Store, "backend" | "consistentIndex">;
   readonly log: Pick<Log, "extentsFrom">;
   readonly repairStatus: RepairStatus;
-  readonly onLogDamage: (error: WalCorruptError) => void;
+  /** Called with damage to the log, and with a bug. */
+  readonly onFailed: (error: WalCorruptError | AssertionError) => void;
 }
 
 export interface ScrubResult {
@@ -175,7 +177,7 @@ export class Scrubber {
   }
 
   async #run(signal: AbortSignal, isPaced: boolean): Promise<ScrubResult> {
-    const { clock, store, repairStatus, onLogDamage } = this.#dependencies;
+    const { clock, store, repairStatus, onFailed } = this.#dependencies;
     const result: ScrubResult = { files: 0, bytes: 0, findings: [] };
     let delayMs = retryMs;
     this.#timer?.cancel();
@@ -188,7 +190,7 @@ export class Scrubber {
         await this.#scrubTables(result, signal, isPaced);
       }
       await this.#scrubLog(result, signal).catch((error: unknown) => {
-        if (error instanceof WalCorruptError) onLogDamage(error);
+        if (error instanceof WalCorruptError) onFailed(error);
         throw error;
       });
       await this.#scrubManifest(result);
@@ -199,7 +201,8 @@ export class Scrubber {
       this.#logger.info("finished scrubbing", { ...result, findings: result.findings.length });
       delayMs = Number.POSITIVE_INFINITY;
     } catch (error) {
-      // Damage usually stops the replica, and with it the pass.
+      if (error instanceof AssertionError) onFailed(error);
+      // Damage to the log stops the replica, and with it the pass.
       if (result.findings.length > 0) return result;
       signal.throwIfAborted();
       this.#logger.warn("failed to finish scrubbing", { error });
@@ -237,9 +240,11 @@ export class Scrubber {
           }
           signal.throwIfAborted();
         }
+        assert(offset === bytes, "a file counts as verified only after its last block");
         if (isWhole) this.onVerified?.(path);
       } catch (error) {
         signal.throwIfAborted();
+        if (error instanceof AssertionError) throw error;
         if (this.#reportIfListed(error)) result.findings.push(error.finding);
         else if (this.#tableFiles().has(path)) throw error;
       }
