@@ -261,3 +261,86 @@ test.each(["an unfinished repair", "the vote record"])(
     expect((await scenario.salvage(["/a"], [])).losses?.entries).toEqual([{ first: index + 1 }]);
   },
 );
+
+/** Salvages /a, and resolves to the values that were saved. */
+async function savedValues(scenario: Scenario): Promise<Record<string, string>> {
+  const { restored } = await scenario.salvage(["/a"]);
+  return Object.fromEntries([...keysOf(restored)].map(([key, { value }]) => [key, value]));
+}
+
+function putWith(scenario: Scenario, key: string, value: string, fields: object, user?: string) {
+  scenario.run("put", { key: Buffer.from(key), value: Buffer.from(value), ...fields }, user);
+}
+
+test("a put that needs an unknown key to exist does not create it", async () => {
+  const scenario = filled();
+  const flushed = scenario.index;
+  putIf(scenario, "absent", { target: 3, targetUnion: { $case: "value", value: Buffer.of(1) } });
+  putWith(scenario, "absent", "refused", { ignoreLease: true });
+  await damaged(scenario, ["history"], { flushed });
+  expect(await savedValues(scenario)).not.toHaveProperty("absent");
+});
+
+test("keys that a lost lease may have changed are left out", async () => {
+  const scenario = new Scenario();
+  for (const ID of [1n, 2n]) scenario.run("leaseGrant", { ID, TTL: 100 });
+  for (const key of ["kept", "overwritten"]) scenario.put(key, "old");
+  putWith(scenario, "revoked", "old", { lease: 2n });
+  const flushed = scenario.index;
+  putWith(scenario, "overwritten", "new", { lease: 1n });
+  scenario.run("leaseRevoke", { ID: 2n });
+  await damaged(scenario, ["lease"], { flushed });
+  expect(await savedValues(scenario)).toEqual({ kept: "old" });
+});
+
+test("the log supplies the value of a leased put only if that put has succeeded", async () => {
+  const scenario = new Scenario();
+  scenario.run("leaseGrant", { ID: 1n, TTL: 100 });
+  for (const key of ["leased", "refused"]) putWith(scenario, key, "right", { lease: 1n });
+  putWith(scenario, "refused", "wrong", { lease: 7n });
+  await damaged(scenario, ["history"], { logAfter: 2 });
+  expect(await savedValues(scenario)).toEqual({ leased: "right" });
+});
+
+test("a write by a user whose role is lost does not leave the old value", async () => {
+  const scenario = new Scenario();
+  scenario.enableAuth();
+  scenario.put("k20", "old");
+  const flushed = scenario.index;
+  putWith(scenario, "k20", "new", {}, "app");
+  await damaged(scenario, ["authRoles"], { flushed });
+  expect(await savedValues(scenario)).toEqual({});
+});
+
+test("a command that a lost user has made fail does not create that user", async () => {
+  const scenario = new Scenario();
+  const addUser = () => scenario.run("authUserAdd", { name: "u", options: { noPassword: true } });
+  scenario.run("authRoleAdd", { name: "r" });
+  addUser();
+  scenario.run("authUserGrantRole", { user: "u", role: "r" });
+  const flushed = scenario.index;
+  addUser();
+  await damaged(scenario, ["authUsers", "authRoles"], { flushed });
+  expect((await scenario.salvage(["/a"])).restored.auth.user("u")).toBeUndefined();
+});
+
+test("a backup does not bring back a deleted user", async () => {
+  const scenario = new Scenario();
+  scenario.enableAuth();
+  const backup = await scenario.backup();
+  scenario.run("authUserDelete", { name: "app" });
+  scenario.put("k", "later");
+  await damaged(scenario, ["authUsers"]);
+  expect((await scenario.salvage(["/a"], [backup])).restored.auth.user("app")).toBeUndefined();
+});
+
+test("the number of keys exposes a backup that differs only where the database is lost", async () => {
+  const [scenario, other] = [new Scenario(), new Scenario()];
+  for (const key of ["a", "c", "c"]) scenario.put(key, "v");
+  for (const key of ["a", "b", "c"]) other.put(key, "v");
+  await damaged(scenario, []);
+  for (const table of ["current", "history"] as const)
+    for (const { path } of scenario.sstables("/a", table)) await scenario.disk.remove(path);
+  const salvaging = scenario.salvage(["/a"], [await other.backup(scenario.disk)]);
+  await expect(salvaging).rejects.toThrow("the numbers of keys differ");
+});
