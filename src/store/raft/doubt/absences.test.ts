@@ -158,6 +158,14 @@ test("a moved follower soon rejoins a leader that has kept running", () => {
   expect(onGivenUp.mock.calls).toEqual([[[3n]]]);
 });
 
+test("a moved follower rejoins although the others have committed more without it", () => {
+  const group = new LossGroup(3, [2], bounded);
+  group.at(3).crash();
+  group.run(25);
+  group.cut(2, 3, move);
+  group.expectWhole();
+});
+
 test.each([[[1]], [[2]], [[1, 2]]])("members %j can be moved while all are stopped", (moved) => {
   const group = withAbsence(bounded);
   const leader = group.at(1);

@@ -62,6 +62,8 @@ export class AbsenceTracker {
   defers(message: Message): boolean {
     const { from, type, reject } = message;
     if (this.#uncounted.size === 0 || !this.#uncounted.has(from)) return false;
+    // A member without a term sends proposals, and still needs its own absence to assume a move.
+    if (type === MessageType.prop) return false;
     const matches = new Map(this.#record.matches);
     if (matches.delete(from)) this.#record = { ...this.#record, matches };
     this.#needsStore = this.#record !== this.#submitted;

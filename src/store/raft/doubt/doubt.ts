@@ -222,7 +222,10 @@ export class Doubt {
       later.filter(({ held }) => held.index > last.index).length,
       later.filter(({ held }) => held.term > last.term).length,
     );
+    // The sender of the most recent configuration may have applied its own removal, and is then not
+    // among the reports.
     const isLost =
+      (this.#newest?.applied ?? 0) > last.index ||
       reports.some(({ commit, commitTerm }) => commit > last.index || commitTerm > last.term) ||
       holders >= majorityOf(others.length + 1);
     if (!isLost || this.loss.acceptsLoss) return { kind: "bestRemaining" };

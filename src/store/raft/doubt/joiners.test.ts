@@ -1,4 +1,4 @@
-// Scenarios in which members lose the commit of the entry that has added a voter.
+// Scenarios in which members lose a membership change, or its commit.
 
 import { expect, test } from "vitest";
 import { encodeConfChange } from "../../../wire/conf-change.ts";
@@ -39,6 +39,18 @@ test("members in doubt wait for a voter that they have not applied yet", () => {
     .entries(2)
     .flatMap(({ type, data }) => (type === 0 ? Buffer.from(data).toString() : []));
   expect(texts.filter(Boolean)).toEqual([...writes, "g"]);
+});
+
+test("a removal excuses a voter only for a log that has the removal", () => {
+  const group = new LossGroup(3, [2]);
+  group.at(1).raft.propose([change(ConfChangeType.ConfChangeRemoveNode, 3n)]);
+  group.run(2);
+  expect(group.at(3).raft.confState.voters).toEqual([1n, 2n]);
+  group.cut(1, 3);
+  group.at(2).restart();
+  group.run(100);
+  expect(group.leader).toBeUndefined();
+  expect(group.verdicts.get(1)).toEqual({ kind: "lost", index: 3 });
 });
 
 test("learners and members that a later entry removes are not joiners", () => {
