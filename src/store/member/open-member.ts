@@ -400,7 +400,7 @@ export function coreConfig(
     storage,
     applied: applied.index,
     doubt,
-    absences: options.dataDir === undefined ? undefined : (absences ?? noAbsences),
+    absences: absences ?? noAbsences,
     absentVoterTicks: (options.absentVoterTimeoutMs || Number.POSITIVE_INFINITY) / heartbeatMs,
     mayHaveRun,
     asyncStorageWrites: true,

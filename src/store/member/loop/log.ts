@@ -22,7 +22,7 @@ export interface Log {
   /** Records that the database holds everything up to the snapshot's index. */
   saveSnapshot(snapshot: WalSnapshot): Promise<void>;
   /** Replaces the record of absent voters. Resolves to false if the old one may still be on the disk. */
-  storeAbsences?(absences: Absences): Promise<boolean>;
+  storeAbsences(absences: Absences): Promise<boolean>;
   /** Allows the log to delete segments that are only needed for entries up to `index`. */
   release(index: number): Promise<void>;
   /** Returns the total size of the segments after the one that contains entry `index`. */
@@ -43,6 +43,9 @@ export class MemoryLog implements Log {
   }
   saveSnapshot(): Promise<void> {
     return done;
+  }
+  storeAbsences(): Promise<boolean> {
+    return Promise.resolve(true);
   }
   release(): Promise<void> {
     return done;

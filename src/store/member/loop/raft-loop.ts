@@ -360,7 +360,7 @@ export class RaftLoop {
     }
     if (ready.absences !== undefined) {
       void this.#log
-        .storeAbsences?.(ready.absences)
+        .storeAbsences(ready.absences)
         .then((isDurable) => this.withCore((raw) => raw.reportAbsencesStored(isDurable)));
     }
     if (ready.readStates.length > 0) this.#reads.release(this.#raw.applied);

@@ -209,8 +209,8 @@ export class TakeoverLog implements Log {
     await this.#log.saveSnapshot(snapshot);
   }
 
-  async storeAbsences(absences: Absences): Promise<boolean> {
-    return (await this.#log.storeAbsences?.(absences)) ?? true;
+  storeAbsences(absences: Absences): Promise<boolean> {
+    return this.#log.storeAbsences(absences);
   }
 
   release(index: number): Promise<void> {
