@@ -21,6 +21,7 @@ const usage = `Usage:
   npm run sim -- --release              run 5,000 Raft groups, 700 clusters and 600 schedulers
   npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters and 2,000 schedulers
   npm run sim -- --member N             run seed N of the single-member power failure simulation
+  npm run sim -- --model [--help]       explore every state of small clusters with the model checker
 
   --raft      simulate groups of bare Raft cores instead of whole clusters
   --repair    also damage the files of up to all members, or their logs with --raft
