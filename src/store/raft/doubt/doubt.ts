@@ -6,7 +6,6 @@
 // accept nothing more from the leaders that may have counted this member's lost acknowledgements.
 
 import { majorityOf } from "../quorum/quorum.ts";
-import type { CompleteConfig } from "../raft-config.ts";
 import type { LogPosition } from "../raft-log.ts";
 import type { Report } from "./inquiry.ts";
 import { continues, type Remnants, type Span, spansOf } from "./remnants.ts";
@@ -158,7 +157,7 @@ export class Doubt {
    * Ends the wait for silent voters if it has lasted long enough. It counts only while a majority
    * answers, so that members which start together are all heard.
    */
-  tickWait(own: Report, config: Pick<CompleteConfig, "electionTick" | "absentVoterTicks">): void {
+  tickWait(own: Report, config: Record<"electionTick" | "absentVoterTicks", number>): void {
     const others = this.otherVoters(own);
     const missing = this.#missing(own);
     const heard = others.filter((id) => this.answers.has(id));
