@@ -167,13 +167,13 @@ function skippingTables(dependencies: MemberDependencies): MemberDependencies {
 export const plantedRepairBugs: readonly PlantedClusterBug[] = [
   {
     name: "the witness acknowledges without writing",
-    likelySeed: 2,
+    likelySeed: 10,
     maxSeeds: 100,
     options: only("witnessInQuorum", withIdleWitness),
   },
   {
     name: "the scrubber skips files",
-    likelySeed: 5,
+    likelySeed: 6,
     maxSeeds: 100,
     options: only("oneMember", skippingTables),
   },
@@ -186,13 +186,13 @@ export const plantedRepairBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "the doubt's marker does not survive a restart",
-    likelySeed: 6,
+    likelySeed: 3,
     maxSeeds: 50,
     options: only("bareMajority", hidingDoubtMarkers),
   },
   {
     name: "a copy that was put back goes unnoticed",
-    likelySeed: 17,
+    likelySeed: 10,
     maxSeeds: 100,
     options: only("bareMajority", withoutCreationTimes),
   },
