@@ -263,6 +263,21 @@ export const deepScenarios = named({
     kinds: ["cut"],
     actors: [1],
   },
+  "any assumption": {
+    opening: [withoutThird],
+    wait: "bounded",
+    faults: 1,
+    kinds: ["torn", "cut", "moved"],
+    targets: [1, 2],
+  },
+  "two faults, one away": {
+    opening: [away(1, 3), withoutThird],
+    absences: true,
+    faults: 2,
+    kinds: ["cut"],
+    targets: [1, 2],
+    actors: [1, 2],
+  },
   "any join": {
     change: { add: 4 },
     opening: [[1, "change", [1, 2, 4]], write(1, 2, 4)],
