@@ -223,6 +223,18 @@ test("survives a power cut at each step of a rebuild and of its installation", a
   }
 });
 
+test("a member with a rebuilt database keeps serving for a while if a peer is suspended", async () => {
+  const { cluster, members, scrub, expectHealed } = await started();
+  const { members: list } = cluster.peerClient;
+  cluster.peerClient.members = () => Promise.reject(new Error("it is repairing"));
+  for (const [at, member] of members.entries()) damage(member, 3 + 6 * at);
+  await scrub();
+  await cluster.pass(3000);
+  expect(members.map(({ status }) => status.repaired.database)).toEqual([0, 0, 0]);
+  cluster.peerClient.members = list;
+  await expectHealed();
+});
+
 test("does not rebuild on a disk that lacks the space", async () => {
   const { cluster, members, scrub, expectHealed } = await started();
   for (const [at, member] of members.entries()) {

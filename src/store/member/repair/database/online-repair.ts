@@ -12,9 +12,10 @@
 // has to, and the cluster keeps its leader until another member is sound.
 
 import { AssertionError } from "../../../../base/assert.ts";
-import { anySignal } from "../../../../base/async/abort.ts";
+import { anySignal, orAborted } from "../../../../base/async/abort.ts";
 import { errorText } from "../../../../base/error-text.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
+import { delay } from "../../../../io/time/delay.ts";
 import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import type { HistorySpan } from "../../../mvcc/import-export/history-pages.ts";
 import type { DatabaseFiles } from "../../../storage/database-files.ts";
@@ -108,8 +109,10 @@ export class OnlineRepair {
     for (const { id, offer } of isFull || clock.now() < downloadAtMs ? [] : candidates)
       if (offer && (offer.index >= Math.max(1, flushedIndex) || (await this.#reaches(offer.index))))
         return this.#suspend("download", id);
-    if (clock.now() >= this.#rebuildAtMs && (await this.#tryRebuild(peers, candidates)))
+    if (clock.now() >= this.#rebuildAtMs && (await this.#tryRebuild(peers, candidates))) {
+      await this.#awaitTurn(candidates);
       return this.#suspend("install");
+    }
     const isFarBehind =
       log.bytesAfter(store.consistentIndex) >= maxSalvageLogBytes ||
       store.memtableBytes >= 2 * store.maxBacklogBytes;
@@ -120,6 +123,20 @@ export class OnlineRepair {
     const activity = `waiting for a member with a sound database (${reasons.sort().join("; ")})`;
     if (!signal.aborted && containment.damage)
       containment.reportRepair(activity + this.#rebuildProblem, isBlocked);
+  }
+
+  /** Waits for a while if a peer is suspended, because long rebuilds can end at the same moment. */
+  async #awaitTurn(candidates: readonly Candidate[]): Promise<void> {
+    const { clock, signal, peerClient } = this.#dependencies;
+    const { electionTimeoutMs, heartbeatMs } = this.#options;
+    const running = candidates.filter(({ offer, isDamaged }) => offer || isDamaged);
+    const endMs = clock.now() + 3 * electionTimeoutMs;
+    for (; clock.now() < endMs && !signal.aborted; await delay(clock, heartbeatMs, signal)) {
+      // A member without a replica refuses this request.
+      const asked = running.map(({ url }) => peerClient?.members(url, electionTimeoutMs));
+      const answers = await orAborted(Promise.allSettled(asked), signal);
+      if (answers.every(({ status }) => status === "fulfilled")) return;
+    }
   }
 
   #freeBytes(): Promise<number> {
