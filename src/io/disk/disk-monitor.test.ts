@@ -32,7 +32,7 @@ async function open() {
   const hang = () => new Promise((resolve) => waiting.push(resolve));
   const hanging = (names: string) => Object.fromEntries(names.split(" ").map((one) => [one, hang]));
   const inner = {
-    ...hanging("read write datasync truncate size close"),
+    ...hanging("read write datasync truncate size hasName close"),
     readNow: (_: unknown, ms: number) => pause(ms),
   };
   const disk = monitoredDisk(

@@ -60,7 +60,7 @@ function monitoredFile(
     },
     truncate: (sizeBytes) => monitor.track("resizing a file", path, file.truncate(sizeBytes)),
     size: () => monitor.track("a file lookup", path, file.size()),
-    hasName: async () => file.hasName?.(),
+    hasName: async () => file.hasName && monitor.track("a file lookup", path, file.hasName()),
     // Closing the last descriptor of a removed file frees its blocks.
     close: () => monitor.track("closing a file", path, file.close(), removalAllowanceMs),
   };
