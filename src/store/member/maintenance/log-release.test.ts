@@ -60,7 +60,7 @@ test("a restarted member releases old segments without waiting for writes", asyn
   expect(await segmentsAfterSettling(world)).toBe(2);
 });
 
-function createRelease(log: Log, applied: number) {
+function createRelease(log: Omit<Log, "storeAbsences">, applied: number) {
   const [raw, catchUps] = [{ applied }, { retainedIndex: Number.POSITIVE_INFINITY }];
   const world = { clock: new ManualClock(), metrics: new MemberMetrics(), logger: silentLogger };
   const release = new LogRelease({ snapshotCount: 100 }, { ...world, log, raw, catchUps });

@@ -10,7 +10,8 @@ import { maxSalvageLogBytes } from "../repair/damage-containment.ts";
 import type { ReplicaDependencies } from "../replica-options.ts";
 
 export interface LogReleaseDependencies
-  extends Pick<ReplicaDependencies, "clock" | "log" | "metrics" | "logger"> {
+  extends Pick<ReplicaDependencies, "clock" | "metrics" | "logger"> {
+  readonly log: Pick<ReplicaDependencies["log"], "bytesAfter" | "release" | "saveSnapshot">;
   readonly raw: Pick<RawNode, "applied">;
   readonly catchUps: Pick<CatchUps, "retainedIndex">;
   /** Returns true while old segments could fill a gap in the database, and there is space. */
