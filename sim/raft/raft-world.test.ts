@@ -10,7 +10,7 @@ it.each([
   { faults: "fault injection", losesLogs: false, full: lastTestedSeed.raft },
   { faults: "log loss", losesLogs: true, full: lastTestedSeed.raftRepair },
 ])("maintains the Raft safety properties under $faults", ({ losesLogs, full }) => {
-  const maxSeeds = byLength({ short: 8, full });
+  const maxSeeds = byLength({ short: 16, full });
   const flags = losesLogs ? "--raft --repair" : "--raft";
   const total: Record<string, number> = {};
   for (let seed = 1; seed <= maxSeeds; seed++) {
