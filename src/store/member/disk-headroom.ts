@@ -35,7 +35,6 @@ export class DiskHeadroom {
   #spareBytes = Number.POSITIVE_INFINITY;
   /** Bytes admitted since the last measurement began. */
   #chargedBytes = 0;
-  #measuredIndex = -1;
   #measureAtMs = 0;
   #isMeasuring = false;
 
@@ -66,12 +65,9 @@ export class DiskHeadroom {
     this.shortage ??= this.#tightest;
   }
 
-  /** A member that applies nothing and has space needs no measurement. */
-  tick(appliedIndex: number): void {
-    const isIdle = appliedIndex === this.#measuredIndex && !this.shortage;
-    if (isIdle || this.#dependencies.clock.now() < this.#measureAtMs) return;
-    this.#measuredIndex = appliedIndex;
-    void this.measure();
+  /** An idle member measures too, because another program can fill its disk. */
+  tick(): void {
+    if (this.#dependencies.clock.now() >= this.#measureAtMs) void this.measure();
   }
 
   async measure(): Promise<void> {

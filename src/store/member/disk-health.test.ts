@@ -10,6 +10,7 @@ import { EtcdErrors } from "../../wire/errors.ts";
 import { DiskHealth } from "./disk-health.ts";
 import type { MemberOptions } from "./open-member.ts";
 import { MemberWorld } from "./testing/member-world.ts";
+import { RepairCluster } from "./testing/repair-cluster.ts";
 
 const logFull = "the disk is full: no space left for the log";
 const databaseFull = "the disk is full: no space left for the database";
@@ -123,4 +124,16 @@ test("reports a lack of space for snapshots until one is saved or none has faile
   await clock.advance(60_000);
   health.tick();
   expect(health.fullDisk).toBeUndefined();
+});
+
+test("an idle member notices that another program has filled its disk", async () => {
+  const cluster = new RepairCluster();
+  let freeBytes = 2 ** 30;
+  for (const { disk } of cluster.members) Object.assign(disk, { freeBytes: async () => freeBytes });
+  const [, { replica }] = await cluster.start();
+  await cluster.pass(3000);
+  freeBytes = 0;
+  await cluster.until(() => replica.status().errors.includes(logFull), 2000);
+  freeBytes = 2 ** 30;
+  await cluster.until(() => replica.status().errors.length === 0, 2000);
 });

@@ -98,7 +98,7 @@ export class Housekeeping {
 
   /** Called once per flush interval. A follower may skip up to four calls (see loop/ticker.ts). */
   tick(): void {
-    this.#dependencies.headroom.tick(this.#replica.appliedIndex);
+    this.#dependencies.headroom.tick();
     this.disk.tick();
     if (this.#store.unapplied) return;
     const hasWork = this.#store.isDirty || this.#logRelease.isDue(this.#replica.appliedIndex);
