@@ -26,6 +26,8 @@ const startingText =
   "portal: the member is starting and has not caught up with its cluster; try again later, or use another member";
 const repairingText =
   "portal: the member is repairing damaged data; use another member, and see `portal cluster health`";
+const waitingText =
+  "portal: the member is waiting for other members after a power cut or a move of its data; use another member, and see `portal cluster health`";
 const unavailableStatus = [
   ...[":status", "200", "content-type", "application/grpc"],
   ...["grpc-status", String(Status.UNAVAILABLE)],
@@ -83,8 +85,9 @@ export class GatedServices {
   }
 }
 
-function refusalText({ damage }: MemberGate): string {
-  return damage === undefined ? startingText : repairingText;
+function refusalText({ damage, repairStatus }: MemberGate): string {
+  if (damage === undefined) return startingText;
+  return repairStatus.damages.every(({ cause }) => cause) ? waitingText : repairingText;
 }
 
 function refuse(path: string, reply: HttpReply, gate: MemberGate): void {

@@ -7,7 +7,7 @@ import { connect } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { connect as connectGrpcJs } from "../../../test/support/etcd-client.mjs";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { silentLogger } from "../../base/log/logger.ts";
@@ -15,6 +15,7 @@ import { Client } from "../../client/client.ts";
 import { Portal } from "../../portal.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import { buildServerConfig } from "../config/server-config.ts";
+import { GatedServices } from "./gated-services.ts";
 import { MemberGate } from "./member-gate.ts";
 import { plainGet, plainSet, RawPeer } from "./native/testing/raw-peer.ts";
 import { type StartOptions, startServer } from "./start-server.ts";
@@ -152,6 +153,18 @@ test("decides each waiting request once if the first one finds damage", () => {
   gate.admit("other", waiter, (isServed) => decisions.push(isServed));
   gate.onComplete();
   expect(decisions).toEqual([false]);
+});
+
+test.each([
+  ["move", "is waiting for other members"],
+  ["powerCut", "is waiting for other members"],
+  [undefined, "is repairing damaged data"],
+] as const)("a member whose log is in doubt (cause: %s) says that it %s", (cause, text) => {
+  const services = new GatedServices({} as never);
+  services.gate.repairStatus.onFound("log", "a finding", 0, cause);
+  const stream = { sendHeaders: vi.fn(), session: { goAway() {} } };
+  services.onGrpcStream(stream as never, {} as never, true);
+  expect(stream.sendHeaders.mock.calls.join()).toContain(text);
 });
 
 test("limits the waiting requests, and refuses them when their client leaves or the start fails", () => {
