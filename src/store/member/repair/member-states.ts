@@ -51,7 +51,7 @@ export interface Retiring {
 
 export interface Rewriting {
   readonly name: "rewriting";
-  readonly cause: LogDamage;
+  readonly cause: WalCorruptError;
   readonly contents: LogContents;
 }
 

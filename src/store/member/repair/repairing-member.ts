@@ -343,14 +343,18 @@ class RepairLoop {
     ]);
     if (!isLogDamage(cause)) return { name: "replacing", log: soundLog, damage: cause, remedy };
     // A member whose log a leader has contradicted has never had the missing entries in memory.
-    const contents = cause instanceof WalCorruptError && logInMemory(replica);
+    if (cause instanceof LogLostError) return this.#reopen(cause, cause);
+    const contents = logInMemory(replica);
     return contents ? { name: "rewriting", cause, contents } : this.#reopen(cause, cause);
   }
 
   async #rewrite({ cause, contents }: Rewriting): Promise<State> {
     const { disk, logger } = this.#dependencies;
+    const advice = (await disk.exists(cause.file).catch(() => true))
+      ? "check the disk, and whether another program changes its files"
+      : "find out what deletes its files";
     await rewriteLog(disk, logFolderOf(this.#options), contents);
-    const text = "rewrote the log from memory, and has lost nothing; check the disk";
+    const text = `rewrote the log from memory without losing data; ${advice}`;
     logger?.named("repair/log").warn(text, { finding: cause.finding });
     return this.#reopen(cause, undefined);
   }

@@ -62,6 +62,20 @@ test.each(Object.entries(logFaults))("a single member loses nothing if %s", asyn
   await cluster.healed();
 });
 
+test.each([
+  ["the last segment is deleted", "find out what deletes"],
+  ["the last segment is truncated", "another program changes"],
+])("if %s, the warning points to the likely cause", async (name, advice) => {
+  const lines: string[] = [];
+  const write = (line: string) => void lines.push(line);
+  const logger = createLogger({ level: "warn", format: "json", write, now: () => 0 });
+  const { cluster, member } = await startSingle({ logger });
+  await fill(cluster);
+  logFaults[name]?.(member.disk);
+  await cluster.until(() => member.status.repaired.log === 1, 5000);
+  expect(lines.find((line) => line.includes("rewrote the log"))).toContain(advice);
+});
+
 test("a leader that cannot create its next segment keeps its vote and its entries", async () => {
   const cluster = new RepairCluster();
   const [leader, , third] = await cluster.start();
