@@ -165,8 +165,8 @@ export class DiskHealth {
   }
 
   get #remedy(): string {
-    const unflushedMiB = Math.ceil((this.#store?.memtableBytes ?? 0) / 2 ** 20);
-    return `free at least ${unflushedMiB + compactionMiB} MiB on that disk, or enlarge it`;
+    const mebibytes = mebibytesToFree(this.#store?.memtableBytes ?? 0);
+    return `free at least ${mebibytes} MiB on that disk, or enlarge it`;
   }
 
   /**
@@ -207,7 +207,12 @@ export class DiskHealth {
   }
 }
 
-function lacksSpace(error: unknown): boolean {
+/** Returns the space to ask the operator for, so that the member can write `bytes` and keep running. */
+export function mebibytesToFree(bytes: number): number {
+  return Math.ceil(bytes / 2 ** 20) + compactionMiB;
+}
+
+export function lacksSpace(error: unknown): boolean {
   const isExhausted = error instanceof StatusError && error.code === Status.RESOURCE_EXHAUSTED;
   return isExhausted || isNoSpace(error);
 }

@@ -196,7 +196,9 @@ export class DamageContainment {
 
   /** Returns the error for a command that is known to need a damaged block. */
   check(field: number, message: Uint8Array, start: number, end: number): StatusError | undefined {
-    if (field === CommandField.compaction) return this.compactionDamage;
+    // A later compaction lets a rebuild omit the changes that no member can read.
+    if (field === CommandField.compaction)
+      return this.isEverywhere && this.#hasOtherVoters() ? undefined : this.compactionDamage;
     if (!this.#hasOtherVoters()) return undefined;
     try {
       let limit = maxCheckedValues;

@@ -244,7 +244,7 @@ test("changes no database if every value is damaged everywhere, and keeps servin
   for (const member of cluster.members) await member.flipBits();
   await second.damage();
   const isBlocked = ({ activity, serving }: ClusterMember) =>
-    serving && /damaged too.*damaged too.*no member can supply.*salvage/.test(activity);
+    serving && /all are damaged.*no member can supply.*Keep the cluster running/.test(activity);
   await cluster.until(() => cluster.members.every(isBlocked));
   await cluster.write(1);
   second.cutPower();
@@ -293,6 +293,8 @@ test("waits on a full disk, and gives up the damaged files if only one database 
   second.freeBytes = async () => 0;
   await second.damage();
   await cluster.until(() => second.activity.includes("MiB of free space"));
+  expect(second.activity).toMatch(/^waiting for disk space: this member needs 9 MiB [^.]*$/);
+  expect(second.status.damages[0]?.isBlocked).toBe(true);
   expect(second.serving).toBe(replica);
   expect((await second.tables()).length).toBeGreaterThan(1);
   second.freeBytes = async () => ((await second.tables()).length > 1 ? 1.5 : 2.5) * totalBytes;
@@ -322,7 +324,10 @@ test("stops if its disk keeps failing to store the download", async () => {
   second.disk.fault = (operation, path) =>
     operation === "write" && path.includes("fetched") ? systemError("EIO", path) : undefined;
   await second.damage();
-  await cluster.until(() => second.failure);
+  await cluster.until(() => {
+    expect(second.activity).not.toContain("stop them all");
+    return second.failure;
+  });
   expect(second.failure?.message).toMatch(/disk is probably failing.*EIO/);
 });
 

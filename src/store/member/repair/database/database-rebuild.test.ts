@@ -74,7 +74,7 @@ async function createMember(random: Random, commands: readonly Command[], share:
 
 type Member = Awaited<ReturnType<typeof createMember>>;
 
-async function rebuild({ backend }: Member, peers: readonly Member[]) {
+async function rebuild({ backend }: Member, peers: readonly Member[], mayOmit = false) {
   const tables = readable(backend.snapshot(), signal);
   const state = { tables, metadata: readMetadata(tables), plainRows: () => [] };
   const fetchPage = (span: HistorySpan) =>
@@ -83,7 +83,7 @@ async function rebuild({ backend }: Member, peers: readonly Member[]) {
         receiveHistory(await offerHistory(peer.backend.snapshot(), span, { clock, signal }), span),
       ),
     );
-  const work = new DatabaseRebuild({ state, slicer: new TimeSlicer(clock), fetchPage });
+  const work = new DatabaseRebuild({ state, slicer: new TimeSlicer(clock), fetchPage, mayOmit });
   const result = new MemoryBackend();
   await work.prepare();
   await work.build(result, () => {});
@@ -116,6 +116,34 @@ test.each(Array.from({ length: byLength({ short: 4, full: 24 }) }, (_, seed) => 
     expect(await contentsOf((await rebuild(own, peers)).store)).toEqual(expected);
   },
 );
+
+test("without a peer, omits only the unreadable changes that the compaction removes", async () => {
+  const outcomes = { exact: 0, refused: 0 };
+  for (let seed = 0; seed < byLength({ short: 6, full: 20 }); seed++) {
+    const random = new Random(seed);
+    const commands = drawCommands(random).slice(0, random.between(100, 150));
+    const own = await createMember(random, commands, random.pick([0, 0, 0.95, 0.99]));
+    const expected = await contentsOf(Store.open({}, await createMember(random, commands, 1)));
+    own.damage("history", () => 0.8 * random.float());
+    const rebuilt = await rebuild(own, [], true).catch((error: unknown) => {
+      // The comparison with the old database is only a second line of defence.
+      expect(error, `seed ${seed}`).toBeInstanceOf(AggregateError);
+      outcomes.refused++;
+    });
+    if (!rebuilt) continue;
+    expect(await contentsOf(rebuilt.store), `seed ${seed}`).toEqual(expected);
+    if (rebuilt.fetchedPages > 0) outcomes.exact++;
+  }
+  expect(Math.min(outcomes.exact, outcomes.refused)).toBeGreaterThan(0);
+});
+
+test("does not omit a replaced value that a read at the compact revision needs", async () => {
+  const put = (key: string, value = "v".repeat(2000)) => [{ key, value }];
+  const commands = [put("a"), put("b"), put("c"), put("d"), 5, put("a", "new")];
+  const own = await createMember(new Random(1), commands, 0);
+  own.damage("history", () => 0);
+  await expect(rebuild(own, [], true)).rejects.toBeInstanceOf(AggregateError);
+});
 
 test("needs no peer for damage outside the history, even during a compaction", async () => {
   const random = new Random(1);

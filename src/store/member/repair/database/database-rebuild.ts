@@ -9,6 +9,9 @@
 // 3. The result is compared with everything in the old database that is readable and did not go into
 //    it: the `current` table, the number of keys, and the digests of the compacted history.
 //
+// If no member can read a change, the rebuild succeeds only once a compaction no longer keeps it. The
+// compaction itself fails on the damage, but `current` and `versions` show which changes it would keep.
+//
 // Invariant: the new database holds the state at the pinned log position, so that the replay of the WAL
 // continues it exactly as it would continue the old one.
 
@@ -31,7 +34,8 @@ import { hasDigestsAt, readSummaries } from "../../../mvcc/tables/chunk-digests.
 import { CurrentTable, type KeyPage } from "../../../mvcc/tables/current-table.ts";
 import { KeyCounts } from "../../../mvcc/tables/key-counts.ts";
 import { readMetadata } from "../../../mvcc/tables/meta-table.ts";
-import { compareRevisions } from "../../../mvcc/tables/row-codec.ts";
+import { compareRevisions, type Revision } from "../../../mvcc/tables/row-codec.ts";
+import { VersionsTable } from "../../../mvcc/tables/versions-table.ts";
 import { type Backend, isDataLoss } from "../../../storage/backend.ts";
 import { encodeRevision } from "../../snapshot/schema.ts";
 import { type PeerPage, tryToRead } from "./history-exchange.ts";
@@ -42,6 +46,12 @@ export interface DatabaseRebuildDependencies {
   readonly slicer: TimeSlicer;
   /** Resolves to the first page of `span` from any peer. Rejects if none has it. */
   fetchPage(span: HistorySpan): Promise<PeerPage>;
+  /**
+   * True if changes that no peer supplies may be omitted where the compaction removes them. That can
+   * also omit the keyless row that raised the revision of restored data. The row is part of the hash,
+   * so this is only for clusters in which every member is about to replace its database.
+   */
+  readonly mayOmit: boolean;
 }
 
 /** The pages beyond this size are fetched again in the second pass. */
@@ -125,18 +135,50 @@ export class DatabaseRebuild {
   }
 
   async #fetch(span: HistorySpan, pager: HistoryPager): Promise<HistoryPage> {
-    const { state, fetchPage } = this.#dependencies;
+    const { state, fetchPage, mayOmit } = this.#dependencies;
     assert(
       span.compactRevision === state.metadata.scheduledCompaction,
       "only histories at the same finished compaction may be mixed",
     );
-    const fetched = await fetchPage(span);
+    const fetched = await fetchPage(span).catch(async (error: unknown) => {
+      const next = mayOmit && span.main < span.compactRevision ? await this.#nextKept(span) : span;
+      if (compareRevisions(next.main, next.sub, span.main, span.sub) <= 0) throw error;
+      return { changes: Buffer.alloc(0), next, revision: span.revision };
+    });
     // A peer that ends before the compaction cannot know which of its puts were replaced by then.
     const page = fetched.revision < span.compactRevision ? pager.filter(fetched, span) : fetched;
     this.fetchedPages++;
     this.#keptBytes += page.changes.length;
     if (this.#keptBytes <= maxKeptBytes) this.#kept.set(`${span.main}.${span.sub}`, page);
     return page;
+  }
+
+  /**
+   * Resolves to the first position in `span` that the compaction keeps. Before its own revision, a
+   * compaction keeps only the put that was live for each key.
+   */
+  async #nextKept({ main, sub, compactRevision }: HistorySpan): Promise<Revision> {
+    const { state, slicer } = this.#dependencies;
+    const [current, versions] = [new CurrentTable(state.tables), new VersionsTable(state.tables)];
+    let next = { main: compactRevision, sub: 0 };
+    const isEarlier = (one: Revision) =>
+      compareRevisions(one.main, one.sub, main, sub) >= 0 &&
+      compareRevisions(one.main, one.sub, next.main, next.sub) < 0;
+    for (let start: string | undefined = ""; start !== undefined; await slicer.rest()) {
+      const page = current.page(start, undefined, keysPerStep);
+      for (const one of page.metas) if (isEarlier(one)) next = { main: one.main, sub: one.sub };
+      start = page.next;
+    }
+    for (let start: string | undefined = ""; start !== undefined; await slicer.rest()) {
+      const page = versions.page({ start, end: undefined }, compactRevision, keysPerStep);
+      for (const [key, one] of page.versions) {
+        if (one.isTombstone || !isEarlier(one)) continue;
+        const isReplaced = (current.get(key)?.main ?? Infinity) <= compactRevision;
+        if (!isReplaced) next = { main: one.main, sub: one.sub };
+      }
+      start = page.next;
+    }
+    return next;
   }
 
   /** Returns a function that compares successive pages with the digests, if a peer has sent any. */

@@ -22,6 +22,7 @@ import { finishRebuild } from "../../../wal/create-log.ts";
 import { toRefusedError, WalCorruptError } from "../../../wal/errors.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
 import { scanLog } from "../../../wal/scan-log.ts";
+import { mebibytesToFree } from "../../disk-health.ts";
 import { logFolderOf } from "../../member-folders.ts";
 import type { MemberDependencies, MemberOptions, TransportIdentity } from "../../member-options.ts";
 import { encodeConfState } from "../../membership/conf-state.ts";
@@ -36,7 +37,7 @@ import { readVoteRecord, writeVoteRecord } from "../log/vote-record.ts";
 import type { RepairRecord } from "../repair-record.ts";
 import type { Damage } from "../repair-status.ts";
 import { verifyTableFile } from "../scrub/verify-files.ts";
-import { type Candidate, DonorSearch } from "./donor-search.ts";
+import { adviceFor, type Candidate, DonorSearch } from "./donor-search.ts";
 import { offerHistory } from "./history-exchange.ts";
 import { canReplayTo, lastSnapshotRecord, oldestStart, readLogAfter } from "./log-reach.ts";
 import type { DatabaseDamage, Replacement } from "./replacement.ts";
@@ -341,10 +342,8 @@ export class DatabaseRepair {
       else reasons.push(`${name}: its database is too old for this member's log`);
     }
     const list = reasons.sort().join("; ") || "none is known, so check --initial-cluster";
-    this.#report(
-      `waiting for a member with a sound database (${list}). If no member can help, stop them all and run \`portal snapshot salvage\``,
-      true,
-    );
+    const advice = adviceFor(candidates);
+    this.#report(`waiting for a member with a sound database (${list}). ${advice}`, true);
     return undefined;
   }
 
@@ -373,7 +372,7 @@ export class DatabaseRepair {
     if ((await spareBytes()) < sizeBytes) await disk.remove(replacement.quarantine);
     const fits = (await spareBytes()) >= sizeBytes;
     if (!fits && (this.#hasShrunk || (await spareBytes()) < 0)) {
-      const mebibytes = Math.ceil((sizeBytes + reservedBytes) / 2 ** 20);
+      const mebibytes = mebibytesToFree(sizeBytes + reservedBytes);
       throw unavailable(`the disk of ${this.#memberFolder} needs ${mebibytes} MiB of free space`);
     }
     this.#report(`${fits ? "fetching" : "verifying"} the database from ${donor.name}`, false);

@@ -218,3 +218,15 @@ export class DonorSearch {
     }
   }
 }
+
+/** Returns the operator's next step for a member that no peer can help at present. */
+export function adviceFor(candidates: readonly Candidate[]): string {
+  // Such a peer needs only time, for example to apply more of its log.
+  if (candidates.some(({ offer }) => offer)) return "The member keeps trying";
+  // etcd and earlier releases can send a database only to an empty member.
+  if (candidates.some(({ isUnsupported }) => isUnsupported))
+    return "Upgrade another member, or empty this member's data directory and start it with --rejoin";
+  const names = new Set(candidates.flatMap(({ name, isDamaged }) => (isDamaged ? [] : [name])));
+  const first = names.size > 0 ? `Start or check ${[...names].sort().join(" and ")}. ` : "";
+  return `${first}If no member can help, stop them all and run \`portal snapshot salvage\``;
+}

@@ -2,7 +2,11 @@
 import { expect, test, vi } from "vitest";
 import { Status } from "../../../../base/status.ts";
 import { systemError } from "../../../../io/testing/memory-disk.ts";
-import { AuthRoleAddRequest, TxnRequest } from "../../../../wire/generated/rpc.ts";
+import {
+  AuthRoleAddRequest,
+  CompactionRequest,
+  TxnRequest,
+} from "../../../../wire/generated/rpc.ts";
 import type { TableName } from "../../../storage/backend.ts";
 import { CommandField } from "../../replica-types.ts";
 import { blocksOf, zeroBlock } from "../../testing/damage-world.ts";
@@ -184,6 +188,38 @@ test("damage to one value on every member stops only the requests that need it",
   }
 });
 
+test("damage to one value on every member ends once that value is replaced and compacted", async () => {
+  const { cluster, members, propose, scrub } = await started();
+  const compact = () => {
+    const revision = cluster.leader?.replica.store.currentRevision ?? 0;
+    const request = CompactionRequest.encode({ revision, physical: false }).finish();
+    return propose([CommandField.compaction, request]);
+  };
+  for (const member of members) damage(member, 9);
+  await scrub();
+  // This compaction keeps the value, and fails on it.
+  await compact();
+  await cluster.pass(10_000);
+  for (const { replica, activity } of members) {
+    expect(replica.repairParts.containment.compactionDamage).toBeDefined();
+    expect(activity).toMatch(/supply revision 31 .*Keep the cluster running/);
+  }
+  await propose(putCommand("key9", "new"));
+  // A read at the compact revision still needs the old value.
+  await cluster.pass(10_000);
+  expect(members.map(({ status }) => status.repaired.database)).toEqual([0, 0, 0]);
+  await compact();
+  await cluster.until(() => {
+    expect(members.some((member) => read(member, 8))).toBe(true);
+    return members.every(({ status }) => status.repaired.database > 0);
+  });
+  await cluster.healed();
+  for (const { replica } of members) {
+    const values = new Map(dump(replica).map(({ key, value }) => [key, value]));
+    expect([8, 9, 10].map((at) => values.get(`key${at}`))).toEqual([large(8), "new", large(10)]);
+  }
+});
+
 test("serves while its peers are down or hang, and is repaired when one returns", async () => {
   const { cluster, members, scrub, expectHealed } = await started();
   const [leader, second, third] = members;
@@ -193,7 +229,9 @@ test("serves while its peers are down or hang, and is repaired when one returns"
   cluster.onOffer = () => new Promise(() => {});
   damage(second, 9);
   await scrub([second]);
-  await cluster.until(() => /does not answer.*cannot rebuild/.test(second.activity));
+  await cluster.until(() =>
+    /does not answer.*cannot rebuild.*\. Start or check m/.test(second.activity),
+  );
   await cluster.write(2);
   expect([second.serving, read(second, 1), read(third, 9)]).toEqual([replica, true, true]);
   cluster.onOffer = onOffer;
@@ -243,6 +281,7 @@ test("does not rebuild on a disk that lacks the space", async () => {
   }
   await scrub();
   await cluster.until(() => members.every(({ activity }) => activity.includes("of free space")));
+  for (const { activity } of members) expect(activity).not.toContain("salvage");
   await cluster.write(1);
   for (const member of members) member.freeBytes = async () => Number.POSITIVE_INFINITY;
   await expectHealed();

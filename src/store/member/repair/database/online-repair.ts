@@ -15,10 +15,12 @@ import { AssertionError } from "../../../../base/assert.ts";
 import { anySignal, orAborted } from "../../../../base/async/abort.ts";
 import { errorText } from "../../../../base/error-text.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
+import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
 import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import type { HistorySpan } from "../../../mvcc/import-export/history-pages.ts";
 import type { DatabaseFiles } from "../../../storage/database-files.ts";
+import { lacksSpace, mebibytesToFree } from "../../disk-health.ts";
 import { logFolderOf } from "../../member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
 import type { MemberReplica } from "../../replica.ts";
@@ -27,7 +29,7 @@ import { buildNextDatabase, installNextDatabase } from "../../snapshot/database-
 import { maxSalvageLogBytes } from "../damage-containment.ts";
 import type { RepairRecord } from "../repair-record.ts";
 import { DatabaseRebuild } from "./database-rebuild.ts";
-import { type Candidate, DonorSearch } from "./donor-search.ts";
+import { adviceFor, type Candidate, DonorSearch } from "./donor-search.ts";
 import { type PeerPage, receiveHistory } from "./history-exchange.ts";
 import { isContinuedByLog } from "./log-reach.ts";
 import { type PinnedState, withPinnedState } from "./pinned-state.ts";
@@ -61,7 +63,7 @@ export class OnlineRepair {
   readonly #options: MemberOptions;
   readonly #dependencies: OnlineRepairDependencies;
   #rebuildAtMs: number | undefined;
-  #rebuildProblem = "";
+  #rebuildError: unknown;
   #attempts = 0;
 
   constructor(options: MemberOptions, dependencies: OnlineRepairDependencies) {
@@ -77,8 +79,7 @@ export class OnlineRepair {
       containment.worsened.waitAtMost(clock, ms, { signal, unref: true });
     while (!signal.aborted) {
       if (!containment.damage) {
-        this.#rebuildAtMs = undefined;
-        this.#rebuildProblem = "";
+        this.#rebuildAtMs = this.#rebuildError = undefined;
         await pause();
       }
       const flushedIndex = replica.store.consistentIndex;
@@ -117,12 +118,39 @@ export class OnlineRepair {
       log.bytesAfter(store.consistentIndex) >= maxSalvageLogBytes ||
       store.memtableBytes >= 2 * store.maxBacklogBytes;
     if (containment.stall && isFarBehind) return this.#suspend("wait");
-    const isBlocked = this.#rebuildProblem !== "";
+    const isBlocked = isFull || this.#rebuildError !== undefined;
     containment.isEverywhere = isBlocked && candidates.every(({ isDamaged }) => isDamaged);
-    const reasons = candidates.map(({ name, refusal }) => `${name}: ${refusal ?? "unusable"}`);
-    const activity = `waiting for a member with a sound database (${reasons.sort().join("; ")})`;
     if (!signal.aborted && containment.damage)
-      containment.reportRepair(activity + this.#rebuildProblem, isBlocked);
+      containment.reportRepair(this.#describe(candidates, isFull), isBlocked);
+  }
+
+  /** Names the obstacle, and the least disruptive step that removes it. */
+  #describe(candidates: readonly Candidate[], isFull: boolean): string {
+    const { clock, replica, downloadAtMs } = this.#dependencies;
+    const { isEverywhere } = replica.repairParts.containment;
+    const error = this.#rebuildError;
+    if (isFull || lacksSpace(error))
+      return `waiting for disk space: this member needs ${mebibytesToFree(this.#neededBytes())} MiB of free space, and then repairs itself`;
+    const obstacle =
+      clock.now() < downloadAtMs
+        ? "the last download failed"
+        : "its database is too old for this member's log";
+    const reasons = candidates.map(({ name, refusal }) => `${name}: ${refusal ?? obstacle}`);
+    const list = isEverywhere ? "all are damaged" : reasons.sort().join("; ");
+    const activity = `waiting for a member with a sound database (${list})`;
+    if (error === undefined) return activity;
+    const { finding = errorText(error), code } = error as { finding?: string; code?: unknown };
+    // A stalled member applies neither the writes nor the compaction.
+    const advice =
+      isEverywhere && code === Status.NOT_FOUND && !replica.store.unapplied
+        ? "Keep the cluster running, put or delete the keys that cannot be read, and then run `portal compact`"
+        : adviceFor(candidates);
+    return `${activity}, and cannot rebuild its own: ${finding}. ${advice}`;
+  }
+
+  #neededBytes(): number {
+    const { totalBytes } = this.#dependencies.replica.store.size();
+    return totalBytes + Math.min(totalBytes, maxReservedBytes);
   }
 
   /** Waits for a while if a peer is suspended, because long rebuilds can end at the same moment. */
@@ -174,9 +202,10 @@ export class OnlineRepair {
     const first = this.#attempts++ % candidates.length;
     const sources = [...candidates.slice(first), ...candidates.slice(0, first)];
     const fetchPage = (span: HistorySpan) => fetchFromAny(peers, sources, span, signal);
+    const mayOmit = replica.repairParts.containment.isEverywhere;
     try {
       await withPinnedState(replica, { slicer, signal }, (state) =>
-        this.#rebuild(state, new DatabaseRebuild({ state, slicer, fetchPage })),
+        this.#rebuild(state, new DatabaseRebuild({ state, slicer, fetchPage, mayOmit })),
       );
       return true;
     } catch (error) {
@@ -184,12 +213,7 @@ export class OnlineRepair {
       await disk.remove(replacement.rebuiltFolder).catch(() => {});
       const pauseMs = pausePerRebuild * (clock.now() - startedMs);
       this.#rebuildAtMs = clock.now() + Math.max(this.#options.electionTimeoutMs, pauseMs);
-      const problem = (error as { finding?: string }).finding ?? errorText(error);
-      // etcd and earlier releases can send a database only to an empty member.
-      const advice = candidates.some(({ isUnsupported }) => isUnsupported)
-        ? "Upgrade another member, or empty this member's data directory and start it with --rejoin"
-        : "If no member can help, stop them all and run `portal snapshot salvage`";
-      this.#rebuildProblem = `, and cannot rebuild its own: ${problem}. ${advice}`;
+      this.#rebuildError = error;
       return false;
     } finally {
       dispose();
@@ -201,10 +225,9 @@ export class OnlineRepair {
     const { containment } = replica.repairParts;
     const folder = replacement.rebuiltFolder;
     const { totalBytes } = replica.store.size();
-    const neededBytes = totalBytes + Math.min(totalBytes, maxReservedBytes);
     await disk.remove(folder);
-    if ((await this.#freeBytes()) < neededBytes)
-      throw unavailable(`the disk needs ${Math.ceil(neededBytes / 2 ** 20)} MiB of free space`);
+    if ((await this.#freeBytes()) < this.#neededBytes())
+      throw new StatusError(Status.RESOURCE_EXHAUSTED, "the disk lacks the space");
     await rebuild.prepare();
     if (!containment.damage) throw unavailable("it is no longer damaged");
     const progress = containment.reportRepair("rebuilding the database", false);
@@ -241,5 +264,6 @@ async function fetchFromAny(
       reasons.push(`${name}: ${errorText(error)}`);
     }
   }
-  throw unavailable(`no member can supply revision ${span.main} (${reasons.sort().join("; ")})`);
+  const message = `no member can supply revision ${span.main} (${reasons.sort().join("; ")})`;
+  throw new StatusError(Status.NOT_FOUND, message);
 }
