@@ -14,7 +14,9 @@ import { errorText } from "../../../../base/error-text.ts";
 import type { Logger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
+import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import type { DatabaseOffer, DatabaseRequest } from "../../../peer/types.ts";
+import { majorityOf } from "../../../raft/quorum/quorum.ts";
 import type { LogPosition } from "../../../raft/raft-log.ts";
 import type { Backend } from "../../../storage/backend.ts";
 import type { DatabaseFiles } from "../../../storage/database-files.ts";
@@ -38,6 +40,7 @@ import type { RepairRecord } from "../repair-record.ts";
 import type { Damage } from "../repair-status.ts";
 import { verifyTableFile } from "../scrub/verify-files.ts";
 import { adviceFor, type Candidate, DonorSearch } from "./donor-search.ts";
+import { findContradiction } from "./find-contradiction.ts";
 import { offerHistory } from "./history-exchange.ts";
 import { canReplayTo, lastSnapshotRecord, oldestStart, readLogAfter } from "./log-reach.ts";
 import type { DatabaseDamage, Replacement } from "./replacement.ts";
@@ -87,6 +90,8 @@ export class DatabaseRepair {
   #witness: Witness | undefined;
   #recheck = { atMs: 0, waitMs: minRetryMs };
   #hasShrunk = false;
+  /** The donors whose data has contradicted this member's, and the first such revision of each. */
+  readonly #contradictions = new Map<bigint, number>();
   /** Opens the damaged database for one task at a time. */
   readonly #reads = new SerialQueue();
   readonly #readsEnded = new AbortController();
@@ -291,6 +296,7 @@ export class DatabaseRepair {
       if (mayGiveUp && !this.#hasShrunk && !peers.awaitsDonor(this.#part)) {
         // The backoff reaches its maximum after several failed downloads.
         if (waitMs === maxRetryMs && donor) return "downloadFailed";
+        if (!donor && this.#contradictions.size > 0) return "downloadFailed";
         // A peer whose database is too old first gets a chance to apply more of its log.
         if (!donor && (waitMs > minRetryMs || this.#outdated === outdated)) return "noDonor";
       }
@@ -300,8 +306,9 @@ export class DatabaseRepair {
         peers.askFor(await oldestStart(disk, this.#logFolder, this.#start));
       try {
         const fetched = donor && (await this.#download(peers, donor));
+        const isTrusted = fetched && (await this.#isTrusted(donor));
         signal.throwIfAborted();
-        if (fetched) return fetched;
+        if (isTrusted) return fetched;
       } catch (error) {
         signal.throwIfAborted();
         this.#report(
@@ -313,6 +320,30 @@ export class DatabaseRepair {
       }
       await delay(clock, waitMs, signal);
     }
+  }
+
+  /** Refuses a download that contradicts this member's data, unless a majority of the voters does. */
+  async #isTrusted({ id, name }: Candidate): Promise<boolean> {
+    const { clock, databases, damage, record, repairLog } = this.#dependencies;
+    if (damage.kind === "hash" || this.#hasShrunk) return true;
+    const slicer = new TimeSlicer(clock, this.#abort.signal);
+    const fetched = await databases.open(this.#part.path);
+    // A database that cannot be opened has nothing to compare.
+    const revision = await this.#withDamagedDatabase((own) =>
+      findContradiction(own, fetched, slicer),
+    )
+      .catch(() => undefined)
+      .finally(() => fetched.close());
+    if (revision === undefined) return true;
+    this.#contradictions.set(id, revision);
+    const voters = record.membership.voters().map(({ ID }) => ID);
+    const against = voters.filter((voter) => this.#contradictions.has(voter));
+    const isOutvoted = against.length >= majorityOf(voters.length);
+    repairLog.error(
+      `the data of ${name} differs from this member's at revision ${revision}, so this member ${isOutvoted ? "yields to the majority" : "does not use it. Compare `portal endpoint hashkv --cluster`, and replace the member that differs"}`,
+    );
+    if (!isOutvoted) await this.#part.discard();
+    return isOutvoted;
   }
 
   #checkSupported(candidates: readonly Candidate[]): void {
@@ -338,6 +369,8 @@ export class DatabaseRepair {
         reasons.push(`${name}: the download began with another member`);
       else if (donors?.includes(String(id)) === false)
         reasons.push(`${name}: its hash is unconfirmed`);
+      else if (this.#contradictions.has(id))
+        reasons.push(`${name}: its data differs at revision ${this.#contradictions.get(id)}`);
       else if (await this.#continues(offer.index)) return candidate;
       else reasons.push(`${name}: its database is too old for this member's log`);
     }

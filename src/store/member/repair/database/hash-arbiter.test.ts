@@ -8,7 +8,8 @@ import type { TransportHandler } from "../../../peer/types.ts";
 import { PeriodicMaintenance } from "../../maintenance/periodic-maintenance.ts";
 import type { MemberReplica } from "../../replica.ts";
 import { CommandField } from "../../replica-types.ts";
-import { putCommand } from "../../testing/member-world.ts";
+import { blocksOf, zeroBlock } from "../../testing/damage-world.ts";
+import { bytes, putCommand } from "../../testing/member-world.ts";
 import { type ClusterMember, RepairCluster } from "../../testing/repair-cluster.ts";
 
 /** Starts a cluster in which `count` followers have each applied their own version of one put. */
@@ -52,6 +53,49 @@ test("repairs the member that differs and ends its alarm, despite a power cut", 
   await odd.start();
   await cluster.until(() => leader.replica.alarms().length === 0);
   await cluster.healed();
+});
+
+/** Damages another value than the diverged one on each of `members`, and awaits their repair. */
+async function damageOtherValue(cluster: RepairCluster, members: readonly ClusterMember[]) {
+  for (const mark of ["<a>", "<b>", "<c>"])
+    await cluster.run(
+      Promise.resolve(cluster.leader?.replica.proposeAsync(...putCommand(mark, mark.repeat(3000)))),
+    );
+  await cluster.write(1);
+  for (const { replica, disk } of members) {
+    await cluster.run(replica.defragment());
+    const block = blocksOf(replica.store.backend, disk, ["history"]).find(({ path, start, end }) =>
+      disk.bytesOf(path).subarray(start, end).includes("<b><b>"),
+    );
+    zeroBlock(disk, block as NonNullable<typeof block>);
+  }
+  await cluster.run(Promise.all(members.map(({ replica }) => replica.scrub())));
+  await cluster.until(() =>
+    members.every((one) => one.status.repaired.database > 0 && one.serving),
+  );
+}
+
+function hasRightValue({ replica }: ClusterMember): boolean {
+  return Buffer.from(replica.store.getCurrent(bytes("key0")) ?? []).includes("right");
+}
+
+test("a damaged member does not take over a wrong value from the only donor", async () => {
+  const { cluster, leader, odd, third } = await diverged(1);
+  await third.stop();
+  await damageOtherValue(cluster, [leader]);
+  expect([leader, odd].map(hasRightValue)).toEqual([true, false]);
+});
+
+test("two damaged members do not give a wrong value the majority", async () => {
+  const { cluster, leader, third } = await diverged(1);
+  await damageOtherValue(cluster, [leader, third]);
+  expect([leader, third].map(hasRightValue)).toEqual([true, true]);
+});
+
+test("a damaged member gives up its own wrong value if the majority contradicts it", async () => {
+  const { cluster, odd } = await diverged(1);
+  await damageOtherValue(cluster, [odd]);
+  expect(hasRightValue(odd)).toBe(true);
 });
 
 test("keeps all data if a compaction has removed the difference", async () => {
