@@ -130,6 +130,7 @@ export class TransportBridge {
       onUnreachable: (id) => loop.withCore((raw) => raw.reportUnreachable(id)),
       onGone: (id) => {
         catchUps.end(id);
+        loop.withCore((raw) => raw.reportUnreachable(id, true));
         failOverFrom(id, { ...this.#dependencies, onWork: () => loop.queueRun() });
       },
       onSnapshotSent: (id, ok) => {

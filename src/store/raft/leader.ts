@@ -49,8 +49,8 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
     case MessageType.unreachable:
       // The pipelined appends were probably lost.
       if (progress.state === "replicate") progress.becomeProbe();
-      // This leader may stop before its first quorum check, as in the shutdown of a whole cluster.
-      if (progress.match === 0) recordAbsence(core, progress);
+      // This leader may stop before its next quorum check, as in the shutdown of a whole cluster.
+      if (progress.match === 0 || message.reject) recordAbsence(core, progress);
       break;
     case MessageType.transferLeader:
       transferLeadership(core, progress, message.index);

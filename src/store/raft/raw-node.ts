@@ -242,9 +242,9 @@ export class RawNode {
     step(this.#core, makeMessage(MessageType.forgetLeader, 0n));
   }
 
-  /** Reports that a message to `id` could not be delivered. */
-  reportUnreachable(id: bigint): void {
-    step(this.#core, makeMessage(MessageType.unreachable, 0n, id));
+  /** Reports that a message to `id` could not be delivered. `isGone` means that it has exited. */
+  reportUnreachable(id: bigint, isGone = false): void {
+    step(this.#core, { ...makeMessage(MessageType.unreachable, 0n, id), reject: isGone });
   }
 
   /**

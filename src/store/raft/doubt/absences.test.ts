@@ -35,6 +35,17 @@ test.each([
   expect(onGivenUp).not.toHaveBeenCalled();
 });
 
+test("a leader records a voter that has exited without waiting for a quorum check", () => {
+  const group = new LossGroup(3, [], recording);
+  group.at(3).crash();
+  group.at(1).raft.reportUnreachable(3n);
+  group.run(1);
+  expect(group.at(1).absences.matches.size).toBe(0);
+  group.at(1).raft.reportUnreachable(3n, true);
+  group.run(1);
+  expect([...group.at(1).absences.matches.keys()]).toEqual([3n]);
+});
+
 test("a voter that has returned is awaited again", () => {
   const group = withAbsence();
   group.at(2).crash();

@@ -57,7 +57,8 @@ export async function inspectLog(
   const sequence = Math.max(last?.sequence ?? 0, record?.sequence ?? 0);
   const found = { record, isRecordDamaged, sequence };
   if (last === undefined || last.sequence < sequence) {
-    const contents = new WalCorruptError(folder, 0, "the last segment is missing");
+    const advice = last || record ? "" : "; if its volume is not mounted, mount that and restart";
+    const contents = new WalCorruptError(folder, 0, `the last segment is missing${advice}`);
     return { ...found, contents, shortening: undefined, lacksLastSegment: true };
   }
   const from = { index: start.index, term: start.term || undefined };
