@@ -83,7 +83,9 @@ export class HashArbiter {
     if (majority.length === 0)
       logger
         ?.named("repair/hash")
-        .warn("the CORRUPT alarm stays, because no majority of the voters reports one hash");
+        .warn(
+          "the CORRUPT alarm stays, because no majority of the voters reports one hash. Start every member, because the alarm may name a correct one",
+        );
     else if (!majority.includes(memberId)) await this.#yieldTo(majority);
     // A member that differs needs the alarm until it has moved it to itself.
     else if (record.facts.endsAlarm || majority.length === hashes.size)
