@@ -36,7 +36,7 @@ export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | 
 export async function writeTextFile(
   disk: Disk,
   path: string,
-  text: string,
+  text: string | Uint8Array,
   options: { readonly durable?: boolean } = {},
 ): Promise<void> {
   const part = `${path}.part`;

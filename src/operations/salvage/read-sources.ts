@@ -1,8 +1,7 @@
 // Copies what is readable in data directories and backups into the workspace.
 
 import { join } from "node:path";
-import { emptyBytes, readUint32 } from "../../base/bytes.ts";
-import { updateCrc32c } from "../../base/encoding/crc32c.ts";
+import { emptyBytes } from "../../base/bytes.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
@@ -18,13 +17,8 @@ import { type Backend, type TableName, tableNames } from "../../store/storage/ba
 import { DatabaseDamagedError } from "../../store/storage/errors.ts";
 import { inspectArchive } from "../../store/storage/lsm/archive.ts";
 import {
-  blockChecksumBytes,
-  blockFrameBytes,
-  seedOf,
-} from "../../store/storage/lsm/format/block.ts";
-import {
+  correctedManifest,
   decodeManifest,
-  formatLine,
   type Manifest,
 } from "../../store/storage/lsm/format/manifest.ts";
 import { type SortedRun, type Version, versionOf } from "../../store/storage/lsm/format/version.ts";
@@ -41,8 +35,6 @@ export interface BackupFile {
   /** Increments advance the keys, but not the log index that the file records. */
   readonly hasIncrements?: boolean;
 }
-
-const crc32cPolynomial = 0x82f63b78;
 
 /**
  * Resolves to the states that a data directory holds, and adds its damage to `notes`. If a recent
@@ -166,7 +158,7 @@ function readFile(disk: Disk, path: string): Promise<Buffer> {
 function readManifest(bytes: Buffer, path: string, notes: Set<string>): Manifest | undefined {
   for (const isRetry of [false, true]) {
     try {
-      const manifest = decodeManifest(isRetry ? corrected(bytes) : bytes, path);
+      const manifest = decodeManifest(isRetry ? correctedManifest(bytes) : bytes, path);
       if (isRetry) notes.add(`${path} is damaged, and was corrected from its checksum`);
       return manifest;
     } catch (error) {
@@ -175,24 +167,4 @@ function readManifest(bytes: Buffer, path: string, notes: Set<string>): Manifest
   }
   notes.add(`${path} is missing or unreadable, so the tables that it lists cannot be used`);
   return undefined;
-}
-
-/**
- * Restores a manifest's first line and corrects one flipped bit. A CRC is linear, so the difference
- * between the stored and the computed checksum depends only on the bit's distance from the end.
- * Wider damage can mimic that difference, but does not then decode as a valid manifest. The values
- * in a data block allow no such second check, which is why those blocks are not corrected.
- */
-function corrected(bytes: Buffer): Buffer {
-  if (bytes.length < formatLine.length + blockFrameBytes) return bytes;
-  const start = bytes.write(formatLine);
-  const end = bytes.length - blockChecksumBytes;
-  const computed = updateCrc32c(seedOf(formatLine), bytes, start, end);
-  const difference = computed ^ readUint32(bytes, end);
-  if ((difference & (difference - 1)) === 0) bytes.writeUInt32BE(computed, end);
-  for (let bit = 8 * end - 1, effect = 1; bit >= 8 * start; bit--) {
-    effect = (effect >>> 1) ^ (effect & 1 ? crc32cPolynomial : 0);
-    if (effect === difference) bytes[bit >>> 3] = (bytes[bit >>> 3] as number) ^ (1 << (bit & 7));
-  }
-  return bytes;
 }

@@ -33,6 +33,7 @@ import { type BootstrapState, bootstrapMember } from "./membership/bootstrap.ts"
 import { forceNewCluster } from "./membership/force-new-cluster.ts";
 import { Membership } from "./membership/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
+import { correctManifest } from "./repair/correct-manifest.ts";
 import { canReplayTo } from "./repair/database/log-reach.ts";
 import type { GuardedLog } from "./repair/log/guarded-log.ts";
 import {
@@ -147,7 +148,12 @@ async function openFiles(
 ): Promise<OpenedState> {
   if (!hasLog && !(await isKnownMember(folder, options, dependencies)))
     await checkNotHalfRestored(memberFolder, dependencies);
-  let backend = await databases.open(databasePath(memberFolder));
+  const path = databasePath(memberFolder);
+  let backend = await databases.open(path).catch(async (error: unknown) => {
+    if (options.autoRepair === false) throw error;
+    await correctManifest(error, path, dependencies);
+    return databases.open(path);
+  });
   let wal: GuardedLog | undefined;
   try {
     await prepareDatabase(backend, { memberFolder, folder }, options, dependencies);
@@ -176,7 +182,7 @@ async function openFiles(
         "consistent-index": applied.index,
       });
       await finishInstall(databases, memberFolder, snapshot.index);
-      backend = await databases.open(databasePath(memberFolder));
+      backend = await databases.open(path);
       opened = await openMemberLog(
         { folder, backend, applied: appliedOf(backend) },
         options,

@@ -208,6 +208,21 @@ test.each(Object.entries(faults))("starts with %s and outdated flags", async (_,
   expect(second.status.found).toEqual({ database: 1, hash: 0, log: 0 });
 });
 
+test("every member corrects a flipped bit in its manifest when it starts", async () => {
+  const { cluster } = await started();
+  for (const member of cluster.members) await member.stop();
+  for (const [at, member] of cluster.members.entries()) {
+    const bytes = member.disk.bytesOf(manifest);
+    const offset = [16, 100, bytes.length - 1][at] as number;
+    bytes.writeUInt8(bytes.readUInt8(offset) ^ 1, offset);
+    member.disk.replace(manifest, bytes);
+    await expect(member.start({ autoRepair: false })).rejects.toThrow("is damaged at byte");
+    await member.start();
+    expect(member.status.repaired.database).toBe(1);
+  }
+  await cluster.healed();
+});
+
 test("repairs a member that has lost its tables, its log and its list of peers", async () => {
   const { cluster, second } = await started();
   await second.stop();

@@ -2,7 +2,8 @@
 // a line that names the format, followed by one block of JSON. Each change writes a complete
 // manifest under a temporary name and renames it, so the database changes atomically.
 
-import { asBuffer } from "../../../../base/bytes.ts";
+import { asBuffer, readUint32 } from "../../../../base/bytes.ts";
+import { updateCrc32c } from "../../../../base/encoding/crc32c.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { dataFormat } from "../../../../base/versions.ts";
 import { maxBackendKeyBytes, tableNames } from "../../backend.ts";
@@ -36,6 +37,7 @@ export interface Manifest {
 export const maxManifestBytes = 64 * 1024 * 1024;
 /** Each index level at least halves the number of blocks, and a file has less than 2^32 bytes. */
 const maxHeight = 32;
+const crc32cPolynomial = 0x82f63b78;
 export const formatLine = `Portal database ${dataFormat}\n`;
 
 type StoredSSTable = Omit<SSTable, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;
@@ -104,6 +106,26 @@ export function decodeManifest(bytes: Buffer, path: string): Manifest {
     const problem = error instanceof InvalidManifest ? error.message : "the manifest is malformed";
     throw new DatabaseDamagedError(path, line.length, problem);
   }
+}
+
+/**
+ * Restores a manifest's first line and corrects one flipped bit. A CRC is linear, so the difference
+ * between the stored and the computed checksum depends only on the bit's distance from the end.
+ * Wider damage can mimic that difference, but does not then decode as a valid manifest. The values
+ * in a data block allow no such second check, which is why those blocks are not corrected.
+ */
+export function correctedManifest(bytes: Buffer): Buffer {
+  if (bytes.length < formatLine.length + blockFrameBytes) return bytes;
+  const start = bytes.write(formatLine);
+  const end = bytes.length - blockChecksumBytes;
+  const computed = updateCrc32c(seedOf(formatLine), bytes, start, end);
+  const difference = computed ^ readUint32(bytes, end);
+  if ((difference & (difference - 1)) === 0) bytes.writeUInt32BE(computed, end);
+  for (let bit = 8 * end - 1, effect = 1; bit >= 8 * start; bit--) {
+    effect = (effect >>> 1) ^ (effect & 1 ? crc32cPolynomial : 0);
+    if (effect === difference) bytes[bit >>> 3] = (bytes[bit >>> 3] as number) ^ (1 << (bit & 7));
+  }
+  return bytes;
 }
 
 function storedOf(sstable: SSTable): StoredSSTable {
