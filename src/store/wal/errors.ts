@@ -10,6 +10,8 @@ export class WalCorruptError extends StatusError {
   readonly file: string;
   /** The file, offset and problem, without the advice. */
   readonly finding: string;
+  /** True if a file was deleted, replaced or truncated, which points to a program and not to the disk. */
+  isExternal = false;
 
   constructor(file: string, offsetBytes: number, problem: string) {
     const finding = `${file} is damaged at byte ${offsetBytes}: ${problem}`;

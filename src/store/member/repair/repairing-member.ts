@@ -18,12 +18,13 @@
 // - `rewriting` writes a new log from the closed replica's memory.
 // - `replacing` acts as a witness while it replaces the database. It starts again without the witness
 //   if the log turns out to be damaged too.
-// - `closed` follows any state when the member closes.
+// - `closed` follows any state when the member closes. A serving member first checks its files once
+//   more, and passes through `retiring` and `rewriting` if its log is gone.
 //
 // A state without a replica is repeated while the disk is full or file descriptors are lacking. Any
 // other error stops the member.
 
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { AssertionError, unreachable } from "../../../base/assert.ts";
 import { listenForAbort } from "../../../base/async/abort.ts";
 import { closeAndThrow } from "../../../base/async/close-all.ts";
@@ -31,20 +32,17 @@ import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { LogLostError } from "../../raft/errors.ts";
-import { DatabaseDamagedError, DatabaseMovedError } from "../../storage/errors.ts";
+import { DatabaseMovedError } from "../../storage/errors.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
-import {
-  toRefusedError,
-  WalCorruptError,
-  WalFailedError,
-  WalRefusedError,
-} from "../../wal/errors.ts";
+import { toRefusedError, WalCorruptError, WalRefusedError } from "../../wal/errors.ts";
+import { lacksSpace } from "../disk-health.ts";
 import { DataInconsistencyError } from "../maintenance/corruption-checks.ts";
 import { lockMemberFolders, logFolderOf, requireNoRestore } from "../member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "../member-options.ts";
 import { decodeConfState } from "../membership/conf-state.ts";
 import { type OpenedMember, openLocked, openMember } from "../open-member.ts";
 import type { MemberReplica } from "../replica.ts";
+import { databaseDamageOf, isLogDamage, logDamageOf } from "./damage-of.ts";
 import { DatabaseRepair } from "./database/database-repair.ts";
 import { accusedBy, HashArbiter } from "./database/hash-arbiter.ts";
 import { lastSnapshotRecord } from "./database/log-reach.ts";
@@ -132,6 +130,8 @@ class RepairLoop {
   #state: State;
   #downloads = { atMs: 0, pause: downloadPause.min };
   #running: Promise<void> | undefined;
+  /** A loss of files that the member has not made up for. It keeps `close` from reporting success. */
+  #unsaved: string | undefined;
   /** Resolves `start`. It is undefined once that has happened. */
   #onStarted: (() => void) | undefined;
 
@@ -173,6 +173,11 @@ class RepairLoop {
     this.#state = { name: "closed" };
     if ("opened" in state) await state.opened.close();
     await this.#record.update({});
+    if (this.#unsaved === undefined) return;
+    throw new StatusError(
+      Status.DATA_LOSS,
+      `Cannot save the member's data: ${this.#unsaved}. A cluster member repairs itself at its next start, unless --auto-repair is off. For a single member, run \`portal snapshot salvage\`.`,
+    );
   }
 
   async #run(): Promise<void> {
@@ -268,6 +273,7 @@ class RepairLoop {
     const stopped = new AbortController();
     const parts = { ...this.#repairDependencies(), replica, signal: stopped.signal };
     const tasks: Promise<void>[] = [];
+    const files = new FileWatch(parts);
     let remedy: Remedy | undefined;
     // A repair that has given up leaves its finding. The replica must find that damage for itself.
     if (this.#status.damages.some(({ kind }) => kind === "database")) this.#findAgain(replica);
@@ -299,14 +305,31 @@ class RepairLoop {
       };
       const search = { ...parts, onRemedy, downloadAtMs: this.#downloads.atMs };
       tasks.push(new OnlineRepair(this.#options, search).run());
-      void new FileWatch(parts).run();
+      void files.run();
       this.#handler.onOpened(opened);
       this.#onStarted?.();
     });
-    return next.finally(() => {
+    const result = await next.finally(() => {
       stopped.abort();
       return Promise.all(tasks);
     });
+    return result === state ? this.#checkBeforeClosing(state, files) : result;
+  }
+
+  /** Files that were deleted since the last check can be written again only while they are open. */
+  async #checkBeforeClosing(state: Serving, files: FileWatch): Promise<State> {
+    const { replica } = state.opened;
+    // The check would keep a leader from handing over.
+    if (replica.diskMonitor.state === "hung") return state;
+    const error = await files.check().catch((error: Error) => error);
+    // The periodic check may have been quicker.
+    const cause = [replica.failure, error].map((one) => one && logDamageOf(one)).find(Boolean);
+    if (error && lacksSpace(error))
+      this.#unsaved = "files were deleted, and the disk is too full to restore them";
+    if (!(cause instanceof WalCorruptError)) return state;
+    this.#unsaved = cause.finding;
+    if (this.#options.autoRepair === false) return state;
+    return { name: "retiring", opened: state.opened, cause, remedy: "wait" };
   }
 
   #findAgain(replica: MemberReplica): void {
@@ -319,7 +342,7 @@ class RepairLoop {
     replica.scrub().then(onScrubbed, () => {});
   }
 
-  /** Closes a replica that has failed because of damage. */
+  /** Closes a replica whose files are damaged. */
   async #retire({ opened, cause, remedy }: Retiring): Promise<State> {
     const { replica } = opened;
     const { store } = replica;
@@ -350,19 +373,24 @@ class RepairLoop {
 
   async #rewrite({ cause, contents }: Rewriting): Promise<State> {
     const { disk, logger } = this.#dependencies;
-    const advice = (await disk.exists(cause.file).catch(() => true))
-      ? "check the disk, and whether another program changes its files"
-      : "find out what deletes its files";
+    this.#unsaved = cause.finding;
     await rewriteLog(disk, logFolderOf(this.#options), contents);
+    this.#unsaved = undefined;
+    const advice = cause.isExternal
+      ? "find out what deletes or changes its files"
+      : "check the disk";
     const text = `rewrote the log from memory without losing data; ${advice}`;
     logger?.named("repair/log").warn(text, { finding: cause.finding });
     return this.#reopen(cause, undefined);
   }
 
-  /** Counts a repair of the log. `logDamage` is the damage that remains for the next replica. */
-  async #reopen({ finding }: LogDamage, logDamage: LogDamage | undefined): Promise<State> {
-    this.#record.checkLimit(finding);
-    await this.#record.countRepair();
+  /** `logDamage` is the damage that remains for the next replica. */
+  async #reopen(cause: LogDamage, logDamage: LogDamage | undefined): Promise<State> {
+    // The limit detects a failing disk. A clean-up job would otherwise stop every member at once.
+    if (!(cause instanceof WalCorruptError && cause.isExternal)) {
+      this.#record.checkLimit(cause.finding);
+      await this.#record.countRepair();
+    }
     return { name: "opening", log: { ...soundLog, logDamage } };
   }
 
@@ -466,24 +494,4 @@ class RepairLoop {
     const { confState } = await lastSnapshotRecord(disk, logFolderOf(this.#options));
     return decodeConfState(confState).voters.length > 1;
   }
-}
-
-function databaseDamageOf(error: unknown): DatabaseDamage | undefined {
-  if (error instanceof DatabaseDamagedError)
-    return { kind: "database", finding: error.finding, fileName: basename(error.file) };
-  if (!(error instanceof DataInconsistencyError) || error.majority.length === 0) return undefined;
-  const finding = `${error.message}: its hash differs from the majority's`;
-  return { kind: "hash", finding, donors: error.majority.map(String) };
-}
-
-function logDamageOf(error: Error): LogDamage | undefined {
-  if (isLogDamage(error)) return error;
-  // A new segment cannot be created once its directory or its prepared file has been deleted.
-  const { code, path = "" } = (error.cause ?? {}) as NodeJS.ErrnoException;
-  const isDeleted = error instanceof WalFailedError && code === "ENOENT";
-  return isDeleted ? new WalCorruptError(path, 0, "the file is missing") : undefined;
-}
-
-function isLogDamage(error: unknown): error is LogDamage {
-  return error instanceof WalCorruptError || error instanceof LogLostError;
 }

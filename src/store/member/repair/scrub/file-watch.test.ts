@@ -25,10 +25,10 @@ const logFaults: Record<string, (disk: MemoryDisk) => void> = {
     disk.edit(tail(disk), (bytes) => bytes.subarray(0, 100)),
 };
 
-async function startSingle(more = {}) {
+async function startSingle(more = {}, limits = {}) {
   const cluster = new RepairCluster();
   const member = cluster.members[0] as ClusterMember;
-  const start = () => member.start({ ...options, initialCluster: [member] }, more);
+  const start = () => member.start({ ...options, ...limits, initialCluster: [member] }, more);
   await start();
   return { cluster, member, start };
 }
@@ -62,19 +62,71 @@ test.each(Object.entries(logFaults))("a single member loses nothing if %s", asyn
   await cluster.healed();
 });
 
-test.each([
-  ["the last segment is deleted", "find out what deletes"],
-  ["the last segment is truncated", "another program changes"],
-])("if %s, the warning points to the likely cause", async (name, advice) => {
-  const lines: string[] = [];
-  const write = (line: string) => void lines.push(line);
-  const logger = createLogger({ level: "warn", format: "json", write, now: () => 0 });
-  const { cluster, member } = await startSingle({ logger });
+test.each(Object.entries(logFaults))(
+  "neither blames the disk nor stops if %s",
+  async (_, fault) => {
+    const lines: string[] = [];
+    const write = (line: string) => void lines.push(line);
+    const logger = createLogger({ level: "warn", format: "json", write, now: () => 0 });
+    const { cluster, member } = await startSingle({ logger }, { maxRepairsPerHour: 1 });
+    for (const count of [1, 2]) {
+      await fill(cluster);
+      fault(member.disk);
+      await cluster.until(() => member.status.repaired.log === count && member.serving, 5000);
+    }
+    expect(lines.join()).toContain("find out what deletes");
+    expect(lines.join()).not.toContain("check the disk");
+  },
+);
+
+const lateFaults: typeof logFaults = {
+  ...logFaults,
+  "the tables are deleted": (disk) => disk.erase("/data/member/tables"),
+  "the tables and the log are deleted": (disk) => {
+    for (const path of ["/data/member/tables", "/data/member/db", wal]) disk.erase(path);
+  },
+};
+
+test.each(Object.entries(lateFaults))(
+  "a stop loses nothing if %s just before",
+  async (_, fault) => {
+    const { cluster, member, start } = await startSingle();
+    await cluster.write(5);
+    await cluster.run(member.replica.store.flush(member.replica.appliedIndex));
+    await fill(cluster);
+    fault(member.disk);
+    await cluster.write(1);
+    await member.stop();
+    member.disk.crash();
+    await start();
+    await cluster.healed();
+    expect(member.status.found).toEqual({ database: 0, hash: 0, log: 0 });
+  },
+);
+
+test("a cluster that is stopped just after its logs were deleted starts again", async () => {
+  const cluster = new RepairCluster();
+  const members = await cluster.start(options);
   await fill(cluster);
-  logFaults[name]?.(member.disk);
-  await cluster.until(() => member.status.repaired.log === 1, 5000);
-  expect(lines.find((line) => line.includes("rewrote the log"))).toContain(advice);
+  for (const { disk } of members) disk.erase(wal);
+  await Promise.all(members.map((member) => member.stop()));
+  for (const member of members) await member.start(options);
+  await cluster.healed();
+  expect(members.map(({ status }) => status.found.log)).toEqual([0, 0, 0]);
 });
+
+test.each([wal, "/data/member/tables"])(
+  "a stop fails if it cannot write %s again",
+  async (path) => {
+    const { cluster, member } = await startSingle();
+    await cluster.write(5);
+    await cluster.run(member.replica.store.flush(member.replica.appliedIndex));
+    member.disk.erase(path);
+    member.disk.fault = (operation, one) =>
+      operation === "write" ? systemError("ENOSPC", one) : undefined;
+    await expect(member.stop()).rejects.toThrow("Cannot save the member's data");
+  },
+);
 
 test("a leader that cannot create its next segment keeps its vote and its entries", async () => {
   const cluster = new RepairCluster();

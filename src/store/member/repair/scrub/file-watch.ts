@@ -38,8 +38,7 @@ export class FileWatch {
     const pause = () => new Wakeup().waitAtMost(clock, checkIntervalMs, { signal, unref: true });
     for (; !signal.aborted; await pause()) {
       try {
-        await replica.repairParts.scrubber.restoreFiles();
-        await this.#checkLog();
+        await this.check();
       } catch (error) {
         // The code that writes to the disk reports its other errors.
         if (signal.aborted) return;
@@ -47,6 +46,15 @@ export class FileWatch {
         if (error instanceof WalCorruptError) await this.#onLogLost(error);
       }
     }
+  }
+
+  /** Restores the database's files, and rejects with a WalCorruptError if the log is incomplete. */
+  async check(): Promise<void> {
+    await this.#dependencies.replica.repairParts.scrubber.restoreFiles();
+    await this.#checkLog().catch((error: unknown) => {
+      if (error instanceof WalCorruptError) error.isExternal = true;
+      throw error;
+    });
   }
 
   /** The only voter keeps running until it has flushed, because memory may hold the only copy. */
