@@ -23,11 +23,14 @@ export interface SnapshotOptions extends CallOptions {
    * but only Portal can read it. etcd ignores this option and sends its usual format.
    */
   readonly archive?: boolean;
+  /** Also accepts a member that has no leader, whose data may be out of date. */
+  readonly serializable?: boolean;
 }
 
 const snapshotRules = clientOptionRules<SnapshotOptions>("this call", {
   ...callKinds,
   archive: Kind.boolean,
+  serializable: Kind.boolean,
 });
 
 export type AlarmName = "none" | "nospace" | "corrupt" | "unknown";
@@ -151,11 +154,10 @@ export class Maintenance {
    */
   async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotPart, void> {
     const checked = snapshotRules.read(options);
-    const parts = this.#caller.stream(
-      (rpc) => this.#stubs.snapshot({}, rpc),
-      checked,
-      checked.archive ? { [archiveMetadata.name]: archiveMetadata.value } : undefined,
-    );
+    const parts = this.#caller.stream((rpc) => this.#stubs.snapshot({}, rpc), checked, {
+      ...(checked.archive && { [archiveMetadata.name]: archiveMetadata.value }),
+      ...(checked.serializable && { hasleader: "false" }),
+    });
     for await (const { blob, remainingBytes, version } of parts) {
       yield { bytes: blob, remainingBytes, version };
     }

@@ -2,14 +2,17 @@
 
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, utimes, writeFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { Status } from "../../base/status.ts";
+import { Auth } from "../../client/auth.ts";
 import type { Client } from "../../client/client.ts";
+import { PortalError } from "../../client/errors.ts";
 import { Kv } from "../../client/kv/kv.ts";
 import { Maintenance } from "../../client/maintenance.ts";
 import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
@@ -96,14 +99,20 @@ async function startSingle(): Promise<Member> {
 interface ClusterOptions {
   /** 1 gives the first member a wrong balance. */
   readonly odd?: 0 | 1;
-  /** Makes the members advertise a port on which nothing listens. */
+  /** Makes the members advertise `hiddenUrl`, or else a port on which nothing listens. */
   readonly isHidden?: boolean;
+  readonly hiddenUrl?: string;
   /** The number of keys that are written after the account, which keeps it out of the samples. */
   readonly later?: number;
 }
 
 /** Starts three members. The account is written at revision 3, and `early` is at revision 2. */
-async function startCluster({ odd = 1, isHidden = false, later = 10 }: ClusterOptions = {}) {
+async function startCluster({
+  odd = 1,
+  isHidden = false,
+  hiddenUrl,
+  later = 10,
+}: ClusterOptions = {}) {
   const [seed, early, sound, rotten] = [await startSingle(), newPath(), newPath(), newPath()];
   await seed.client.put("first", "1");
   await ok("snapshot", "save", early, `--endpoints=${seed.url}`);
@@ -128,7 +137,7 @@ async function startCluster({ odd = 1, isHidden = false, later = 10 }: ClusterOp
       "listen-peer-urls": peerUrl,
       "heartbeat-interval": "50",
       "election-timeout": "500",
-      ...(isHidden && { "advertise-client-urls": urls[6] as string }),
+      ...(isHidden && { "advertise-client-urls": hiddenUrl ?? (urls[6] as string) }),
     });
     const flags = Object.entries(identity).map(([name, value]) => `--${name}=${value}`);
     await ok(
@@ -160,7 +169,10 @@ test("a member with wrong data is outvoted, and the majority is backed up instea
   await sound.client.auth.userGrantRole("root", "root");
   await sound.client.auth.enable();
   const { code, err } = await odd.backUp("--user=root:secret");
-  expect([code, err]).toEqual([0, expect.stringMatching(/^warning: used .* differs[^\n]*\n$/)]);
+  expect([code, err]).toEqual([
+    0,
+    expect.stringMatching(/^warning: used .* differs.*\nHint: .*repairs it.*\n$/),
+  ]);
   expect([await names(), await restored()]).toEqual([
     [fullName(13)],
     expect.stringContaining(right),
@@ -337,14 +349,107 @@ test("a backup leaves a member that hangs after it has accepted the request", as
 });
 
 test("a member of another cluster does not vote", async () => {
-  const { members } = await startCluster({ isHidden: true });
   const foreign = await startCluster({ odd: 0 });
-  const { err } = await ok(
-    "backup",
-    backups,
-    `--endpoints=${members[0].url},${foreign.members.map(({ url }) => url)}`,
-  );
-  expect(err).toMatch(/^warning: no majority[^\n]*\n$/);
+  const hiddenUrl = foreign.members.map(({ url }) => url).join();
+  const { members } = await startCluster({ isHidden: true, hiddenUrl });
+  expect((await members[0].backUp()).err).toMatch(/^warning: no majority[^\n]*\n$/);
+});
+
+test("an endpoint of another cluster is reported, and never backed up", async () => {
+  const [{ members }, foreign] = [await startCluster({ odd: 0 }), await startSingle()];
+  const [a, b, other] = [members[0].url, members[1].url, foreign.url];
+  const tie = await run("backup", backups, `--endpoints=${[other, a]}`);
+  expect([tie.code, await names()]).toEqual([1, []]);
+  expect(tie.err).toMatch(/different clusters: \w+ at \S+; \w+ at /);
+  for (const urls of [
+    [other, a, b],
+    [a, b, other],
+  ]) {
+    const endpoints = `--endpoints=${urls}`;
+    const { err } = await ok("backup", backups, endpoints);
+    expect([err, await names()]).toEqual([
+      expect.stringContaining(`instead of ${other}: it belongs to cluster`),
+      [fullName(13)],
+    ]);
+    expect(await run("cluster", "health", endpoints)).toMatchObject({
+      code: 1,
+      out: expect.stringMatching(/^FAILED +endpoints .*\n.* is in cluster \w+, not /),
+    });
+    expect((await ok("cluster", "status", endpoints)).out).toContain("is in cluster");
+  }
+});
+
+test("a voter is preferred to a learner", async () => {
+  const [voter] = (await startCluster({ odd: 0 })).members;
+  const [url, peerUrl] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
+    string,
+    string,
+  ];
+  const add = () => voter.client.cluster.memberAdd([peerUrl], { learner: true });
+  const { members } = await vi.waitFor(add, { timeout: 30_000, interval: 250 });
+  const learner = new Member(url, {
+    name: "learner",
+    "initial-cluster": members.map((one) => `${one.name || "learner"}=${one.peerUrls}`).join(),
+    "initial-cluster-state": "existing",
+    "initial-advertise-peer-urls": peerUrl,
+    "listen-peer-urls": peerUrl,
+  });
+  await learner.start();
+  expect(await ok("backup", backups, `--endpoints=${url},${voter.url}`)).toMatchObject({ err: "" });
+});
+
+test("without a quorum, a backup names the command that saves the survivor", async () => {
+  const { members, all } = await startCluster({ odd: 0 });
+  const [first, survivor, third] = members;
+  await ok("backup", backups, all);
+  await Promise.all([first.stop(), third.stop()]);
+  await expect.poll(async () => (await survivor.client.maintenance.status()).leader).toBe(0n);
+  const [path, soon] = [newPath(), "--command-timeout=1s"];
+  for (const words of [[backups], ["full", path]]) {
+    await expect
+      .poll(async () => (await run("backup", ...words, all, soon)).err)
+      .toMatch(/^Error: no quorum.*(\n {2}http.*){3}\nHint: start .*snapshot save.*--data-dir/);
+  }
+  const { err } = await ok("snapshot", "save", path, `--endpoints=${survivor.url}`, soon);
+  expect(err).toContain("warning: the member has no leader");
+  expect(await readFile(path, "latin1")).toContain(right);
+});
+
+test("an endpoint that is down does not hide why a running one was refused", async () => {
+  const [first, second] = [await startSingle(), await startSingle()];
+  await first.client.put("key", "value");
+  await first.backUp();
+  await first.stop();
+  const { err } = await run("backup", backups, `--endpoints=${first.url},${second.url}`);
+  expect(err).toMatch(/^(?=.*ECONNREFUSED).*different server.*\nHint: check --endpoints/s);
+});
+
+test("a server without AuthStatus, such as etcd 3.4, gets increments and new chains", async () => {
+  const member = await startSingle();
+  const unknown = new PortalError(Status.UNIMPLEMENTED, "unknown method AuthStatus");
+  using _ = vi.spyOn(Auth.prototype, "status").mockRejectedValue(unknown);
+  await member.backUp();
+  await member.client.put("key", "value");
+  expect((await member.backUp()).out).toMatch(/^Increment/);
+  await member.backUp("full");
+  await utimes(join(backups, fullName(2)), 0, 0);
+  expect((await member.backUp("--full-every=1h")).out).toMatch(/^Nothing/);
+  await member.client.put("key", "other");
+  expect((await member.backUp("--full-every=1h")).out).toMatch(/^Full/);
+});
+
+test("a snapshot that cannot be compared because it is damaged is still saved", async () => {
+  const [member, path, bytes] = [await startSingle(), newPath(), Buffer.alloc(16_384)];
+  using download = vi.spyOn(Maintenance.prototype, "snapshot");
+  download.mockImplementation(async function* () {
+    for (const part of [bytes, createHash("sha256").update(bytes).digest()])
+      yield { bytes: part, remainingBytes: 0, version: "" };
+  });
+  const { err } = await ok("snapshot", "save", path, `--endpoints=${member.url}`);
+  expect([err, (await readFile(path)).length]).toEqual([
+    expect.stringContaining("may not be restorable"),
+    16_416,
+  ]);
 });
 
 test.each([

@@ -236,8 +236,8 @@ export class Caller {
   }
 
   /**
-   * Returns the RPC options for a long-lived stream. They require a leader, so that the stream
-   * fails instead of hanging on a member that has none.
+   * Returns the RPC options for a long-lived stream. They require a leader unless `metadata` says
+   * otherwise, so that the stream fails instead of hanging on a member that has none.
    */
   async streamOptions(
     options: CallOptions,
@@ -247,7 +247,7 @@ export class Caller {
     const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
     const tokens = this.#tokens;
     const credentials = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
-    return this.#rpcOptions(signal, deadlineMs, credentials, { ...metadata, hasleader: "true" });
+    return this.#rpcOptions(signal, deadlineMs, credentials, { hasleader: "true", ...metadata });
   }
 
   /** Records a stream failure. If a stale token caused it, the next call logs in again. */

@@ -14,10 +14,15 @@ export class SourceError extends BackupError {
   /** The members that are known to have the majority's data. */
   readonly urls: readonly string[];
 
-  constructor(message: string, hint: string, urls: readonly string[] = []) {
+  constructor(message: string, hint?: string, urls: readonly string[] = []) {
     super(message, hint);
     this.urls = urls;
   }
+}
+
+/** A member is running, but none can serve a backup, because there is no leader. */
+export class NoQuorumError extends BackupError {
+  override readonly name = "NoQuorumError";
 }
 
 /**

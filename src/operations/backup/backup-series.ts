@@ -3,9 +3,7 @@
 // it does not matter whether earlier rounds ran in this process, in another one, or were killed.
 
 import { errorText } from "../../base/error-text.ts";
-import { Status } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
-import { PortalError } from "../../client/errors.ts";
 import {
   BackupError,
   HistoryCompactedError,
@@ -40,9 +38,14 @@ import {
   saveIncrement,
   warnIfUndecided,
 } from "./save-backup.ts";
-import { Sources } from "./sources.ts";
+import { isOutage, Sources } from "./sources.ts";
 import type { Storage } from "./storage.ts";
-import { checkSameStore, type IncrementBase, OtherStoreError } from "./take-increment.ts";
+import {
+  authRevisionOf,
+  checkSameStore,
+  type IncrementBase,
+  OtherStoreError,
+} from "./take-increment.ts";
 
 export interface SeriesOptions extends RetentionRule {
   readonly folder: string;
@@ -148,8 +151,7 @@ export class BackupSeries {
         if (!skipsRetention) await this.#applyRetention(source.client, current);
       });
     } catch (error) {
-      const code = error instanceof PortalError ? error.code : undefined;
-      this.isClusterUnavailable = code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED;
+      this.isClusterUnavailable = isOutage(error);
       // The member may be away for a repair.
       if (this.isClusterUnavailable) this.#audit.endPause();
       throw error;
@@ -252,7 +254,7 @@ export class BackupSeries {
       if (this.currentFull === undefined) this.#last = undefined;
       if (newest !== undefined)
         return this.#continue(source, newest).catch((why) => this.#onMismatch(source, newest, why));
-      const { header } = await client.auth.status();
+      const { header } = await client.kv.count("\0");
       if (header.revision < (this.#options.newClusterFrom ?? Number.POSITIVE_INFINITY)) throw error;
       return undefined;
     }
@@ -315,8 +317,9 @@ export class BackupSeries {
   async #reject({ full }: Chain): Promise<undefined> {
     await markRejected(this.#destination, full);
     this.#last = undefined;
-    this.#warn(
-      `the cluster no longer has the data in the chain of ${full.path}, as after a repair or a loss of writes; rejected that chain and starting a new one`,
+    this.#context.note(
+      `warning: the cluster no longer has the data in the chain of ${full.path}, as after a repair or a loss of writes; rejected that chain and starting a new one`,
+      "that chain is kept, and may hold the only copy of writes that the cluster has lost; `portal restore --chain` restores it",
     );
   }
 
@@ -325,8 +328,8 @@ export class BackupSeries {
     const { fullEveryMs } = this.#options;
     if (fullEveryMs === undefined) return false;
     if (this.#storage.nowMs() - startTime(chain) < fullEveryMs) return false;
-    const { header, authRevision } = await client.auth.status();
-    return header.revision > chain.full.revision || authRevision > chain.full.authRevision;
+    if ((await client.kv.count("\0")).header.revision > chain.full.revision) return true;
+    return (await authRevisionOf(client)) > chain.full.authRevision;
   }
 
   /**

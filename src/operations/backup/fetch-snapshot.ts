@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
-import type { SnapshotPart } from "../../client/maintenance.ts";
+import type { SnapshotOptions, SnapshotPart } from "../../client/maintenance.ts";
 import { type DiskFile, systemDisk } from "../../io/disk/disk.ts";
 import { sha256Bytes } from "./increment-format.ts";
 
@@ -22,7 +22,7 @@ export type OnProgress = (done: number, total: number) => void;
 export async function fetchSnapshot(
   client: Client,
   path: string,
-  options: { readonly timeoutMs: number; readonly archive?: boolean },
+  options: SnapshotOptions,
   onProgress: OnProgress,
   check?: (partPath: string) => Promise<unknown>,
 ): Promise<string> {

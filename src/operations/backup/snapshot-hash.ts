@@ -43,8 +43,8 @@ export async function checkSnapshot(source: Source, path: string): Promise<Verdi
 export function refuseOutvoted(verdict: Verdict): Verdict {
   if (verdict.kind !== "outvoted") return verdict;
   throw new SourceError(
-    "the member's data differs from the majority's, so nothing was saved",
-    `use ${verdict.urls.join(" or ")}, and see \`portal endpoint hashkv --cluster\``,
+    "refused the member's data, because it differs from the majority's",
+    `it still serves that data to clients, so restart it with --feature-gates=InitialCorruptCheck=true, which repairs it, or replace it; the majority is at ${verdict.urls.join(", ")}`,
     verdict.urls,
   );
 }

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import type { Client } from "../../client/client.ts";
-import { CompactedError } from "../../client/errors.ts";
+import { CompactedError, hasReason } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
@@ -69,7 +69,7 @@ export async function takeIncrement(
   const { last, clusterId } = await checkSameStore(client, request);
   const time = new Date(request.nowMs()).toISOString();
   if (last === since) return undefined;
-  const { authRevision } = await client.auth.status();
+  const authRevision = await authRevisionOf(client);
   const leases = await activeLeases(client);
   await makeDurableFolder(disk, dirname(path));
   const writer = await IncrementWriter.create(disk, path, {
@@ -204,6 +204,14 @@ async function matchesSample(client: Client, sample: Sample, since: number): Pro
     if (error instanceof CompactedError) return true;
     throw error;
   }
+}
+
+/** Resolves to 0 for etcd 3.4, which cannot report whether its users and roles have changed. */
+export function authRevisionOf(client: Client): Promise<number> {
+  return client.auth.status().then(
+    ({ authRevision }) => authRevision,
+    (error) => (hasReason(error, "unimplemented") ? 0 : Promise.reject(error)),
+  );
 }
 
 async function activeLeases(client: Client): Promise<BackupLease[]> {

@@ -4,7 +4,9 @@ import { mkdir } from "node:fs/promises";
 import { dirname } from "node:path";
 import { InterruptedError, UsageError } from "../../../base/operation-error.ts";
 import { humanBytes } from "../../../base/text/human-bytes.ts";
+import { hasReason } from "../../../client/errors.ts";
 import { systemDisk } from "../../../io/disk/disk.ts";
+import { BackupError, SourceError } from "../../../operations/backup/backup-errors.ts";
 import {
   fetchSnapshot,
   type OnProgress,
@@ -55,12 +57,25 @@ export async function saveSnapshot(
   const version = await run.withClient((client) => {
     const options = { ...run.longCallOptions, archive };
     const check = async (part: string) => {
-      if (!(await isArchive(systemDisk, part)))
+      if (await isArchive(systemDisk, part)) return;
+      try {
         verdict = await checkSnapshot({ client, endpoints }, part);
+      } catch (error) {
+        // etcd sends its file as it is, and a copy of a damaged one is still worth having.
+        if (!(error instanceof BackupError) || error instanceof SourceError) throw error;
+        run.cli.note(`warning: the snapshot may not be restorable: ${error.message}`);
+      }
     };
-    const save = (onProgress: OnProgress) =>
-      fetchSnapshot(client, path, options, onProgress, check);
-    return withProgress(run.cli, "snapshot", save, humanBytes);
+    const save = (serializable: boolean) => {
+      const download = (onProgress: OnProgress) =>
+        fetchSnapshot(client, path, { ...options, serializable }, onProgress, check);
+      return withProgress(run.cli, "snapshot", download, humanBytes);
+    };
+    return save(false).catch((error: unknown) => {
+      if (!hasReason(error, "noLeader")) throw error;
+      run.cli.note("warning: the member has no leader, so its data may lack the latest writes");
+      return save(true);
+    });
   });
   warnIfUndecided(run.cli, path, verdict);
   await run.cli.print(`Snapshot saved at ${path}\n`);
