@@ -65,6 +65,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: A member of {{ $name }} has found damaged data in the last hour. Read its log and check its volume.
+        # A member makes an assumption while it starts, which may be before its first scrape.
+        - alert: PortalRepairAssumed
+          expr: increase(portal_repair_assumptions_total{{ $members }}[1h]) > 0 or (portal_repair_assumptions_total{{ $members }} > 0 and time() - process_start_time_seconds{{ $members }} < 3600)
+          labels: { severity: warning }
+          annotations:
+            summary: A member of {{ $name }} has continued without an absent member that may hold writes which it lacks. Read its log and check its volume.
         - alert: PortalRepairBlocked
           expr: portal_repair_blocked{{ $members }} == 1
           for: 2m
