@@ -63,7 +63,12 @@ export async function explainFailure(
   const aboutRepair = error.message.includes("may still be starting")
     ? "the member may also be repairing its data; see `portal cluster health`"
     : undefined;
-  const hint = mayBeRefused ? aboutTls : (aboutRepair ?? hintFor(error, flags));
+  const reachable = endpoints.filter((_, at) => found[at] === undefined).join(", ");
+  // The message may name only an endpoint that is down, as if the others had not been tried.
+  const aboutOthers = found.some(Boolean)
+    ? `${reachable} can be reached, but may be starting or lack a quorum; see \`portal cluster health\``
+    : undefined;
+  const hint = mayBeRefused ? aboutTls : (aboutRepair ?? hintFor(error, flags) ?? aboutOthers);
   return first ?? new OperationError(error.message, hint);
 }
 

@@ -10,9 +10,12 @@ const descriptions = new Map([
   ["hash", "the data differs from the majority's"],
   ["powerCut", "the last write to the log is incomplete"],
   ["move", "the data directory is a copy"],
+  ["rejoin", "it was started with --rejoin"],
 ]);
 
 export interface RepairReport {
+  /** The member's name, for when no member can provide the member list. */
+  readonly name?: string | undefined;
   /** False while the member refuses clients, because it is starting or repairing itself. */
   readonly isServing: boolean;
   readonly damages: readonly DamageReport[];
@@ -24,7 +27,7 @@ export interface RepairReport {
 export interface DamageReport extends Progress {
   readonly kind: string;
   readonly finding: string;
-  /** `powerCut` or `move`, if that event would explain the finding without any damage. */
+  /** `powerCut`, `move` or `rejoin`, if that event would explain the finding without any damage. */
   readonly cause?: string | undefined;
   readonly activity: string;
   readonly isBlocked: boolean;
@@ -44,6 +47,11 @@ export async function readRepairReport(body: Promise<string>): Promise<RepairRep
   } catch {
     return undefined;
   }
+}
+
+/** Returns false for an operator's move or rejoin, which only takes the path of a repair. */
+export function isDamage({ cause }: DamageReport): boolean {
+  return cause !== "move" && cause !== "rejoin";
 }
 
 /** Returns true if damage keeps the member from serving clients. */

@@ -5,6 +5,7 @@ import { escapeLine } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import {
   type ClusterReport,
+  describeForeign,
   type HealthCheck,
   lagOf,
   leaderOf,
@@ -91,6 +92,7 @@ function clusterTitle(report: ClusterReport): string {
 /** Returns one line for each member error and alarm. */
 function clusterProblems(report: ClusterReport): string[] {
   return [
+    ...describeForeign(report),
     ...report.members.flatMap(({ member, problem, status, repair }) => [
       ...(repair?.damages ?? []).map((damage) => `${member.name}: ${describeDamage(damage)}`),
       ...(problem ? [`${member.name}: ${problem}`] : []),

@@ -8,6 +8,7 @@ import { testIo } from "../../cli/testing/test-io.ts";
 import { PortalError } from "../../client/errors.ts";
 import type { MemberStatus } from "../../client/maintenance.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
+import type { DamageReport, RepairReport } from "../../wire/repair-report.ts";
 import {
   type ClusterReport,
   checkHealth,
@@ -66,6 +67,7 @@ test("a learner that refuses to check the password is not reported as unreachabl
   const learner = { ...member(2, {}).member, clientUrls: ["http://m2:2379"], isLearner: true };
   const { code, message } = EtcdErrors.notSupportedForLearner;
   const client = {
+    endpoints: ["m1:2379"],
     cluster: { memberList: async () => ({ header, members: [learner] }) },
     maintenance: { status: () => Promise.reject(new PortalError(code, message)) },
   } as never;
@@ -101,14 +103,58 @@ test("a member that cannot serve reads is a warning even if it does not lag", ()
   ]);
 });
 
-test("a full disk on any member fails the checks of alarms and space", () => {
-  const full = member(2, { errors: ["the disk is full: no space left for the log"] });
-  const check = { name: "alarms", verdict: "failed", text: "the disk of m2 is full" };
-  expect(checkHealth(report(member(1, {}), full), true)).toContainEqual(check);
-  expect(checkHealth(report(member(1, {}), full), true)).toContainEqual({
-    ...check,
-    name: "space",
-  });
+test("a full disk fails the checks of alarms and space, which name each member once", () => {
+  const full = (id: number) => member(id, { errors: ["the disk is full: no space for the log"] });
+  const failures = (of: ClusterReport) =>
+    checkHealth(of, true).flatMap(({ verdict, text }) => (verdict === "failed" ? text : []));
+  expect(failures(report(member(1, {}), full(2)))).toEqual([
+    "nospace at m2",
+    "the disk of m2 is full",
+  ]);
+  const alarms = [{ memberId: 1n, alarm: "nospace" } as const];
+  expect(failures({ ...report(full(2), full(1)), alarms })).toEqual([
+    "nospace at m1, m2",
+    "the disks of m1, m2 are full",
+  ]);
+});
+
+test("a read that succeeds is not reported beside a missing leader", () => {
+  const hidden = report(member(1, undefined), member(2, {}), member(3, {}));
+  expect(verdicts(hidden)).toEqual({ ...well, ...partly, quorum: "warning", leader: "warning" });
+});
+
+function repairOf(damage: Partial<DamageReport>): RepairReport {
+  const progress = { doneBytes: 0, totalBytes: 0 };
+  const usual = { kind: "log", finding: "finding", activity: "", isBlocked: true, ...progress };
+  return { isServing: false, damages: [{ ...usual, ...damage }], scrub: progress, repaired: {} };
+}
+
+test("an obstacle that members share is stated once, and another one is not hidden", () => {
+  const activities = ["no donor (m2: damaged)", "no donor (m1: damaged)", "free 9 MiB"];
+  const members = activities.map((activity, at) => ({
+    ...member(at + 1, {}),
+    repair: repairOf({ kind: "database", activity }),
+  }));
+  const [check] = checkHealth(report(...members), true);
+  expect(check?.text).toBe("m1, m2: no donor (m2: damaged)");
+  expect(check?.details?.filter((line) => line.includes(";"))).toEqual([
+    "m3: the database is damaged; free 9 MiB",
+  ]);
+});
+
+test.each([
+  ["move", true, "the data directory is a copy"],
+  ["move", false, "the data directory is a copy"],
+  ["rejoin", true, "started with --rejoin"],
+])("a %s is not called damage (blocked: %s)", (cause, isBlocked, description) => {
+  const repair = repairOf({ cause, activity: "start m3", isBlocked });
+  const checks = checkHealth(report({ ...member(1, {}), repair }), true);
+  expect(checks.filter(({ verdict }) => verdict !== "ok")).toMatchObject([
+    { name: "recovery", verdict: isBlocked ? "failed" : "warning" },
+  ]);
+  const outage = JSON.stringify(checkOutage([{ endpoint: "a:1", repair }]));
+  expect(outage).toContain(description);
+  expect(outage).not.toMatch(/damage|repairing/);
 });
 
 test("members that respond but have no leader are not a quorum", () => {
@@ -120,6 +166,7 @@ test("alarms that cannot be listed and a quota that is not reported are unknown"
   const { member: about, status } = member(1, { dbQuotaBytes: 0 });
   const members = [{ ...about, clientUrls: ["http://m1:2379"] }];
   const client = {
+    endpoints: ["m1:2379"],
     cluster: { memberList: async () => ({ header, members }) },
     maintenance: { status: async () => status, alarms: () => Promise.reject(new Error("late")) },
   } as never;
@@ -139,11 +186,15 @@ test("a waiting member's remedy comes first, whether or not any member serves", 
   const remedy = { name: "damage", verdict: "failed", text: `m1: ${activity}` };
   expect(checkHealth(report({ ...member(1, {}), repair }), true)[0]).toMatchObject(remedy);
   const endpoints = [
-    { name: "m1", repair: { ...repair, isServing: false } },
-    { name: "m2", repair: { ...repair, isServing: false, damages: [] } },
-    { name: "m3", repair: undefined },
+    { endpoint: "a:1", repair: { ...repair, name: "m1", isServing: false } },
+    { endpoint: "b:1", repair: { ...repair, isServing: false, damages: [] } },
+    { endpoint: "c:1", repair: undefined },
   ];
-  const details = ["m1: repairing", "m2: starting, which needs a quorum", "m3: no response"];
+  const details = [
+    "m1 at a:1: repairing",
+    "b:1: starting, which needs a quorum",
+    "c:1: no response",
+  ];
   expect(checkOutage(endpoints)).toMatchObject([
     remedy,
     { name: "quorum", verdict: "failed", details },

@@ -8,7 +8,9 @@ import type { Member } from "../../client/cluster.ts";
 import type { Alarm, MemberStatus } from "../../client/maintenance.ts";
 import {
   countRepairs,
+  type DamageReport,
   describeDamage,
+  isDamage,
   isRepairing,
   isWitness,
   type RepairReport,
@@ -43,6 +45,8 @@ export interface ClusterReport {
   readonly alarms: readonly Alarm[];
   /** The error message if the alarms could not be listed, which needs a quorum. */
   readonly alarmsProblem?: string;
+  /** The given endpoints that belong to other clusters. */
+  readonly foreign?: readonly { readonly endpoint: string; readonly clusterId: bigint }[];
 }
 
 /** Calls `use` with a client for one endpoint, and closes it. */
@@ -66,15 +70,35 @@ export async function gatherReport(
 ): Promise<ClusterReport> {
   // A serializable read works even when the cluster has no leader.
   const list = await client.cluster.memberList({ serializable: true });
-  const members = await Promise.all(
-    list.members.map((member) => queryMember(member, query, fetchRepair)),
-  );
-  const report = { clusterId: list.header.clusterId, members, alarms: [] };
-  const answered = leaderOf(report) ?? members.find(({ status }) => status !== undefined);
-  if (answered === undefined) return { ...report, alarmsProblem: "no member responded" };
+  const [members, foreign] = await Promise.all([
+    Promise.all(list.members.map((member) => queryMember(member, query, fetchRepair))),
+    findForeign(client.endpoints, list.header.clusterId, query),
+  ]);
+  const report = { clusterId: list.header.clusterId, members, alarms: [], foreign };
+  // A member without a leader would only let the call time out.
+  const answered = leaderOf(report) ?? members.find(({ status }) => status?.leader);
+  if (answered === undefined) return { ...report, alarmsProblem: "listing them needs a leader" };
   return query(answered.endpoint, (one) => one.maintenance.alarms()).then(
     ({ alarms }) => ({ ...report, alarms }),
     (error: Error) => ({ ...report, alarmsProblem: error.message }),
+  );
+}
+
+async function findForeign(endpoints: readonly string[], ownId: bigint, query: QueryEndpoint) {
+  const ask = async (endpoint: string) => {
+    const { clusterId } = (await query(endpoint, (one) => one.maintenance.status())).header;
+    return clusterId === ownId ? [] : [{ endpoint, clusterId }];
+  };
+  // A proxy's own member list names no cluster.
+  if (endpoints.length === 1 || ownId === 0n) return [];
+  return (await Promise.all(endpoints.map((endpoint) => ask(endpoint).catch(() => [])))).flat();
+}
+
+/** Returns a line for each given endpoint that the report does not cover. */
+export function describeForeign({ clusterId, foreign = [] }: ClusterReport): string[] {
+  const own = clusterId.toString(16);
+  return foreign.map(
+    (one) => `${one.endpoint} is in cluster ${one.clusterId.toString(16)}, not ${own}`,
   );
 }
 
@@ -178,38 +202,50 @@ export function checkHealth(
   );
   const silent = report.members.filter(({ status, role }) => !status && role !== "unstarted");
   const unreported = silent.filter(({ repair }) => !repair);
-  return remedyFirst([
-    checkQuorum(report),
-    checkLeader(report),
+  const checks = remedyFirst([
+    checkQuorum(report, readResult === true),
+    checkLeader(report, readResult === true),
     checkReads(readResult, stuck),
     checkAlarms(report),
     exceptFor(silent, checkLag(report)),
     exceptFor(silent, checkSpace(report)),
     ...checkDisks(report),
+    ...checkRecovery(repairs),
     ...(repairs.length > 0
       ? [exceptFor(unreported, checkDamage(repairs)), checkScrubs(repairs)]
       : []),
   ]);
+  const details = describeForeign(report);
+  if (details.length === 0) return checks;
+  const text = `they belong to different clusters; the other checks cover ${report.clusterId.toString(16)}`;
+  return [{ name: "endpoints", verdict: "failed", text, details }, ...checks];
 }
 
 /** Runs the checks that need no member list, for endpoints of which none could provide one. */
 export function checkOutage(
-  endpoints: readonly MemberRepair<RepairReport | undefined>[],
+  endpoints: readonly { readonly endpoint: string; readonly repair: RepairReport | undefined }[],
 ): HealthCheck[] {
-  const details = endpoints.map(({ name, repair }) => {
+  const details = endpoints.map(({ endpoint, repair }) => {
+    const name = repair?.name ? `${repair.name} at ${endpoint}` : endpoint;
     if (!repair) return `${name}: no response`;
     if (repair.isServing) return `${name}: running, but cannot answer`;
-    return `${name}: ${isRepairing(repair) ? "repairing" : "starting, which needs a quorum"}`;
+    return `${name}: ${repair.damages.some(isDamage) ? "repairing" : "starting, which needs a quorum"}`;
   });
   const text = "no quorum can be seen, because none of these endpoints serves clients";
   const quorum: HealthCheck = { name: "quorum", verdict: "failed", text, details };
-  const damage = checkDamage(endpoints);
-  return damage.verdict === "ok" ? [quorum] : remedyFirst([quorum, damage]);
+  const repairs = endpoints.flatMap(({ endpoint, repair }) =>
+    repair ? [{ name: repair.name || endpoint, repair }] : [],
+  );
+  const checks = [quorum, ...checkRecovery(repairs), checkDamage(repairs)];
+  return remedyFirst(checks.filter(({ verdict }) => verdict !== "ok"));
 }
 
 /** A blocked repair explains the other failures, and its text says what the operator must do. */
+export function isRemedy({ name, verdict }: HealthCheck): boolean {
+  return (name === "damage" || name === "recovery") && verdict === "failed";
+}
+
 function remedyFirst(checks: readonly HealthCheck[]): HealthCheck[] {
-  const isRemedy = ({ name, verdict }: HealthCheck) => name === "damage" && verdict === "failed";
   return checks.toSorted((a, b) => Number(isRemedy(b)) - Number(isRemedy(a)));
 }
 
@@ -220,7 +256,7 @@ function exceptFor(unseen: readonly MemberReport[], check: HealthCheck): HealthC
   return { ...check, verdict: "warning", text: `${check.text}, but unknown for ${names}` };
 }
 
-function checkQuorum(report: ClusterReport): HealthCheck {
+function checkQuorum(report: ClusterReport, hasRead: boolean): HealthCheck {
   const { members } = report;
   const voters = members.filter(({ member }) => !member.isLearner);
   const present = voters.filter(({ status, repair }) => status !== undefined || isWitness(repair));
@@ -232,7 +268,7 @@ function checkQuorum(report: ClusterReport): HealthCheck {
   );
   const counted = `${present.length} of ${voters.length} voting members respond`;
   // Members that respond to this machine may be unable to reach, or to vote for, each other.
-  if (spare < 0 || leaderOf(report) === undefined) {
+  if (spare < 0 || (!hasRead && leaderOf(report) === undefined)) {
     const text = `${counted}, but ${spare < 0 ? `a quorum needs ${quorum}` : "none of them leads"}`;
     return { name: "quorum", verdict: "failed", text, details: names };
   }
@@ -245,8 +281,11 @@ function describeTolerance(spare: number): string {
   return spare === 1 ? "1 failure is tolerated" : `${spare} failures are tolerated`;
 }
 
-function checkLeader(report: ClusterReport): HealthCheck {
+function checkLeader(report: ClusterReport, hasRead: boolean): HealthCheck {
   const leader = leaderOf(report);
+  // The read proves that there was a leader, which this machine may be unable to reach.
+  if (leader === undefined && hasRead)
+    return { name: "leader", verdict: "warning", text: "unknown: no member that responds leads" };
   if (leader === undefined)
     return { name: "leader", verdict: "failed", text: "the cluster has no leader" };
   const { id, name } = leader.member;
@@ -270,18 +309,23 @@ function checkReads(readResult: true | string, stuck: readonly string[]): Health
 }
 
 function checkAlarms({ members, alarms, alarmsProblem }: ClusterReport): HealthCheck {
-  const raised = alarms.map(({ memberId, alarm }) => {
+  const all = alarms.map(({ memberId, alarm }) => {
     const found = members.find(({ member }) => member.id === memberId);
-    return `${alarm} at ${found?.member.name ?? memberId.toString(16)}`;
+    return { alarm, name: found?.member.name ?? memberId.toString(16) };
   });
-  // A full disk raises no cluster-wide alarm. It appears only in the member's own status.
-  for (const { member, status } of members) {
-    if (hasFullDisk(status)) raised.push(`the disk of ${member.name} is full`);
-  }
+  // A full disk raises no cluster-wide alarm. Only that member lists it.
+  for (const { name } of fullMembers(members)) all.push({ alarm: "nospace", name });
+  const raised = [...new Set(all.map(({ alarm }) => alarm))].map(
+    (kind) => `${kind} at ${namesOf(all.filter(({ alarm }) => alarm === kind))}`,
+  );
   if (raised.length === 0 && alarmsProblem !== undefined)
     return { name: "alarms", verdict: "warning", text: `unknown: ${alarmsProblem}` };
   if (raised.length === 0) return { name: "alarms", verdict: "ok", text: "none" };
-  return { name: "alarms", verdict: "failed", text: raised.join(", ") };
+  return { name: "alarms", verdict: "failed", text: raised.join("; ") };
+}
+
+function fullMembers(members: readonly MemberReport[]): Member[] {
+  return members.filter(({ status }) => hasFullDisk(status)).map(({ member }) => member);
 }
 
 function checkLag(report: ClusterReport): HealthCheck {
@@ -302,9 +346,11 @@ function checkLag(report: ClusterReport): HealthCheck {
 }
 
 function checkSpace({ members, alarms }: ClusterReport): HealthCheck {
-  const full = members.filter(({ status }) => hasFullDisk(status));
+  const full = fullMembers(members);
   if (full.length > 0) {
-    const text = full.map(({ member }) => `the disk of ${member.name} is full`).join(", ");
+    const names = namesOf(full);
+    const text =
+      full.length > 1 ? `the disks of ${names} are full` : `the disk of ${names} is full`;
     return { name: "space", verdict: "failed", text };
   }
   if (alarms.some(({ alarm }) => alarm === "nospace"))
@@ -345,39 +391,57 @@ function checkDisks({ members }: ClusterReport): HealthCheck[] {
   ];
 }
 
-interface MemberRepair<Report = RepairReport> {
+interface MemberRepair {
   readonly name: string;
-  readonly repair: Report;
+  readonly repair: RepairReport;
+}
+
+type NamedDamage = DamageReport & { readonly name: string };
+
+function damagesOf(members: readonly MemberRepair[]): NamedDamage[] {
+  return members.flatMap(({ name, repair }) => repair.damages.map((one) => ({ ...one, name })));
+}
+
+/** Returns a check only while a member recovers from a move or a rejoin. */
+function checkRecovery(members: readonly MemberRepair[]): HealthCheck[] {
+  const recoveries = damagesOf(members).filter((one) => !isDamage(one));
+  if (recoveries.length === 0) return [];
+  return [checkRepairs("recovery", `in progress at ${namesOf(recoveries)}`, recoveries)];
+}
+
+function checkDamage(members: readonly MemberRepair[]): HealthCheck {
+  const damages = damagesOf(members).filter(isDamage);
+  if (damages.length > 0) return checkRepairs("damage", `found at ${namesOf(damages)}`, damages);
+  const details = members.flatMap(({ name, repair }) => {
+    const count = countRepairs(repair);
+    return count > 0 ? [`${name}: ${count} repair${count === 1 ? "" : "s"} since it started`] : [];
+  });
+  return { name: "damage", verdict: "ok", text: "none known", details };
 }
 
 /**
  * A repair that is in progress is a warning, and one that is blocked is a failure, whether or not the
- * member serves meanwhile.
+ * member serves meanwhile. An obstacle that several members share is stated once. Their sentences
+ * differ in the parentheses, where each member lists the answers of the others.
  */
-function checkDamage(members: readonly MemberRepair<RepairReport | undefined>[]): HealthCheck {
-  const damages = members.flatMap(({ name, repair }) =>
-    (repair?.damages ?? []).map((damage) => ({ ...damage, name })),
-  );
-  if (damages.length === 0) {
-    const details = members.flatMap(({ name, repair }) => {
-      const count = countRepairs(repair);
-      return count > 0
-        ? [`${name}: ${count} repair${count === 1 ? "" : "s"} since it started`]
-        : [];
-    });
-    return { name: "damage", verdict: "ok", text: "none known", details };
-  }
-  const blocked = damages.find(({ isBlocked }) => isBlocked);
-  const found = `found at ${[...new Set(damages.map(({ name }) => name))].join(", ")}`;
+function checkRepairs(name: string, summary: string, damages: readonly NamedDamage[]): HealthCheck {
+  const blocked = damages.filter(({ isBlocked }) => isBlocked);
+  const obstacleOf = ({ activity }: DamageReport) => activity.replace(/ \(.*?\)/g, "");
+  const first = blocked.find(({ activity }) => activity);
+  const alike = blocked.filter((one) => first && obstacleOf(one) === obstacleOf(first));
   return {
-    name: "damage",
-    verdict: blocked ? "failed" : "warning",
-    text: blocked?.activity ? `${blocked.name}: ${blocked.activity}` : found,
+    name,
+    verdict: blocked.length > 0 ? "failed" : "warning",
+    text: first ? `${namesOf(alike)}: ${first.activity}` : summary,
     details: damages.flatMap((one) => [
-      `${one.name}: ${describeDamage(one === blocked ? { ...one, activity: "" } : one)}`,
+      `${one.name}: ${describeDamage(alike.includes(one) ? { ...one, activity: "" } : one)}`,
       `  ${one.finding}`,
     ]),
   };
+}
+
+function namesOf(members: readonly { readonly name: string }[]): string {
+  return [...new Set(members.map(({ name }) => name))].sort().join(", ");
 }
 
 function checkScrubs(members: readonly MemberRepair[]): HealthCheck {

@@ -43,6 +43,7 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
     health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000, gate),
     registry,
     repairStatus: gate.repairStatus,
+    memberName: config.member.name,
     versions: () => versionsOf(replica),
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
     refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
@@ -66,8 +67,8 @@ export function httpWithoutReplica(
   registerProcessMetrics(registry, Date.now() / 1000 - process.uptime());
   if (diskMonitor) registerDiskStall(registry, diskMonitor);
   const health = openingHealth(gate, diskMonitor);
-  const { repairStatus } = gate;
-  return new HttpRouter({ health, registry, repairStatus, log: silentLogger, ...config.http });
+  const about = { repairStatus: gate.repairStatus, memberName: config.member.name };
+  return new HttpRouter({ health, registry, ...about, log: silentLogger, ...config.http });
 }
 
 export function versionsOf(replica: MemberReplica): Versions {

@@ -176,7 +176,9 @@ test.each(["0", "1"])(
     }
     await expect
       .poll(() => portal(member.url, "cluster health --command-timeout=100ms"))
-      .toMatch(/^1 FAILED +damage .*tables/s);
+      .toMatch(
+        /^1 FAILED +damage +m0: .*tables.*m0 at .*Error: unhealthy cluster\nHint: the first/s,
+      );
     const fetchText = (url: string, timeoutMs: number) => httpGetText(url, {}, timeoutMs);
     const monitor = new ClusterMonitor({ client: member.client, fetchText });
     await expect.poll(() => monitor.explainOutage()).toContain("the database is damaged");

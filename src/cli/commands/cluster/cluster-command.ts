@@ -9,7 +9,10 @@ import {
   checkHealth,
   checkOutage,
   gatherReport,
+  type HealthCheck,
   healthRead,
+  isRemedy,
+  leaderOf,
   type QueryEndpoint,
 } from "../../../operations/check/cluster-report.ts";
 import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
@@ -50,32 +53,40 @@ async function status(run: CommandRun): Promise<void> {
 }
 
 async function health(run: CommandRun): Promise<void> {
-  const { report, readResult } = await run.withClient(async (client) => ({
-    report: await gather(client, run).catch((error) => printOutage(run, error)),
-    readResult: await tryRead(client, run),
-  }));
-  const stuck = readResult === true ? await findStuck(report, run) : [];
-  const checks = checkHealth(report, readResult, stuck);
+  const checks = await run.withClient(async (client) => {
+    const reading = tryRead(client, run);
+    let report = await gather(client, run).catch((error) => printOutage(run, error));
+    const readResult = await reading;
+    if (readResult !== true) return checkHealth(report, readResult);
+    // The read has probably waited for an election, so the report is out of date.
+    if (leaderOf(report) === undefined) report = await gather(client, run).catch(() => report);
+    return checkHealth(report, readResult, await findStuck(report, run));
+  });
   await run.print(clusterHealthView(checks));
-  if (checks.some(({ verdict }) => verdict === "failed")) {
-    throw new OperationError("unhealthy cluster");
-  }
+  if (checks.some(({ verdict }) => verdict === "failed")) throw unhealthy(checks);
+}
+
+function unhealthy([first]: readonly HealthCheck[]): OperationError {
+  const hint = first && isRemedy(first) ? "the first line says what is needed" : undefined;
+  return new OperationError("unhealthy cluster", hint);
 }
 
 function gather(client: Client, run: CommandRun): Promise<ClusterReport> {
   return gatherReport(client, endpointQuerier(run), (one) => fetchRepairReport(run, one));
 }
 
-/** Prints what the endpoints report if no member could be listed, and rethrows the error. */
+/** Prints what the endpoints report if no member could be listed, and throws. */
 async function printOutage(run: CommandRun, error: StatusError): Promise<never> {
   if (error.code !== Status.UNAVAILABLE && error.code !== Status.DEADLINE_EXCEEDED) throw error;
-  const ask = async (name: string) => ({ name, repair: await fetchRepairReport(run, name) });
+  const ask = async (endpoint: string) => ({
+    endpoint,
+    repair: await fetchRepairReport(run, endpoint),
+  });
   const endpoints = await Promise.all(run.globals.endpoints.map(ask));
-  await run.print(clusterHealthView(checkOutage(endpoints)));
-  // The usual hints concern the connection, and would distract from a running member's remedy.
-  if (endpoints.some(({ repair }) => repair))
-    throw new OperationError(`cannot list the members: ${error.message}`);
-  throw error;
+  const checks = checkOutage(endpoints);
+  await run.print(clusterHealthView(checks));
+  // The connection's error would distract from a member that has said why it does not serve.
+  throw endpoints.some(({ repair }) => repair?.isServing === false) ? unhealthy(checks) : error;
 }
 
 /**

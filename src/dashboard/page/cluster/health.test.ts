@@ -29,3 +29,9 @@ test.each([
     problems: ["On m2, the database is damaged; fetching. Finding: bad block."],
   });
 });
+
+test("a member that waits after a move is not called damaged", () => {
+  const damages = [{ kind: "log", cause: "move", finding: "a copy", isBlocked: true }];
+  const members = [{ name: "m1", isLeader: true, status: { errors: [] }, repair: { damages } }];
+  expect(clusterHealth({ members, alarms: [] } as unknown as ClusterView).label).toBe("Waiting");
+});

@@ -1,6 +1,6 @@
 // Summarizes the cluster's health and suggests a remedy for each problem.
 
-import { describeDamage, isRepairing, isWitness } from "../../../wire/repair-report.ts";
+import { describeDamage, isDamage, isRepairing, isWitness } from "../../../wire/repair-report.ts";
 import type { ClusterView } from "../../api.ts";
 import type { Tone } from "../components/pill.tsx";
 
@@ -45,13 +45,14 @@ export function clusterHealth({ members, alarms }: ClusterView): Health {
     return { tone: "bad", label: "No leader", problems };
   }
   if (alarms.length > 0) return { tone: "bad", label: "Alarm", problems };
+  const isDamaged = damages.some(isDamage);
   if (damages.some(({ isBlocked }) => isBlocked))
-    return { tone: "bad", label: "Damaged", problems };
+    return { tone: "bad", label: isDamaged ? "Damaged" : "Waiting", problems };
   if (problems.length === 0) return { tone: "good", label: "Healthy", problems };
   if (reachableVoters <= quorum && reachableVoters < voters.length) {
     problems.push(
       "If one more member fails, the cluster will lose quorum and stop accepting writes.",
     );
   }
-  return { tone: "warn", label: damages.length > 0 ? "Repairing" : "Degraded", problems };
+  return { tone: "warn", label: isDamaged ? "Repairing" : "Degraded", problems };
 }

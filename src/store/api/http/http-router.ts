@@ -32,6 +32,7 @@ export interface HttpRouterOptions {
   readonly health: HealthSource;
   readonly registry: MetricRegistry;
   readonly repairStatus: RepairStatus;
+  readonly memberName?: string;
   readonly versions?: () => Versions;
   /** The handler for /v3/. Without it, those paths answer 404. */
   readonly gateway?: Pick<Gateway, "handle"> | undefined;
@@ -169,10 +170,10 @@ function metricsEndpointOf(registry: MetricRegistry): Endpoint {
   };
 }
 
-function repairEndpointOf({ repairStatus, health }: HttpRouterOptions): Endpoint {
+function repairEndpointOf({ repairStatus, health, memberName: name }: HttpRouterOptions): Endpoint {
   return getOnly(() => {
     const { damages, scrub, found, repaired } = repairStatus;
-    const report = { isServing: !health.isStarting?.(), damages, scrub, found, repaired };
+    const report = { name, isServing: !health.isStarting?.(), damages, scrub, found, repaired };
     return reply(200, JSON.stringify(report), "application/json");
   });
 }

@@ -10,8 +10,8 @@ export interface Damage {
   /** Names the file and the problem. */
   readonly finding: string;
   readonly foundAtMs: number;
-  /** Set if this event, which loses nothing, would explain the finding. */
-  cause?: "powerCut" | "move" | undefined;
+  /** Set if this event, which is no fault of the disk, would explain the finding. */
+  cause?: "powerCut" | "move" | "rejoin" | undefined;
   /** The repair's current step or obstacle, such as "fetching the database from m2". */
   activity: string;
   /** True while the repair cannot proceed without another member or the operator. */

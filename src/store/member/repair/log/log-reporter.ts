@@ -37,7 +37,7 @@ export class LogReporter {
     this.#clock = dependencies.clock;
   }
 
-  onFound(finding: string, cause: HarmlessCause | undefined): Damage {
+  onFound(finding: string, cause: Damage["cause"]): Damage {
     this.#logger.warn(`${cause === "move" ? "checking" : "repairing"} the log: ${finding}`);
     return this.#status.onFound("log", finding, this.#clock.wallNow(), cause);
   }
@@ -61,7 +61,8 @@ export class LogReporter {
     cause: HarmlessCause | undefined,
   ): Pick<LogDoubt, "onWaiting" | "onGivenUp" | "onBestRemaining"> {
     const damage = this.#damage() ?? this.onFound("an earlier repair has not finished", cause);
-    Object.assign(damage, { activity: catchingUp, cause });
+    damage.activity = catchingUp;
+    if (damage.cause !== "rejoin") damage.cause = cause;
     const startedMs = this.#clock.now();
     let hasWarned = false;
     return {
@@ -118,7 +119,9 @@ export class LogReporter {
         "If that data is gone for good, restart this member once with --accept-log-loss, which gives those writes up",
       );
     } else if (cause === "powerCut" && timeoutMs && waitedMs <= timeoutMs)
-      sentences.push(`A majority continues after ${formatDuration(timeoutMs)} otherwise`);
+      sentences.push(
+        `The wait ends automatically once a majority has been up for ${formatDuration(timeoutMs)}`,
+      );
     return sentences.join(". ");
   }
 

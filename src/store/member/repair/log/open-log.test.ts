@@ -272,6 +272,14 @@ test("a waiting member names the voter to start, and the unsafe flag only after 
   await log.close();
 });
 
+test("--rejoin is not reported as damage", async () => {
+  const { disk } = await written();
+  const repairStatus = new RepairStatus();
+  const { log } = await openLog(folder, start, { rejoin: true }, { disk, clock, repairStatus });
+  expect(repairStatus.damages.map(describeDamage).join()).toMatch(/^it was started with --rejoin/);
+  await log.close();
+});
+
 test("--rejoin leaves a single member unchanged if it finds no peer", async () => {
   const { disk } = await written();
   const identify = () => Promise.reject(new Error("no peer"));

@@ -81,7 +81,7 @@ export async function repairLog(
   }
   const metadata = remains.metadata ?? (isAlone(facts) ? undefined : await options.identify?.());
   if (metadata === undefined) throw damage;
-  reporter.onFound(finding, cause);
+  reporter.onFound(finding, rejoin ? "rejoin" : cause);
   if (decision.endsWith("InDoubt")) await addDoubt(disk, folder, { ...doubt, cause });
   if (decision.startsWith("keep")) return readable(contents);
   await removeBroken(disk, folder, wasInDoubt ? maxOlderBrokenSegments : 0);
