@@ -3,7 +3,6 @@
 // reading for a while, to exercise backpressure.
 
 import type { Random } from "../src/base/random.ts";
-import { Status } from "../src/base/status.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import type { EventRun } from "../src/store/mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../src/store/mvcc/watch/watcher.ts";
@@ -124,7 +123,8 @@ export class WatchClient {
       deliverPart: (run, _, isLast) => take(run, 0, run.count, isLast),
       compacted: (compactRevision, damage) => {
         if (!isCurrent()) return true;
-        if (damage?.code === Status.UNAVAILABLE) {
+        // A watch that damage has cancelled names no revision to continue from, so the client retries.
+        if (damage) {
           this.#connection = undefined;
           return true;
         }
