@@ -118,6 +118,14 @@ test("a full disk fails the checks of alarms and space, which name each member o
   ]);
 });
 
+test("a CORRUPT alarm asks for the absent voter before any member is replaced", () => {
+  const alarms = [{ memberId: 2n, alarm: "corrupt" } as const];
+  const remedyWith = (third: MemberReport) =>
+    checkHealth({ ...report(member(1, {}), member(2, {}), third), alarms }, true)[3]?.details;
+  expect(remedyWith(member(3, undefined))?.join()).toMatch(/^start m3 first.*replace no member/);
+  expect(remedyWith(member(3, {}))?.join()).toMatch(/hashkv.*replace no member/);
+});
+
 test("a read that succeeds is not reported beside a missing leader", () => {
   const hidden = report(member(1, undefined), member(2, {}), member(3, {}));
   expect(verdicts(hidden)).toEqual({ ...well, ...partly, quorum: "warning", leader: "warning" });

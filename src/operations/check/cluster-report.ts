@@ -321,7 +321,20 @@ function checkAlarms({ members, alarms, alarmsProblem }: ClusterReport): HealthC
   if (raised.length === 0 && alarmsProblem !== undefined)
     return { name: "alarms", verdict: "warning", text: `unknown: ${alarmsProblem}` };
   if (raised.length === 0) return { name: "alarms", verdict: "ok", text: "none" };
-  return { name: "alarms", verdict: "failed", text: raised.join("; ") };
+  const isCorrupt = alarms.some(({ alarm }) => alarm === "corrupt");
+  const details = isCorrupt && { details: corruptionRemedy(members) };
+  return { name: "alarms", verdict: "failed", text: raised.join("; "), ...details };
+}
+
+/** The alarm names the member that differs from the leader, which may itself be the wrong one. */
+function corruptionRemedy(members: readonly MemberReport[]): string[] {
+  const absent = members.filter(({ member, role }) => role === "unreachable" && !member.isLearner);
+  return [
+    absent.length > 0
+      ? `start ${namesOf(absent.map(({ member }) => member))} first, so that a majority can decide`
+      : "if the alarm stays, compare `portal endpoint hashkv --cluster`",
+    "replace no member before that, because the alarm may name a sound one",
+  ];
 }
 
 function fullMembers(members: readonly MemberReport[]): Member[] {
