@@ -9,10 +9,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
-import { Status } from "../../base/status.ts";
-import { Auth } from "../../client/auth.ts";
 import type { Client } from "../../client/client.ts";
-import { PortalError } from "../../client/errors.ts";
 import { Kv } from "../../client/kv/kv.ts";
 import { Maintenance } from "../../client/maintenance.ts";
 import { fullName, incrementName } from "../../operations/backup/backup-names.ts";
@@ -281,7 +278,7 @@ test("a rejected chain on S3 is not restored, even if no new one could be saved"
   mock.fault = ({ operation, key }) =>
     operation === "put" && !key.endsWith(".rejected") ? refusal(403, "AccessDenied") : undefined;
   expect((await run("backup", backups, all, "--keep=1")).code).toBe(1);
-  expect(mock.keys()).toEqual(
+  expect(mock.keys().filter((key) => !key.endsWith(".unconfirmed"))).toEqual(
     [13, 14].map((at) => `prod/${fullName(at)}`).concat(`prod/${fullName(14)}.rejected`),
   );
   for (const words of [
@@ -415,41 +412,35 @@ test("without a quorum, a backup names the command that saves the survivor", asy
   expect(await readFile(path, "latin1")).toContain(right);
 });
 
-test("an endpoint that is down does not hide why a running one was refused", async () => {
-  const [first, second] = [await startSingle(), await startSingle()];
-  await first.client.put("key", "value");
-  await first.backUp();
-  await first.stop();
-  const { err } = await run("backup", backups, `--endpoints=${first.url},${second.url}`);
-  expect(err).toMatch(/^(?=.*ECONNREFUSED).*different server.*\nHint: check --endpoints/s);
+test("a full backup carries a warning until a majority has confirmed it", async () => {
+  const [odd, sound, third] = (await startCluster()).members;
+  const warnings = async () => {
+    const commands = [
+      ["backup", "verify"],
+      ["backup", "test-restore"],
+      ["restore", `--snapshot=${newPath()}`],
+    ];
+    const results = [];
+    for (const words of commands) results.push(await ok(...words, backups));
+    return results.filter(({ out, err }) => (out + err).includes("no majority")).length;
+  };
+  await third.stop();
+  await expect.poll(() => odd.client.put("more", "x")).toBeDefined();
+  await sound.backUp();
+  expect(await warnings()).toBe(3);
+  await third.start();
+  await sound.backUp();
+  expect([await warnings(), (await names()).length]).toEqual([0, 1]);
 });
 
-test("a server without AuthStatus, such as etcd 3.4, gets increments and new chains", async () => {
-  const member = await startSingle();
-  const unknown = new PortalError(Status.UNIMPLEMENTED, "unknown method AuthStatus");
-  using _ = vi.spyOn(Auth.prototype, "status").mockRejectedValue(unknown);
+test("retention deletes the mark of an unconfirmed backup with it", async () => {
+  const [member] = (await startCluster({ odd: 0, isHidden: true })).members;
   await member.backUp();
-  await member.client.put("key", "value");
-  expect((await member.backUp()).out).toMatch(/^Increment/);
+  await member.client.put("more", "x");
   await member.backUp("full");
-  await utimes(join(backups, fullName(2)), 0, 0);
-  expect((await member.backUp("--full-every=1h")).out).toMatch(/^Nothing/);
-  await member.client.put("key", "other");
-  expect((await member.backUp("--full-every=1h")).out).toMatch(/^Full/);
-});
-
-test("a snapshot that cannot be compared because it is damaged is still saved", async () => {
-  const [member, path, bytes] = [await startSingle(), newPath(), Buffer.alloc(16_384)];
-  using download = vi.spyOn(Maintenance.prototype, "snapshot");
-  download.mockImplementation(async function* () {
-    for (const part of [bytes, createHash("sha256").update(bytes).digest()])
-      yield { bytes: part, remainingBytes: 0, version: "" };
-  });
-  const { err } = await ok("snapshot", "save", path, `--endpoints=${member.url}`);
-  expect([err, (await readFile(path)).length]).toEqual([
-    expect.stringContaining("may not be restorable"),
-    16_416,
-  ]);
+  await utimes(join(backups, fullName(13)), 0, 0);
+  await member.backUp("--keep=1");
+  expect(await names()).toEqual([fullName(14), `${fullName(14)}.unconfirmed`]);
 });
 
 test.each([

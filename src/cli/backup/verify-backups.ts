@@ -10,6 +10,7 @@ import {
   type Chain,
   chainsOf,
   endRevision,
+  isUnconfirmed,
   orphansOf,
 } from "../../operations/backup/chain.ts";
 import type { StorageFlags } from "../../operations/backup/storages.ts";
@@ -69,6 +70,8 @@ async function printChain(run: CommandRun, chain: Chain): Promise<void> {
     lines.push(
       "    rejected: the cluster has contradicted this chain, so only --chain restores it",
     );
+  else if (isUnconfirmed(chain))
+    lines.push("    unconfirmed: no majority of the members is known to have had this data");
   await run.cli.print(lines.map((line) => `${line}\n`).join(""));
 }
 
@@ -84,6 +87,7 @@ function asJson(chains: readonly Chain[], orphans: Backups["increments"], backup
         sha256,
       })),
       ...(full.isRejected && { isRejected: true }),
+      ...(isUnconfirmed({ full, increments }) && { isUnconfirmed: true }),
       restoresFrom: Math.max(1, full.compactRevision),
       restoresTo: endRevision({ full, increments }),
     })),

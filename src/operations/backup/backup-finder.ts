@@ -20,6 +20,7 @@ import {
   endTime,
   identityOf,
   isSameCluster,
+  isUnconfirmed,
   restorePoints,
   startTime,
 } from "./chain.ts";
@@ -74,9 +75,12 @@ export class BackupFinder {
       throwIfUnreadable(this.#between(0, revision + 1));
     }
     const target = chooseTarget(chains(), wanted, this.#warn);
-    const last = target.chain.increments.at(-1);
-    if (last?.end.isConfirmed === false)
-      this.#warn(`no majority of the members has confirmed the chain up to ${last.path}`);
+    if (isUnconfirmed(target.chain)) {
+      const { path } = target.chain.increments.at(-1) ?? target.chain.full;
+      this.#warn(
+        `no majority of the members has confirmed the chain up to ${path}, so it may hold one member's wrong data`,
+      );
+    }
     if (wanted.revision !== undefined) return target;
     if (wanted.timeMs !== undefined) this.#requireReadableUntil(timeMs, target, chains());
     else await this.#requireNothingAfter(target);

@@ -13,10 +13,23 @@ const namePattern =
   /(?:^|[/\\])(?:full-(\d{12,16})(?:-\d+)?\.db|inc-(\d{12,16})-(\d{12,16})(?:-\d+)?\.inc)$/;
 
 /**
- * A file with this suffix marks the full backup of the same name: the cluster has contradicted its
- * chain. A mark is a file of its own because S3 cannot rename, and earlier releases ignore it.
+ * A file with such a suffix marks the full backup of the same name. A mark is a file of its own
+ * because S3 cannot rename, and earlier releases ignore it.
  */
-export const rejectedSuffix = ".rejected";
+export const marks = {
+  rejected: { suffix: ".rejected", text: "The cluster has contradicted this chain of backups." },
+  unconfirmed: {
+    suffix: ".unconfirmed",
+    text: "No majority of the members has confirmed this backup.",
+  },
+} as const;
+
+export interface Marked {
+  /** True if the cluster has contradicted this backup's chain. */
+  readonly isRejected?: boolean;
+  /** True until a majority of the members has confirmed this backup. */
+  readonly isUnconfirmed?: boolean;
+}
 
 /** Revisions are zero-padded so that the names sort by revision. */
 export function fullName(revision: number): string {

@@ -13,7 +13,7 @@ import {
   withBackupErrors,
 } from "./backup-errors.ts";
 import type { LastBackup } from "./backup-metrics.ts";
-import { parseBackupName } from "./backup-names.ts";
+import { marks, parseBackupName } from "./backup-names.ts";
 import { Catalog } from "./catalog.ts";
 import {
   type Chain,
@@ -33,7 +33,7 @@ import {
   type BackupContext,
   baseOf,
   type Destination,
-  markRejected,
+  mark,
   saveFull,
   saveIncrement,
   warnIfUndecided,
@@ -287,6 +287,8 @@ export class BackupSeries {
         warnIfUndecided(this.#context, `the chain of ${chain.full.path}`, verdict);
     }
     const isConfirmed = this.#audit.isConfirmed(chain, term);
+    // Credentials that cannot delete leave the mark, and the next increment then overrides it.
+    if (isConfirmed) await this.#unmark(chain.full).catch(() => {});
     return {
       chain,
       base: { ...base, term, isConfirmed },
@@ -315,12 +317,16 @@ export class BackupSeries {
 
   /** The mark comes first, so that no restore picks the chain even if no new one can be started. */
   async #reject({ full }: Chain): Promise<undefined> {
-    await markRejected(this.#destination, full);
+    await mark(this.#destination, full, "rejected");
     this.#last = undefined;
     this.#context.note(
       `warning: the cluster no longer has the data in the chain of ${full.path}, as after a repair or a loss of writes; rejected that chain and starting a new one`,
       "that chain is kept, and may hold the only copy of writes that the cluster has lost; `portal restore --chain` restores it",
     );
+  }
+
+  async #unmark({ path, isUnconfirmed }: Chain["full"]): Promise<void> {
+    if (isUnconfirmed) await this.#storage.remove(path + marks.unconfirmed.suffix);
   }
 
   /** An unchanged store gets no new full backup, so copies of it never displace older backups. */
@@ -361,7 +367,10 @@ export class BackupSeries {
     const { expired, newest } = planRetention(await catalog.all(), rule, context);
     if (expired.length === 0 || newest === undefined) return;
     await this.#verifyNewest(newest, nowMs);
-    for (const backup of expired) await this.#storage.remove(backup.path);
+    for (const backup of expired) {
+      if (!("header" in backup)) await this.#unmark(backup);
+      await this.#storage.remove(backup.path);
+    }
     this.#verified = undefined;
     const files = expired.map((backup) => backup.path);
     await this.#context.report({ kind: "deleted", files });

@@ -94,6 +94,6 @@ export class Catalog {
   }
 }
 
-function keyOf({ path, version, isRejected }: StoredFile): string {
-  return [path, version, isRejected].join("\n");
+function keyOf({ path, version, isRejected, isUnconfirmed }: StoredFile): string {
+  return [path, version, isRejected, isUnconfirmed].join("\n");
 }

@@ -170,3 +170,8 @@ export function chainFor(chains: readonly Chain[], revision: number): Chain | un
   const increments = chosen.increments.filter(({ header }) => header.since < revision);
   return { full: chosen.full, increments };
 }
+
+/** An increment's verdict covers the whole chain. Earlier releases and `--since` record none. */
+export function isUnconfirmed({ full, increments }: Chain): boolean {
+  return !(increments.at(-1)?.end.isConfirmed ?? !full.isUnconfirmed);
+}

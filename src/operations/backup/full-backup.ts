@@ -19,10 +19,11 @@ import { snapshotFormatOf } from "../../store/member/snapshot/snapshot-format.ts
 import { BboltFile } from "../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { BackupError } from "./backup-errors.ts";
+import type { Marked } from "./backup-names.ts";
 import { decodeRowKey, encodeRowKey, type RowKey, sha256Bytes } from "./increment-format.ts";
 import { openBackup } from "./increment-reader.ts";
 
-export interface FullBackup {
+export interface FullBackup extends Marked {
   readonly path: string;
   /** The store's revision at the time of the backup. */
   readonly revision: number;
@@ -31,8 +32,6 @@ export interface FullBackup {
   readonly authRevision: number;
   /** The Raft term of the last applied entry. etcd before 3.5 does not record it. */
   readonly term?: number;
-  /** True if the cluster has contradicted this backup's chain. */
-  readonly isRejected?: boolean;
   /** The IDs of the cluster's members, in hexadecimal. */
   readonly memberIds: readonly string[];
   /** SHA-256 of the database, as stored at the end of the file. */

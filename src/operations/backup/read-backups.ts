@@ -44,7 +44,7 @@ export function sortBackups(all: readonly (Backup | DamagedBackup)[]): Backups {
  * set. Rejects only if the storage fails.
  */
 export async function readBackup(
-  { storage, path, isRejected }: StoredFile,
+  { storage, path, isRejected, isUnconfirmed }: StoredFile,
   options: { readonly verify: boolean; readonly skipsRows?: boolean } = { verify: false },
 ): Promise<Backup | DamagedBackup> {
   try {
@@ -53,6 +53,7 @@ export async function readBackup(
         return {
           ...(await readFullBackup(disk, path, options)),
           ...(isRejected && { isRejected }),
+          ...(isUnconfirmed && { isUnconfirmed }),
         };
       if (options.skipsRows) return readIncrementMetadata(disk, path);
       // Every increment lists all leases, and a folder may hold tens of thousands of increments.

@@ -6,7 +6,7 @@ import type { Client } from "../../client/client.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import { SourceError } from "./backup-errors.ts";
-import { fullName, incrementName, numberedName, rejectedSuffix } from "./backup-names.ts";
+import { fullName, incrementName, marks, numberedName } from "./backup-names.ts";
 import { fetchSnapshot, type OnProgress } from "./fetch-snapshot.ts";
 import {
   type FullBackup,
@@ -85,6 +85,7 @@ export async function saveFull(
     return { ...made, path: await publish(to, staged, fullName(made.revision), made.sha256) };
   });
   const { path: file, revision, sizeBytes, sha256 } = full;
+  if (verdict?.kind === "undecided" && to.temporaryName) await mark(to, full, "unconfirmed");
   await context.report({ kind: "full", file, revision, sizeBytes, sha256 });
   warnIfUndecided(context, file, verdict);
   return { full, verdict };
@@ -99,11 +100,15 @@ export function warnIfUndecided(
   context.note(`warning: no majority of the members has confirmed ${what}: ${verdict.reason}`);
 }
 
-/** Marks the chain of a full backup in the folder `to` as contradicted by the cluster. */
-export function markRejected(to: Destination, { path }: FullBackup): Promise<unknown> {
+/** Marks a full backup in the folder `to`. */
+export function mark(
+  to: Destination,
+  full: FullBackup,
+  kind: keyof typeof marks,
+): Promise<unknown> {
   return withStagedFile(to, async (staged) => {
-    await writeFile(staged, "The cluster has contradicted this chain of backups.\n");
-    return to.storage.publish(staged, path + rejectedSuffix, true);
+    await writeFile(staged, `${marks[kind].text}\n`);
+    return to.storage.publish(staged, full.path + marks[kind].suffix, true);
   });
 }
 

@@ -105,7 +105,8 @@ function failureOf({ failures, survivor }: Findings): unknown {
   // The order is fixed, because a waiting command logs a message only if it has changed.
   reasons.sort();
   const main = errors.find((error) => !isOutage(error)) ?? errors[0];
-  if (survivor !== undefined && isOutage(main)) {
+  // etcd 3.4 reports a read that has timed out as UNKNOWN, so the status code does not decide.
+  if (survivor !== undefined && main instanceof PortalError) {
     return new NoQuorumError(
       `no quorum: ${survivor} has no leader, so nothing was saved${reasons.join("")}`,
       `start the other members; meanwhile, \`portal snapshot save FILE --endpoints=${survivor}\` saves that member's data, and --data-dir a stopped member's`,

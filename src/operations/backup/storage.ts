@@ -9,9 +9,9 @@ import { isDirectory } from "../../io/disk/directory-access.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.ts";
-import { type BackupName, hasBackupSuffix, rejectedSuffix } from "./backup-names.ts";
+import { type BackupName, hasBackupSuffix, type Marked, marks } from "./backup-names.ts";
 
-export interface StoredFile {
+export interface StoredFile extends Marked {
   readonly storage: Storage;
   readonly path: string;
   /** Changes if the file is replaced. A listing may omit the version and the time. */
@@ -19,8 +19,6 @@ export interface StoredFile {
   readonly modifiedMs?: number | undefined;
   /** True if the file may belong to another program, so that it is no fault if it is not a backup. */
   readonly mayBeForeign?: boolean;
-  /** True if the folder has the file's mark, which `rejectedSuffix` describes. */
-  readonly isRejected?: boolean;
 }
 
 export interface Storage {
@@ -91,9 +89,14 @@ export const localStorage: Storage = {
   nowMs: () => Date.now(),
 };
 
-/** Sets `isRejected` from the names in the file's folder. */
+/** Finds the marks among the names in the file's folder. */
 export function withMark(file: StoredFile, names: ReadonlySet<string>): StoredFile {
-  return names.has(basename(file.path) + rejectedSuffix) ? { ...file, isRejected: true } : file;
+  const name = basename(file.path);
+  return {
+    ...file,
+    ...(names.has(name + marks.rejected.suffix) && { isRejected: true }),
+    ...(names.has(name + marks.unconfirmed.suffix) && { isUnconfirmed: true }),
+  };
 }
 
 /** Returns a disk that reads each path from its local copy, so that errors name the original. */

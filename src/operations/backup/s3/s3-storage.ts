@@ -13,12 +13,7 @@ import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { DirectoryLock } from "../../../io/lock/directory-lock.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import {
-  type BackupName,
-  hasBackupSuffix,
-  parseBackupName,
-  rejectedSuffix,
-} from "../backup-names.ts";
+import { type BackupName, hasBackupSuffix, marks, parseBackupName } from "../backup-names.ts";
 import type { Scratch } from "../scratch.ts";
 import { type Storage, type StoredFile, withMark } from "../storage.ts";
 import { withObjectDisk } from "./object-disk.ts";
@@ -69,10 +64,10 @@ export class S3Storage implements Storage {
     const { bucket, key } = this.#locate(path);
     const prefix = prefixOf(key);
     const files: StoredFile[] = [];
-    const marks = new Set<string>();
+    const markNames = new Set<string>();
     for await (const { Key = "", ETag, Size, LastModified } of bucket.list(prefix)) {
       const name = Key.slice(prefix.length);
-      if (name.endsWith(rejectedSuffix)) marks.add(name);
+      if (Object.values(marks).some(({ suffix }) => name.endsWith(suffix))) markNames.add(name);
       if (!hasBackupSuffix(name) || name.includes("/") || hasControlCharacter(name)) continue;
       files.push({
         storage: this,
@@ -82,7 +77,7 @@ export class S3Storage implements Storage {
         mayBeForeign: parseBackupName(name) === undefined,
       });
     }
-    return files.map((file) => withMark(file, marks));
+    return files.map((file) => withMark(file, markNames));
   }
 
   read<Result>(path: string, use: (disk: Disk) => Promise<Result>): Promise<Result> {
