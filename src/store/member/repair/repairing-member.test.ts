@@ -113,6 +113,17 @@ test("a witness votes and acknowledges entries after its leader has died", async
   await cluster.healed();
 });
 
+test("a witness whose log cannot be written stops with that error", async () => {
+  const { cluster, second } = await started();
+  holdDownloads(cluster);
+  await second.suspend();
+  await cluster.write(1);
+  second.disk.fault = (_, path) => (path.endsWith(".wal") ? systemError("EIO", path) : undefined);
+  await cluster.write(1);
+  await cluster.until(() => second.failure);
+  expect(second.failure?.message).toContain("EIO");
+});
+
 test("a witness passes a leadership transfer on", async () => {
   const { cluster, leader, second, third } = await started();
   holdDownloads(cluster);

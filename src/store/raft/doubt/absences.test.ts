@@ -40,10 +40,10 @@ test("a leader records a voter that has exited without waiting for a quorum chec
   group.at(3).crash();
   group.at(1).raft.reportUnreachable(3n);
   group.run(1);
-  expect(group.at(1).absences.matches.size).toBe(0);
+  expect(group.at(1).absences?.matches.size ?? 0).toBe(0);
   group.at(1).raft.reportUnreachable(3n, true);
   group.run(1);
-  expect([...group.at(1).absences.matches.keys()]).toEqual([3n]);
+  expect([...(group.at(1).absences?.matches.keys() ?? [])]).toEqual([3n]);
 });
 
 test("a voter that has returned is awaited again", () => {

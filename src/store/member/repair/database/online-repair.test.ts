@@ -307,3 +307,16 @@ test("a member offers its history only to members of its cluster", async () => {
     expect((await ask(member, members[2].id))?.sizeBytes).toBeGreaterThan(100);
   }
 });
+
+test("a rebuild keeps more leases than one scan reads", async () => {
+  const { cluster, members, scrub, expectHealed } = await started();
+  const ids = Array.from({ length: 600 }, (_, at) => BigInt(100 + at));
+  const { replica } = cluster.leader as ClusterMember;
+  await cluster.run(Promise.all(ids.map((id) => replica.proposeAsync(...grantCommand(id, 600)))));
+  await members[2].stop();
+  damage(members[0], 3);
+  damage(members[1], 9);
+  await scrub(members.slice(0, 2));
+  await expectHealed();
+  for (const { replica } of members.slice(0, 2)) expect(replica.lessor.grants()).toHaveLength(601);
+});

@@ -9,6 +9,7 @@ import { finishRebuild } from "../../../wal/create-log.ts";
 import { WalCorruptError } from "../../../wal/errors.ts";
 import { RecordEncoder } from "../../../wal/record-encoder.ts";
 import { RepairStatus } from "../repair-status.ts";
+import { inspectLog } from "./inspect-log.ts";
 import { createGuardedLog, type OpenLogOptions, openLog } from "./open-log.ts";
 import { readVoteRecord } from "./vote-record.ts";
 
@@ -403,4 +404,23 @@ test("records inside a stored value are not taken for entries", async () => {
     const { doubt } = await open(disk);
     expect([doubt?.term, doubt?.commit, doubt?.remnants.has(22)]).toEqual([3, 19, false]);
   }
+});
+
+test("refuses a log that lies beside another member's vote record", async () => {
+  const [{ disk }, other] = [await written(), new MemoryDisk(1)];
+  const log = await createGuardedLog(folder, { ...ids, nodeId: 2n }, {}, { disk: other, clock });
+  await log.close();
+  disk.replace(vote, other.bytesOf(vote));
+  await expect(open(disk)).rejects.toThrow(
+    "it has files of member abcdef0123456789 and of member 2",
+  );
+});
+
+test("suggests an unmounted volume only if the directory holds nothing of the log", async () => {
+  const { disk, segments } = await written();
+  const finding = async () => String((await inspectLog(disk, folder, start)).contents);
+  for (const path of segments) await disk.remove(path);
+  expect(await finding()).not.toContain("not mounted");
+  await disk.remove(vote);
+  expect(await finding()).toContain("not mounted");
 });
