@@ -85,6 +85,9 @@ test.skipIf(process.platform === "win32").each([
 test.skipIf(process.platform === "win32")("a member whose directory is moved stops", async () => {
   const portal = await start("moving", "moving/member/wal");
   await portal.client.put("a", "1");
+  // The first flush creates the database's directory, and would do so at the old location.
+  await portal.client.maintenance.defragment();
+  await expect.poll(() => existsSync(join(folder, "moving/member/db"))).toBe(true);
   renameSync(join(folder, "moving"), join(folder, "moved"));
   await expect(portal.failure).rejects.toThrow("was moved or unmounted");
   await portal.close();
