@@ -345,6 +345,16 @@ test("stops after too many repairs of either kind, also across restarts", async 
   await cluster.healed();
 });
 
+test("stops after too many repairs of its log alone", async () => {
+  const { cluster, second } = await started({ maxRepairsPerHour: 1 });
+  const damage = () => new WalCorruptError("/data/member/wal", 0, "a checksum is wrong");
+  second.replica.fail(damage());
+  await cluster.healed();
+  second.replica.fail(damage());
+  await cluster.until(() => second.failure);
+  expect(second.failure?.message).toContain("within an hour");
+});
+
 test("stops if its disk keeps failing to store the download", async () => {
   const { cluster, second } = await started({ maxRepairsPerHour: 3 });
   second.disk.fault = (operation, path) =>

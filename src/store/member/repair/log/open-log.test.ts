@@ -281,6 +281,12 @@ test("--rejoin is not reported as damage", async () => {
   await log.close();
 });
 
+test("--rejoin needs no running peer if the member knows that it has others", async () => {
+  const { disk } = await written();
+  const identify = () => Promise.reject(new Error("no peer"));
+  expect((await open(disk, { rejoin: true, identify })).doubt).toBeDefined();
+});
+
 test("--rejoin leaves a single member unchanged if it finds no peer", async () => {
   const { disk } = await written();
   const identify = () => Promise.reject(new Error("no peer"));
