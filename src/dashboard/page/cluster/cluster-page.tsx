@@ -36,7 +36,9 @@ export function ClusterPage() {
         title="Cluster"
         lead={
           <>
-            <Pill tone={health.tone}>{health.label}</Pill>{" "}
+            <Pill tone={failure ? "bad" : health.tone}>
+              {failure ? "Unavailable" : health.label}
+            </Pill>{" "}
             {formatNumberOf(view.members.length, "member")}
             {leader && <>, leader {leader.name || leader.id}</>} · revision{" "}
             <span class="number">{formatCount(view.revision)}</span>
