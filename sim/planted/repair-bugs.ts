@@ -76,26 +76,26 @@ function askingOnlyMajority(): () => void {
 export const plantedDoubtBugs: readonly PlantedRaftBug[] = [
   {
     name: "the doubt is forgotten at a restart",
-    likelySeed: 15,
+    likelySeed: 11,
     maxSeeds: 100,
     memberClass: ForgetsDoubt,
   },
   {
     name: "a member in doubt stays in its term",
-    likelySeed: 7,
+    likelySeed: 11,
     maxSeeds: 100,
     memberClass: KeepsTerm,
   },
   {
     name: "a wiped member does not ask for the term",
-    likelySeed: 11,
+    likelySeed: 20,
     maxSeeds: 100,
     memberClass: TrustsOldTerm,
   },
   { name: "remnants are not exchanged", likelySeed: 31, maxSeeds: 300, memberClass: DropsRemnants },
   {
     name: "reports from a majority suffice",
-    likelySeed: 7,
+    likelySeed: 20,
     maxSeeds: 300,
     plant: askingOnlyMajority,
   },
@@ -206,7 +206,7 @@ export const plantedRepairBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "a leader does not record absent voters",
-    likelySeed: 1,
+    likelySeed: 2,
     maxSeeds: 50,
     options: withMinorityAway,
     plant: () => replaceMethod(AbsenceTracker, "onSilent", () => () => {}),
