@@ -84,6 +84,20 @@ describe.each(seeds)("seed %i", (seed) => {
     expect(term()).toBe(before + 1);
   });
 
+  it.each([
+    [1, 3000],
+    [2, 40_000],
+  ])("a hung leader that cannot record %i returns gives way", async (count, limitMs) => {
+    const [sick, ...others] = await start(3, seed);
+    const away = others.slice(0, count);
+    for (const machine of away) machine.crash(false);
+    await pass(200);
+    sick.speed.hungPath = "/";
+    for (const machine of away) machine.start();
+    put(sick).catch(() => {});
+    expect(await pass(limitMs, isReplaced(sick))).toBe(true);
+  });
+
   it("a leader hands over when only its flushes hang", async () => {
     const [sick] = await start(3, seed);
     sick.speed.hungPath = "/tables";

@@ -59,13 +59,16 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
   return undefined;
 }
 
-/** Steps down if the leader has not heard from a quorum since the last check. */
+/** Steps down if the leader has not heard from a quorum since the last check, or cannot count one. */
 export function checkQuorum(core: RaftCore): void {
   for (const progress of core.tracker.all) {
     if (!progress.recentActive) recordAbsence(core, progress);
   }
   if (!core.tracker.isQuorumActive()) {
     core.config.trace?.("stepping down: the leader has not heard from a quorum");
+    core.becomeFollower(core.term, 0n);
+  } else if (core.absences.isStuck()) {
+    core.config.trace?.("stepping down: the leader cannot record that a voter has returned");
     core.becomeFollower(core.term, 0n);
   }
   for (const progress of core.tracker.all) {

@@ -257,6 +257,11 @@ export class RawNode {
     step(this.#core, message);
   }
 
+  /** Returns true if a voter acknowledges entries, but is not counted until its return is durable. */
+  isReturning(id: bigint): boolean {
+    return this.#core.absences.isReturning(id);
+  }
+
   /** Reports the outcome of storing `Ready.absences`. */
   reportAbsencesStored(isDurable: boolean): void {
     for (const message of this.#core.absences.onStored(isDurable)) this.step(message);

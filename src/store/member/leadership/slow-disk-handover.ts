@@ -141,13 +141,16 @@ export class SlowDiskHandover {
   #successor(trialIndex: number, stallMs: number, nowMs: number): bigint | undefined {
     const { raw, diskMonitor } = this.#dependencies;
     const { id, progress, confState } = raw.status();
-    const passed = progress.filter((one) => !one.isLearner && one.match >= trialIndex);
+    // A voter that has returned is not counted until this member's disk works, but it can vote.
+    const passed = progress.filter(
+      (one) => !one.isLearner && (one.match >= trialIndex || raw.isReturning(one.id)),
+    );
     if (passed.length <= confState.voters.length / 2) return undefined;
     const isLogWorking = passed.some((one) => one.id === id);
     if (stallMs < (isLogWorking ? 2 : 1) * diskMonitor.slowMs) return undefined;
     const pauseMs = isLogWorking ? declinedMs : 2 * this.#options.electionTimeoutMs;
     return passed
-      .filter((one) => one.id !== id)
+      .filter((one) => one.id !== id && one.match >= trialIndex)
       .map((one) => ({ ...one, asked: this.#lastRequest(one.id) }))
       .filter(({ asked }) => nowMs - asked.atMs >= pauseMs || stallMs >= 2 * asked.stallMs)
       .sort((a, b) => a.asked.atMs - b.asked.atMs || b.match - a.match)[0]?.id;

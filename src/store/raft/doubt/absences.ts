@@ -25,6 +25,12 @@ export interface Absences {
 
 export const noAbsences: Absences = { term: 0, matches: new Map(), isCurrent: true };
 
+/**
+ * The quorum checks for which a leader may fail to store a return. A leader with a hung disk usually
+ * hands over much sooner. This is long, because an election is costly if every disk is slow.
+ */
+const maxDeferredChecks = 30;
+
 export class AbsenceTracker {
   #record: Absences;
   /** The last record that the caller was asked to store, unless that write has failed. */
@@ -35,6 +41,7 @@ export class AbsenceTracker {
   #uncounted: Set<bigint>;
   /** The latest acknowledgement of each voter whose return is not durable yet. */
   readonly #deferred = new Map<bigint, Message>();
+  #deferredChecks = 0;
 
   constructor(stored: Absences) {
     this.#record = stored;
@@ -72,6 +79,18 @@ export class AbsenceTracker {
     return true;
   }
 
+  /** Returns true if a voter acknowledges entries, but its return is not durable yet. */
+  isReturning(id: bigint): boolean {
+    return this.#deferred.has(id);
+  }
+
+  /** Called at each quorum check. Returns true if the leader's disk has kept a voter out for too long. */
+  isStuck(): boolean {
+    if (this.#deferred.size === 0 || ++this.#deferredChecks < maxDeferredChecks) return false;
+    this.#release();
+    return true;
+  }
+
   /** Returns the record if the caller must store it. One write is in flight at a time. */
   take(): Absences | undefined {
     if (!this.hasWork) return undefined;
@@ -85,8 +104,13 @@ export class AbsenceTracker {
     if (!isDurable) this.#submitted = undefined;
     if (this.#submitted !== this.#record) return [];
     this.#uncounted = new Set(this.#record.matches.keys());
+    return this.#release();
+  }
+
+  #release(): Message[] {
     const released = [...this.#deferred.values()];
     this.#deferred.clear();
+    this.#deferredChecks = 0;
     return released;
   }
 }
