@@ -31,12 +31,24 @@ it("loses nothing and heals whenever a sound copy of every write remains", async
     "powerCut",
     "duringRepair",
   ];
-  expect(total["availability.served"]).toBeGreaterThan(total["availability.excused"] ?? 0);
   expect([...damages, ...scenarios].filter((name) => !total[name])).toEqual([]);
   expect(total["repaired.log"]).toBeGreaterThan(maxSeeds);
   expect(total["repaired.database"]).toBeGreaterThan(maxSeeds / 3);
   // An oracle that excused most runs would prove little.
   expect(total["outlook.heals"]).toBeGreaterThan(0.6 * maxSeeds);
+});
+
+// Few of the seeds above keep the initial membership, which the availability oracle requires.
+it.skipIf(isShort)("serves while a minority is away, and seldom needs an excuse", async () => {
+  const repair = { scenarios: ["powerCut"], checksAvailability: true } as const;
+  let [served, excused] = [0, 0];
+  for (let seed = 1; seed <= 10; seed++) {
+    const { violation, counts } = await runClusterSeed(seed, { faults: ["wallClock"], repair });
+    expect(violation, `seed ${seed}`).toBeUndefined();
+    served += counts["availability.served"] ?? 0;
+    excused += counts["availability.excused"] ?? 0;
+  }
+  expect(served).toBeGreaterThan(2 * excused + 5);
 });
 
 it("heals damage to the databases of all members", async () => {
