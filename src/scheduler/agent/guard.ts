@@ -40,7 +40,7 @@ export async function guard(dataFolder: string): Promise<void> {
   const trees: Trees = new Map();
   const done = new AbortController();
   // The probes run beside the loop below, so that a slow one cannot delay a kill.
-  void extendDuringOutages(dataFolder, done.signal);
+  const extending = extendDuringOutages(dataFolder, done.signal);
   for (;;) {
     let waitMs: number | undefined;
     try {
@@ -50,9 +50,11 @@ export async function guard(dataFolder: string): Promise<void> {
       // Workers may still be alive, so retry.
       waitMs = fastPollMs;
     }
-    if (waitMs === undefined) return done.abort();
+    if (waitMs === undefined) break;
     await delay(systemClock, waitMs);
   }
+  done.abort();
+  await extending;
 }
 
 async function extendDuringOutages(dataFolder: string, signal: AbortSignal): Promise<void> {
