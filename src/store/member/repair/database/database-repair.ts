@@ -6,7 +6,7 @@
 // replace it. If no member can be repaired, the files therefore remain for salvage.
 
 import { basename, join } from "node:path";
-import { assert } from "../../../../base/assert.ts";
+import { AssertionError, assert } from "../../../../base/assert.ts";
 import { anySignal, orAborted } from "../../../../base/async/abort.ts";
 import { closeAndThrow } from "../../../../base/async/close-all.ts";
 import { SerialQueue } from "../../../../base/async/serial-queue.ts";
@@ -328,11 +328,13 @@ export class DatabaseRepair {
     if (damage.kind === "hash" || this.#hasShrunk) return true;
     const slicer = new TimeSlicer(clock, this.#abort.signal);
     const fetched = await databases.open(this.#part.path);
-    // A database that cannot be opened has nothing to compare.
+    // A database that cannot be opened has nothing to compare, unless a later attempt could open it.
     const revision = await this.#withDamagedDatabase((own) =>
       findContradiction(own, fetched, slicer),
     )
-      .catch(() => undefined)
+      .catch((error: unknown) => {
+        if (error instanceof AssertionError || toRefusedError("", error)) throw error;
+      })
       .finally(() => fetched.close());
     if (revision === undefined) return true;
     this.#contradictions.set(id, revision);

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { withResolvers } from "../../../../base/async/with-resolvers.ts";
 import { silentLogger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
+import { systemError } from "../../../../io/testing/memory-disk.ts";
 import { AlarmRequest, CompactionRequest } from "../../../../wire/generated/rpc.ts";
 import type { TransportHandler } from "../../../peer/types.ts";
 import { PeriodicMaintenance } from "../../maintenance/periodic-maintenance.ts";
@@ -84,6 +85,20 @@ test("a damaged member does not take over a wrong value from the only donor", as
   await third.stop();
   await damageOtherValue(cluster, [leader]);
   expect([leader, odd].map(hasRightValue)).toEqual([true, false]);
+});
+
+test("a lack of file descriptors does not skip the comparison with a download", async () => {
+  const { cluster, leader, third } = await diverged(1);
+  await third.stop();
+  let failures = 0;
+  leader.disk.fault = (_, path) =>
+    !leader.serving && path === "/data/member/db" && isDownloaded() && failures++ === 0
+      ? systemError("EMFILE", path)
+      : undefined;
+  const isDownloaded = () =>
+    leader.disk.files("visible").some((one) => one.path.endsWith("fetched.part/db"));
+  await damageOtherValue(cluster, [leader]);
+  expect([failures > 0, hasRightValue(leader)]).toEqual([true, true]);
 });
 
 test("two damaged members do not give a wrong value the majority", async () => {
