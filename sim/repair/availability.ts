@@ -48,7 +48,7 @@ export class AvailabilityCheck {
     const away = ranked.slice(0, voters.length >> 1);
     this.#present = ranked.slice(away.length);
     world.eventLog.note("world", () => `keeps ${away.map(({ name }) => name).join(" and ")} away`);
-    // All members may go down together, which leaves no record of who was away.
+    // All members may go down together, which leaves no record of the absent voters.
     for (const machine of random.chance(0.3) ? voters : away) machine.crash(true);
     for (const machine of away) machine.isAway = true;
     heal();

@@ -9,7 +9,7 @@ import { isDeadlineExceeded, isUnavailable, PortalError } from "../../client/err
 import { BackupError, NoQuorumError, SourceError } from "./backup-errors.ts";
 import type { Source } from "./majority.ts";
 
-/** What one call of `use` has learned about the endpoints. */
+/** The results of contacting the endpoints during one call of `use`. */
 interface Findings {
   readonly failures: Map<string, PortalError | SourceError>;
   /** An endpoint that answers, if none of those has a leader. */

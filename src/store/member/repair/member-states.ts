@@ -18,7 +18,7 @@ export type State =
 
 export type LogDamage = WalCorruptError | LogLostError;
 
-/** What the next replica must know about its log. Opening one uses these options up. */
+/** Options for the next replica's log. They apply only until a replica has opened. */
 export type LogOptions = Pick<
   MemberOptions,
   "rejoin" | "acceptsLogLoss" | "forceNewCluster" | "logDamage"
