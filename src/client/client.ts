@@ -21,6 +21,7 @@ import { KeyspaceClient } from "./keyspace-client.ts";
 import { Keyspace } from "./kv/keyspace.ts";
 import { KeepAlive } from "./lease/keep-alive.ts";
 import { Leases } from "./lease/leases.ts";
+import { TtlLeases } from "./lease/ttl-leases.ts";
 import { Maintenance } from "./maintenance.ts";
 import type { SharedConnections } from "./recipes/queues.ts";
 import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
@@ -270,6 +271,8 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     endpoints,
     transport,
     caller,
+    ttlLeases: new TtlLeases(caller),
+    updateQueues: new Map(),
     multiplexer: new WatchMultiplexer(caller),
     leases: new Leases(caller, new Keyspace(), keepAlive),
     keepAlive,

@@ -174,6 +174,21 @@ export function hasReason(error: unknown, reason: ErrorReason): boolean {
   return error instanceof PortalError && error.reason === reason;
 }
 
+/** The codes of a server's final refusal. */
+const refusals: ReadonlySet<number> = new Set([
+  Status.INVALID_ARGUMENT,
+  Status.NOT_FOUND,
+  Status.PERMISSION_DENIED,
+  Status.RESOURCE_EXHAUSTED,
+  Status.FAILED_PRECONDITION,
+  Status.UNAUTHENTICATED,
+]);
+
+/** Returns true if the request that failed with `error` cannot be executed later. */
+export function isFinalFailure(error: unknown): boolean {
+  return error instanceof StatusError && (error.notExecuted || refusals.has(error.code));
+}
+
 export function invalidArgument(text: string): PortalError {
   return new PortalError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }

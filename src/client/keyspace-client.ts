@@ -38,7 +38,7 @@ export class KeyspaceClient {
     this.#keyspace = keyspace;
     this.#shared = shared;
     this.#queues = new Queues(keyspace, shared);
-    this.kv = new Kv(shared.caller, keyspace);
+    this.kv = new Kv(keyspace, shared);
     this.leases = shared.leases.under(keyspace);
   }
 

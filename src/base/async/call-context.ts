@@ -26,6 +26,12 @@ export function inOwnContext<Self, Args extends unknown[], Result>(
   return new Context("PortalCall", options).runInAsyncScope(run, self, ...args);
 }
 
+/** Returns a function that calls `run` in a copy of the current context. */
+export function captureContext(): <Result>(run: () => Result) => Result {
+  const context = new Context("PortalCall", options);
+  return (run) => context.runInAsyncScope(run);
+}
+
 const rootContext = new Context("Portal", options);
 
 /**

@@ -14,7 +14,8 @@ import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
 import { Retries } from "../../rpc/retry/retries.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { type CallOptions, callRules, toTimeLimitMs } from "../call-options.ts";
-import { ClosedError, cancelled, timedOut, toPortalError } from "../errors.ts";
+import { ClosedError, cancelled, type PortalError, timedOut, toPortalError } from "../errors.ts";
+import { type Access, CallOrder, type Turn } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
 
@@ -26,6 +27,9 @@ export interface RetryOptions {
 }
 
 export type CallKind = "read" | "write";
+
+/** Returns the options for an operation's next call. See `Caller.shareTimeLimit`. */
+export type TimeLimit = () => CallOptions & { readonly timeoutMs: number };
 
 type Stub<Request, Response> = (request: Request, options: RpcCallOptions) => Promise<Response>;
 type CallRules = { read(options: CallOptions): CallOptions };
@@ -63,8 +67,9 @@ export class Caller {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly random: () => number;
-  /** For each set of contended keys, the end of the last waiting update's turn (see update.ts). */
-  readonly updateQueues = new Map<string, Promise<void>>();
+  readonly order = new CallOrder();
+  /** The latest failure to reach the server. */
+  #outage: { readonly error: StatusError; readonly atMs: number } | undefined;
   readonly #options: CallerOptions;
   readonly #tokens: TokenSource | undefined;
   readonly #closing = new AbortController();
@@ -96,8 +101,9 @@ export class Caller {
     request: NoInfer<Request>,
     options: CallOptions,
     rules?: CallRules,
+    turn?: Turn,
   ): Promise<Response> {
-    return this.unary((rpc) => stub(request, rpc), "read", options, rules);
+    return this.unary((rpc) => stub(request, rpc), "read", options, rules, turn);
   }
 
   /** Sends a request that changes the store. See `unary`. */
@@ -106,8 +112,19 @@ export class Caller {
     request: NoInfer<Request>,
     options: CallOptions,
     rules?: CallRules,
+    turn?: Turn,
   ): Promise<Response> {
-    return this.unary((rpc) => stub(request, rpc), "write", options, rules);
+    return this.unary((rpc) => stub(request, rpc), "write", options, rules, turn);
+  }
+
+  /** Gives a call its place among the calls on the same keys. `run` must pass it to `unary`. */
+  async inOrder<Result>(access: Access, run: (turn: Turn) => Promise<Result>): Promise<Result> {
+    const turn = this.order.enter(access);
+    try {
+      return await run(turn);
+    } finally {
+      turn.finish();
+    }
   }
 
   /**
@@ -119,9 +136,14 @@ export class Caller {
     kind: CallKind,
     rawOptions: CallOptions = {},
     rules: CallRules = callRules,
+    turn?: Turn,
   ): Promise<Response> {
     const options = rules.read(rawOptions);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
+    if (turn && !turn.isDue) {
+      const limits = { ...options, timeoutMs: deadlineMs - this.clock.now() };
+      await this.waitFor("earlier calls on the key", limits, () => turn.ready);
+    }
     const repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
@@ -137,11 +159,14 @@ export class Caller {
         if (token === undefined && this.#tokens)
           token = await this.#logIn(this.#tokens, options.signal, deadlineMs);
         const rpc = this.#rpcOptions(options.signal, deadlineMs, token);
+        turn?.markSent();
         if (failover === undefined) return await call(rpc);
         return await failover.track(() => call(rpc), {
           patienceMs: patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY),
           shouldResend: () => {
             isLeftBehind = !repeatable || options.shouldResend?.() === false;
+            // The order cannot be kept across a silent member, and later calls must not hang with it.
+            if (isLeftBehind) turn?.finish();
             return !isLeftBehind;
           },
         });
@@ -157,6 +182,8 @@ export class Caller {
         // The time ran out while this attempt was connecting. The earlier failure names the cause.
         if (lastFailure && error.notExecuted && error.code === Status.DEADLINE_EXCEEDED)
           throw toPortalError(lastFailure);
+        if (error.notExecuted && error.code === Status.UNAVAILABLE)
+          this.#outage = { error, atMs: this.clock.now() };
         retries ??= this.#newRetries();
         // A silent member may still execute this attempt, unless the member has answered it after all.
         const mayRepeat = repeatable && (!isLeftBehind || error.message.startsWith("etcdserver:"));
@@ -174,7 +201,7 @@ export class Caller {
    * Starts one time limit for an operation of several calls. The returned function gives the options
    * for the next call, and throws once the time has run out or the signal has aborted.
    */
-  shareTimeLimit(options: CallOptions): () => CallOptions & { readonly timeoutMs: number } {
+  shareTimeLimit(options: CallOptions): TimeLimit {
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
     const { signal, token, repeatable } = options;
     return () => {
@@ -185,12 +212,13 @@ export class Caller {
     };
   }
 
-  /** Runs the application's code, and stops waiting for it at the signal or the time limit. */
+  /** Calls `run`, and stops waiting for it at the signal or the time limit. */
   async waitFor<Result>(
     what: string,
     { signal, timeoutMs }: CallOptions & { readonly timeoutMs: number },
     run: () => Result,
   ): Promise<Awaited<Result>> {
+    const startMs = this.clock.now();
     const work = Promise.all([run()]);
     try {
       const done = await waitAtMost(this.clock, timeoutMs, signal ? orAborted(work, signal) : work);
@@ -198,7 +226,14 @@ export class Caller {
     } catch (error) {
       throw signal?.aborted ? cancelled(signal) : error;
     }
-    throw timedOut(`while waiting for ${what}`);
+    throw this.timedOut(what, startMs);
+  }
+
+  /** Returns the error for a wait that began at `startMs`. An outage during it is the likely cause. */
+  timedOut(what: string, startMs: number): PortalError {
+    const outage = this.#outage;
+    if (outage && outage.atMs > startMs) return toPortalError(outage.error) as PortalError;
+    return timedOut(`while waiting for ${what}`);
   }
 
   /**

@@ -1,11 +1,15 @@
 // Client for the KV service: reads, writes, deletes, transactions and compaction.
 
+import { latin1 } from "../../base/bytes.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { withoutIndex } from "../../base/options/ttl.ts";
+import type { DeepPartial, RangeRequest, RangeResponse } from "../../wire/generated/rpc.ts";
 import type { Bytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
+import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
+import type { TtlLeases } from "../lease/ttl-leases.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -28,16 +32,25 @@ import {
   type UpdateResult,
   type Updater,
   updateKeys,
+  whenResolved,
 } from "./update.ts";
+import type { UpdateQueue } from "./update-queue.ts";
 import {
   type DeleteOptions,
   deleteRules,
   expiringPutRules,
-  grantTtl,
   type PutOptions,
   putRequest,
   putRules,
 } from "./write-requests.ts";
+
+/** @internal The state that all namespaces of a client share. */
+export interface KvDependencies {
+  readonly caller: Caller;
+  readonly ttlLeases: TtlLeases;
+  /** The queues of the keys that have unfinished updates. */
+  readonly updateQueues: Map<string, UpdateQueue>;
+}
 
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
 
@@ -47,9 +60,12 @@ export class Kv {
   readonly #caller: Caller;
   readonly #stubs: Caller["transport"]["kv"];
   readonly #keyspace: Keyspace;
+  readonly #shared: KvDependencies;
 
   /** @internal */
-  constructor(caller: Caller, keyspace: Keyspace) {
+  constructor(keyspace: Keyspace, shared: KvDependencies) {
+    const { caller } = shared;
+    this.#shared = shared;
     this.#caller = caller;
     this.#stubs = caller.transport.kv;
     this.#keyspace = keyspace;
@@ -77,24 +93,33 @@ export class Kv {
     const given = putRequest(key, value, options);
     const request = { ...given, key: this.#keyspace.key(given.key) };
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
-    let call: CallOptions = withoutIndex(options, arguments[3]);
-    // `false` results from `isTemporary && ttlMs`.
-    if ((options.ttlMs ?? false) !== false && request.lease === 0n) {
+    const call: CallOptions = withoutIndex(options, arguments[3]);
+    const { caller, ttlLeases } = this.#shared;
+    const send = async (lease: bigint, limits: CallOptions, turn: Turn) =>
+      putResult(
+        await caller.write(this.#stubs.put, { ...request, lease }, limits, putRules, turn),
+        this.#keyspace,
+      );
+    return caller.inOrder({ writes: [request] }, (turn) => {
+      // `false` results from `isTemporary && ttlMs`.
+      if ((options.ttlMs ?? false) === false || request.lease !== 0n)
+        return send(request.lease, call, turn);
       // `read` would treat 0 and "" as unset.
       if (!options.ttlMs) expiringPutRules.check({ ttlMs: options.ttlMs });
       const checked = expiringPutRules.read(options);
-      const remaining = this.#caller.shareTimeLimit(checked);
-      request.lease = await grantTtl(this.#caller, checked.ttlMs as number, remaining());
-      call = remaining();
-    }
-    const response = await this.#caller.write(this.#stubs.put, request, call, putRules);
-    return putResult(response, this.#keyspace);
+      const isShared = checked.sharesLease ?? false;
+      const owner = latin1(isShared ? this.#keyspace.prefix : request.key);
+      const remaining = caller.shareTimeLimit(checked);
+      const expiry = { ttlMs: checked.ttlMs as number, owner, isShared };
+      return ttlLeases.attach(expiry, remaining, (id) => send(id, remaining(), turn));
+    });
   }
 
   /**
    * Reads a key and writes what `updater` returns, unless another writer changed the key in between.
    * In that case it starts again, so `updater` should have no side effects. The time limit covers
-   * all attempts.
+   * all attempts. A client's waiting updates of one key are written together, and so have the same
+   * revision.
    *
    * The change is never applied twice. If the client cannot determine whether it was applied, the
    * call rejects with an `OutcomeUnknownError`.
@@ -104,7 +129,9 @@ export class Kv {
     updater: Updater<KeyValue, Bytes>,
     options?: UpdateOptions,
   ): Promise<UpdateResult<KeyValue | undefined>> {
-    const result = await this.updateAll([key], async ([kv]) => [await updater(kv)], options);
+    const changeOne: MultiUpdater<KeyValue, Bytes> = ([kv]) =>
+      whenResolved(updater(kv), (change) => [change]);
+    const result = await this.updateAll([key], changeOne, options);
     return { ...result, current: result.current[0] };
   }
 
@@ -115,20 +142,17 @@ export class Kv {
     options: UpdateOptions = {},
   ): Promise<UpdateResult<readonly (KeyValue | undefined)[]>> {
     return updateKeys(keys, updater, options, {
-      caller: this.#caller,
+      ...this.#shared,
       txn: this.txn(),
-      prefix: this.#keyspace.prefix,
+      keyspace: this.#keyspace,
     });
   }
 
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
     const range = this.#keyspace.range(toWireRange(selector));
     const request = { ...range, prevKv: options.prevKv ?? false };
-    const response = await this.#caller.write(
-      this.#stubs.deleteRange,
-      request,
-      options,
-      deleteRules,
+    const response = await this.#caller.inOrder({ writes: [range] }, (turn) =>
+      this.#caller.write(this.#stubs.deleteRange, request, options, deleteRules, turn),
     );
     return deleteResult(response, this.#keyspace);
   }
@@ -151,13 +175,11 @@ export class Kv {
     for (let key = first; ; ) {
       const pageOptions = revision === undefined ? options : { ...options, revision };
       const request = rangeRequest({ key, rangeEnd }, { ...pageOptions, limit: pageSize.limit });
-      const response = await this.#caller
-        .read(this.#stubs.range, request, options, rangeRules)
-        .catch((error: unknown) => {
-          // The size of the values is unknown in advance, so a page can exceed the message limit.
-          if (hasReason(error, "resourceExhausted") && pageSize.shrink()) return undefined;
-          throw error;
-        });
+      const response = await this.#read(request, options).catch((error: unknown) => {
+        // The size of the values is unknown in advance, so a page can exceed the message limit.
+        if (hasReason(error, "resourceExhausted") && pageSize.shrink()) return undefined;
+        throw error;
+      });
       if (!response) continue;
       const last = response.kvs.at(-1);
       yield rangeResult(response, this.#keyspace);
@@ -208,7 +230,14 @@ export class Kv {
     options: RangeOptions & { readonly countOnly?: boolean },
   ): Promise<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    const response = await this.#caller.read(this.#stubs.range, request, options, rangeRules);
-    return rangeResult(response, this.#keyspace);
+    return rangeResult(await this.#read(request, options), this.#keyspace);
+  }
+
+  #read(request: DeepPartial<RangeRequest>, options: CallOptions): Promise<RangeResponse> {
+    // A read that asks for past or possibly stale data does not wait for earlier writes.
+    const reads = request.revision || request.serializable ? [] : [request];
+    return this.#caller.inOrder({ reads }, (turn) =>
+      this.#caller.read(this.#stubs.range, request, options, rangeRules, turn),
+    );
   }
 }

@@ -31,7 +31,10 @@ export type OperationResults<Operations extends readonly Operation<unknown>[]> =
 };
 
 /** A call's options without those that apply only to the transaction as a whole. */
-export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadline" | "ttlMs">;
+export type StepOptions<Options> = Omit<
+  Options,
+  "signal" | "timeoutMs" | "deadline" | "ttlMs" | "sharesLease"
+>;
 
 /** Builds the operations of a transaction. */
 export const op = {

@@ -13,6 +13,7 @@ import type {
   TxnResponse,
 } from "../../wire/generated/rpc.ts";
 import type { CallOptions } from "../call-options.ts";
+import type { Keys, Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import { invalidArgument } from "../errors.ts";
 import type { Comparison } from "./compare.ts";
@@ -90,16 +91,28 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     return [...this.#clauses.success, ...this.#clauses.failure].some((step) => step.writes);
   }
 
-  commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
-    return this.commitObserved(options);
+  async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
+    const request = this.#request(this.#keyspace);
+    return this.#caller.inOrder(accessOf(request), (turn) => this.#send(request, options, turn));
   }
 
-  /** @internal Commits, and passes the outcome of each request, including retries, to `onSent`. */
-  async commitObserved(
+  /**
+   * @internal Commits without waiting for earlier calls, and passes the outcome of each request,
+   * including retries, to `onSent`.
+   */
+  commitUnordered(
     options: CallOptions,
     onSent?: (response: Promise<TxnResponse>) => void,
   ): Promise<TxnResult<Success, Failure>> {
-    const request = this.#request(this.#keyspace);
+    return this.#send(this.#request(this.#keyspace), options, undefined, onSent);
+  }
+
+  async #send(
+    request: DeepPartial<TxnRequest>,
+    options: CallOptions,
+    turn: Turn | undefined,
+    onSent?: (response: Promise<TxnResponse>) => void,
+  ): Promise<TxnResult<Success, Failure>> {
     const response = await this.#caller.unary(
       (rpc) => {
         const sent = this.#caller.transport.kv.txn(request, rpc);
@@ -109,6 +122,7 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
       this.writes ? "write" : "read",
       options,
       putsWithoutLease(request) ? permanentTxnRules : undefined,
+      turn,
     );
     return this.#result(response, this.#keyspace);
   }
@@ -143,6 +157,20 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
     );
     return { header, revision: header.revision, succeeded, results } as TxnResult<Success, Failure>;
   }
+}
+
+/** Collects the keys that a transaction may read and write. */
+function accessOf(
+  { compare = [], success = [], failure = [] }: DeepPartial<TxnRequest> = {},
+  access = { reads: [] as Keys[], writes: [] as Keys[] },
+) {
+  for (const condition of compare) access.reads.push(condition);
+  for (const { request } of [...success, ...failure]) {
+    if (request?.$case === "requestTxn") accessOf(request.value, access);
+    else if (request?.value)
+      access[request.$case === "requestRange" ? "reads" : "writes"].push(request.value);
+  }
+  return access;
 }
 
 function putsWithoutLease({ success, failure }: DeepPartial<TxnRequest> = {}): boolean {

@@ -2,11 +2,10 @@
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { type Advice, Kind } from "../../base/options/option-rules.ts";
-import { leaseSecondsOf, ttlKind } from "../../base/options/ttl.ts";
+import { ttlKind } from "../../base/options/ttl.ts";
 import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
-import type { Caller } from "../connection/caller.ts";
 import { invalidArgument } from "../errors.ts";
 import { rangeAdvice } from "./key-range.ts";
 
@@ -14,11 +13,16 @@ export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
   readonly lease?: bigint | { readonly id: bigint };
   /**
-   * Deletes the key after this time, rounded up to whole seconds, unless it is written again. The put
-   * first grants a lease for the key. It must be positive, and `Infinity` means no expiry. The
-   * option is ignored with a warning if `lease` is set.
+   * Deletes the key after this time, rounded up to whole seconds, unless it is written again. A key
+   * that is written often may live longer by 5% of this time, or 1 to 60 seconds. It must be positive,
+   * and `Infinity` means no expiry. The option is ignored with a warning if `lease` is set.
    */
   readonly ttlMs?: number;
+  /**
+   * With `ttlMs`, lets the key share a lease with other keys of its namespace that expire at about the
+   * same time, which saves a request for each new key. Do not renew or revoke such a lease.
+   */
+  readonly sharesLease?: boolean;
   /** Returns the previous key-value pair in the result. */
   readonly prevKv?: boolean;
   /**
@@ -36,6 +40,7 @@ const putKinds = {
   prevKv: Kind.boolean,
   ignoreValue: Kind.boolean,
   ignoreLease: Kind.boolean,
+  sharesLease: Kind.boolean,
 };
 
 /** The rules for a put that grants no lease of its own. */
@@ -59,18 +64,6 @@ export const permanentTxnRules = clientOptionRules<CallOptions>("commit", callKi
 /** Returns advice that is fatal unless the options attach the key to a lease. */
 function insteadOfLease(text: string): Advice {
   return { text, isFatal: ({ lease }) => leaseId(lease as PutOptions["lease"]) === 0n };
-}
-
-/** Grants a lease that is never renewed, and returns its ID. An infinite TTL needs no lease. */
-export async function grantTtl(
-  caller: Caller,
-  ttlMs: number,
-  options: CallOptions,
-): Promise<bigint> {
-  if (ttlMs === Number.POSITIVE_INFINITY) return 0n;
-  const TTL = Math.min(leaseSecondsOf({ ttlMs }, 0), Number.MAX_SAFE_INTEGER);
-  // A repeated grant only leaves an unused lease, which expires.
-  return (await caller.read(caller.transport.lease.leaseGrant, { TTL }, options)).ID;
 }
 
 /** Builds a put request. The key does not yet include the namespace's prefix. */

@@ -12,7 +12,6 @@ import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { ResponseHeader } from "../../wire/generated/rpc.ts";
 import { toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
-import type { Caller } from "../connection/caller.ts";
 import {
   ClosedError,
   cancelled,
@@ -32,6 +31,7 @@ import {
   sessionTtlSeconds,
 } from "../key-queue/key-queue.ts";
 import { Keyspace } from "../kv/keyspace.ts";
+import type { KvDependencies } from "../kv/kv.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Leases } from "../lease/leases.ts";
 import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
@@ -62,8 +62,7 @@ export interface LockOptions {
 }
 
 /** The connection state that all namespaces of a client share. */
-export interface SharedConnections {
-  readonly caller: Caller;
+export interface SharedConnections extends KvDependencies {
   readonly multiplexer: WatchMultiplexer;
   readonly leases: Leases;
 }

@@ -8,6 +8,7 @@ import { KeyspaceClient } from "../keyspace-client.ts";
 import { Keyspace } from "../kv/keyspace.ts";
 import { KeepAlive } from "../lease/keep-alive.ts";
 import { Leases } from "../lease/leases.ts";
+import { TtlLeases } from "../lease/ttl-leases.ts";
 import { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 
 const fastRetries: CallerOptions = {
@@ -35,6 +36,8 @@ export function testClient(
   const leases = new Leases(caller, new Keyspace(), keepAlive);
   const client = new KeyspaceClient(new Keyspace(options.namespace), {
     caller,
+    ttlLeases: new TtlLeases(caller),
+    updateQueues: new Map(),
     multiplexer,
     leases,
   });

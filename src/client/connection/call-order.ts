@@ -1,0 +1,179 @@
+// Keeps the order of one client's calls on a key, even if the application does not await them.
+//
+// Neither etcd nor a retry preserves the order of requests, and a put with a TTL or an update needs
+// several of them. A call therefore waits until the earlier writes of its keys have finished, and a
+// write also waits for the earlier reads of those keys. Calls on other keys do not wait.
+//
+// Strict turns would limit a busy key to one write per round trip. A write that has enough later
+// writes behind it is therefore hurried: it waits only until the earlier ones have been sent. Portal
+// executes the writes of a connection in order, whereas etcd may swap hurried writes. The last writes
+// are never hurried, so the key ends with the right value on both. A read never misses an earlier
+// write, but it may see a later one that was hurried.
+
+import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { latin1 } from "../../base/bytes.ts";
+import { SortedKeys } from "../../base/collections/sorted-keys.ts";
+
+/** A key, or a range if `rangeEnd` is not empty, as in a request. */
+export interface Keys {
+  readonly key?: Uint8Array | undefined;
+  readonly rangeEnd?: Uint8Array | undefined;
+}
+
+export interface Access {
+  readonly reads?: readonly Keys[];
+  readonly writes?: readonly Keys[];
+}
+
+/** The unfinished calls on one key or range. `end` is undefined if a range has no upper bound. */
+interface Lane {
+  readonly start: string;
+  readonly end: string | undefined;
+  /** The latest writes, which have not been hurried. */
+  readonly writes: Turn[];
+  /** The reads that were called after the last write. */
+  readonly reads: Set<Turn>;
+  hasHadReads: boolean;
+  calls: number;
+}
+
+/** How many of a key's latest writes keep strict turns. More do if reads can observe the order. */
+const strictWrites = { plain: 2, amongReads: 8 };
+/** Every call is compared with every range, so further ranges are treated as covering all keys. */
+const maxRangeLanes = 64;
+const emptyKey = new Uint8Array(0);
+
+export class CallOrder {
+  /** Called whenever a new call has to wait. */
+  readonly waitListeners = new Set<() => void>();
+  readonly #keys = new Map<string, Lane>();
+  readonly #sorted = new SortedKeys();
+  readonly #ranges = new Map<string, Lane>();
+
+  /** Takes a place behind the conflicting calls. The caller must `finish` the turn. */
+  enter({ reads = [], writes = [] }: Access): Turn {
+    const earlierWrites: Turn[] = [];
+    const earlierReads: Turn[] = [];
+    for (const [at, keys] of [...writes, ...reads].entries()) {
+      for (const lane of this.#overlapping(keys)) {
+        earlierWrites.push(...lane.writes.slice(-1));
+        if (at < writes.length) for (const read of lane.reads) earlierReads.push(read);
+      }
+    }
+    const written = writes.map((keys) => this.#join(keys));
+    // A range can take long to read, so its reader does not delay later writes.
+    const read = reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#join(keys));
+    const turn = new Turn(earlierWrites, earlierReads, () => {
+      for (const lane of [...written, ...read]) this.#leave(lane, turn);
+    });
+    for (const earlier of earlierWrites)
+      if (earlier.followers !== "writes") earlier.followers = writes.length ? "writes" : "reads";
+    for (const lane of read) {
+      lane.reads.add(turn);
+      lane.hasHadReads = true;
+    }
+    for (const lane of written) {
+      lane.reads.clear();
+      const limit = lane.hasHadReads ? strictWrites.amongReads : strictWrites.plain;
+      if (lane.writes.at(-1) !== turn && lane.writes.push(turn) > limit)
+        lane.writes.shift()?.hurry();
+    }
+    if (!turn.isDue) for (const listener of this.waitListeners) listener();
+    return turn;
+  }
+
+  #overlapping(keys: Keys): Lane[] {
+    if (this.#keys.size + this.#ranges.size === 0) return [];
+    const [start, end] = boundsOf(keys);
+    const names = keys.rangeEnd?.length ? this.#sorted.slice(start, end, this.#keys.size) : [start];
+    const lanes = names.flatMap((name) => this.#keys.get(name) ?? []);
+    for (const lane of this.#ranges.values())
+      if (isBefore(start, lane.end) && isBefore(lane.start, end)) lanes.push(lane);
+    return lanes;
+  }
+
+  #join(keys: Keys): Lane {
+    const lanes = keys.rangeEnd?.length ? this.#ranges : this.#keys;
+    const isCrowded = lanes === this.#ranges && lanes.size >= maxRangeLanes;
+    const [start, end] = isCrowded ? ["", undefined] : boundsOf(keys);
+    const name = lanes === this.#keys ? start : JSON.stringify([start, end]);
+    let lane = lanes.get(name);
+    if (!lane) {
+      lane = { start, end, writes: [], reads: new Set(), hasHadReads: false, calls: 0 };
+      lanes.set(name, lane);
+      if (lanes === this.#keys) this.#sorted.add(name);
+    }
+    lane.calls++;
+    return lane;
+  }
+
+  #leave(lane: Lane, turn: Turn): void {
+    lane.reads.delete(turn);
+    if (--lane.calls > 0) return;
+    if (this.#keys.get(lane.start) !== lane)
+      this.#ranges.delete(JSON.stringify([lane.start, lane.end]));
+    else if (this.#keys.delete(lane.start)) this.#sorted.delete(lane.start);
+  }
+}
+
+/** A call's place in the order. */
+export class Turn {
+  /** Resolves when the earlier calls have finished. */
+  readonly due: Promise<unknown> | undefined;
+  /** Resolves when a request may be sent, which is before `due` if the turn is hurried. */
+  readonly ready: Promise<unknown> | undefined;
+  isDue = true;
+  isFinished = false;
+  /** The kind of the later calls that wait for this write. */
+  followers: "none" | "reads" | "writes" = "none";
+  readonly #hurried = withResolvers();
+  readonly #sent = withResolvers();
+  readonly #finished = withResolvers();
+  /** These two also cover the earlier writes, because this call may give up before them. */
+  readonly #allSent: Promise<unknown> = this.#sent.promise;
+  readonly #allFinished: Promise<unknown> = this.#finished.promise;
+  readonly #onFinish: () => void;
+
+  constructor(writes: readonly Turn[], reads: readonly Turn[], onFinish: () => void) {
+    this.#onFinish = onFinish;
+    if (writes.length + reads.length === 0) return;
+    // The results are dropped, because each would otherwise retain those of all earlier calls.
+    const all = (parts: readonly Promise<unknown>[]) => Promise.all(parts).then(() => {});
+    const sent = all(writes.map((turn) => turn.#allSent));
+    const finished = all(writes.map((turn) => turn.#allFinished));
+    this.#allSent = all([sent, this.#sent.promise]);
+    this.#allFinished = all([finished, this.#finished.promise]);
+    this.isDue = false;
+    this.due = all([finished, ...reads.map((turn) => turn.#finished.promise)]).then(() => {
+      this.isDue = true;
+    });
+    this.ready = Promise.race([this.due, all([sent, this.#hurried.promise])]);
+  }
+
+  hurry(): void {
+    this.#hurried.resolve();
+  }
+
+  /** Reports that the call's last request has been sent. */
+  markSent(): void {
+    this.#sent.resolve();
+  }
+
+  /** Lets the later calls proceed. Further calls have no effect. */
+  finish(): void {
+    if (this.isFinished) return;
+    this.isFinished = true;
+    this.#sent.resolve();
+    this.#finished.resolve();
+    this.#onFinish();
+  }
+}
+
+function boundsOf({ key = emptyKey, rangeEnd = emptyKey }: Keys): [string, string | undefined] {
+  const [start, end] = [latin1(key), latin1(rangeEnd)];
+  return [start, end === "" ? `${start}\0` : end === "\0" ? undefined : end];
+}
+
+function isBefore(start: string, end: string | undefined): boolean {
+  return end === undefined || start < end;
+}

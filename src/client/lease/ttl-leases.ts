@@ -1,0 +1,179 @@
+// Provides the leases behind `ttlMs`, so that their number grows with the keys and not with the
+// writes. These leases are never renewed.
+//
+// Invariant: a key never expires early. A lease is reused only if it lasts for the whole TTL, counted
+// from before its grant was sent, and it is revoked only if the server reports that it has no keys.
+//
+// A key normally has a lease of its own, because a program may renew or revoke a key's lease. The
+// first lease has the exact TTL. If the key is soon written again, the next one is longer by a small
+// slack, and serves the writes during that time. With `sharesLease`, all keys that expire within the
+// slack use one lease, as in Kubernetes.
+//
+// A key that moves to a new lease or is deleted leaves an empty one behind. Every few grants, the
+// client checks its oldest leases and revokes them until it finds one that is in use. That bounds the
+// empty leases by a small multiple of the others, and needs no timer.
+
+import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
+import type { CallOptions } from "../call-options.ts";
+import type { Caller, TimeLimit } from "../connection/caller.ts";
+import { hasReason, isFinalFailure } from "../errors.ts";
+
+export interface Expiry {
+  readonly ttlMs: number;
+  /** Identifies the key, or the namespace if `isShared`. */
+  readonly owner: string;
+  readonly isShared: boolean;
+}
+
+interface Grant {
+  readonly id: Promise<bigint>;
+  readonly token: string | undefined;
+  readonly ttlMs: number;
+  /** The time before the grant was sent, on both clocks. */
+  readonly steadyMs: number;
+  readonly wallMs: number;
+  /** The lease's age when it was last used. */
+  usedAtAgeMs: number;
+  uses: number;
+  /** The writes that may still attach a key. */
+  unanswered: number;
+  /** The store revision of the latest write. */
+  revision: number;
+  /** False if the grant has failed, or the lease may not be used again. */
+  isOpen: boolean;
+}
+
+/** etcd checks the permissions for all of a lease's keys on each put, and deletes them at once. */
+const maxSharedUses = 1_000;
+const maxOwners = 20_000;
+const maxOwnerLength = 1_024;
+/** A lease that ends within this time is not worth revoking. */
+const minRevokedTtlMs = 60_000;
+const sweep = { maxLeases: 100_000, minLeases: 16, everyGrants: 4, maxSteps: 64 };
+
+export class TtlLeases {
+  readonly #caller: Caller;
+  /** The latest lease of each owner. When the map is full, it is cleared. */
+  readonly #latest = new Map<string, Grant>();
+  /** The leases to check, oldest first. Those that do not fit are left to expire. */
+  readonly #granted = new BoundedQueue<Grant>(sweep.maxLeases);
+  #grants = 0;
+
+  constructor(caller: Caller) {
+    this.#caller = caller;
+  }
+
+  /**
+   * Runs `write` with a lease for `expiry`. If that lease turns out to be gone or unusable, it runs
+   * `write` once more with a new one. An infinite TTL needs no lease.
+   */
+  async attach<Result extends { readonly revision: number }>(
+    expiry: Expiry,
+    remaining: TimeLimit,
+    write: (lease: bigint) => Promise<Result>,
+  ): Promise<Result> {
+    if (expiry.ttlMs === Number.POSITIVE_INFINITY) return write(0n);
+    for (let isLast = false; ; isLast = true) {
+      const options = remaining();
+      const grant = this.#grantFor(expiry, options, !isLast);
+      const isReused = grant.uses++ > 0;
+      let id: bigint | undefined;
+      grant.unanswered++;
+      try {
+        // A write that has a lease must not be overtaken by the time limit of the lease's first user.
+        const isPending = isReused && grant.revision === 0;
+        id = await (isPending
+          ? this.#caller.waitFor("a lease", options, () => grant.id)
+          : grant.id);
+        const result = await write(id);
+        grant.revision = Math.max(grant.revision, result.revision);
+        grant.unanswered--;
+        return result;
+      } catch (error) {
+        if (id === undefined || isFinalFailure(error)) grant.unanswered--;
+        // A put also needs permission for the other keys of its lease.
+        const isUnusable = isReused && (id === undefined || hasReason(error, "permissionDenied"));
+        if (isLast || !(isUnusable || hasReason(error, "leaseNotFound"))) throw error;
+        grant.isOpen = false;
+      }
+    }
+  }
+
+  #grantFor({ ttlMs, owner, isShared }: Expiry, options: CallOptions, mayReuse: boolean): Grant {
+    const { clock, transport } = this.#caller;
+    const slackMs = 1_000 * Math.max(1, Math.min(60, Math.floor(ttlMs / 20_000)));
+    const period = isShared ? `${slackMs}/${Math.floor((clock.now() + ttlMs) / slackMs)}` : "";
+    const name = `${options.token} ${period} ${owner}`;
+    const wholeMs = 1_000 * Math.ceil(ttlMs / 1_000);
+    const latest = this.#latest.get(name);
+    let isBusy = isShared;
+    if (latest) {
+      const ageMs = this.#ageMsOf(latest);
+      const leftMs = latest.ttlMs - ageMs;
+      const isSimilar = Math.abs(leftMs - ttlMs) < 2 * slackMs;
+      isBusy ||= isSimilar && ageMs - latest.usedAtAgeMs < slackMs / 2;
+      latest.usedAtAgeMs = ageMs;
+      const hasRoom = latest.isOpen && !(isShared && latest.uses >= maxSharedUses);
+      if (mayReuse && hasRoom && leftMs >= ttlMs && leftMs <= wholeMs + slackMs) return latest;
+    }
+    const TTL = Math.min((wholeMs + (isBusy ? slackMs : 0)) / 1_000, Number.MAX_SAFE_INTEGER);
+    const grant: Grant = {
+      ...{ steadyMs: clock.now(), wallMs: clock.wallNow(), ttlMs: TTL * 1_000 },
+      ...{
+        token: options.token,
+        usedAtAgeMs: 0,
+        uses: 0,
+        unanswered: 0,
+        revision: 0,
+        isOpen: true,
+      },
+      // A repeated grant only leaves an unused lease, which expires.
+      id: this.#caller.read(transport.lease.leaseGrant, { TTL }, options).then(({ ID }) => ID),
+    };
+    if (this.#latest.size >= maxOwners) this.#latest.clear();
+    if (owner.length <= maxOwnerLength) this.#latest.set(name, grant);
+    grant.id.then(
+      () => this.#track(grant),
+      () => {
+        grant.isOpen = false;
+      },
+    );
+    return grant;
+  }
+
+  /** The monotonic clock stops while the machine is suspended, and the wall clock can be set back. */
+  #ageMsOf({ steadyMs, wallMs }: Grant): number {
+    const { clock } = this.#caller;
+    return Math.max(clock.now() - steadyMs, clock.wallNow() - wallMs);
+  }
+
+  async #track(grant: Grant): Promise<void> {
+    if (grant.ttlMs <= minRevokedTtlMs) return;
+    this.#granted.push(grant);
+    if (++this.#grants % sweep.everyGrants !== 0) return;
+    for (let step = 0; step < sweep.maxSteps && this.#granted.length > sweep.minLeases; step++) {
+      const oldest = this.#granted.shift() as Grant;
+      // A lease that cannot be checked now is checked again later.
+      if (await this.#discard(oldest).catch(() => false)) continue;
+      return void this.#granted.push(oldest);
+    }
+  }
+
+  /** Resolves to true if the lease is about to expire, or was empty and has been revoked. */
+  async #discard(grant: Grant): Promise<boolean> {
+    if (grant.ttlMs - this.#ageMsOf(grant) <= minRevokedTtlMs) return true;
+    if (grant.unanswered > 0) return false;
+    const { uses, token } = grant;
+    const { leaseTimeToLive, leaseRevoke } = this.#caller.transport.lease;
+    const [ID, options] = [await grant.id, token === undefined ? {} : { token }];
+    const { keys, header } = await this.#caller.read(leaseTimeToLive, { ID, keys: true }, options);
+    // A deposed leader of etcd can answer from a state that lacks the latest write.
+    const isCurrent = grant.uses === uses && (header?.revision ?? 0) >= grant.revision;
+    if (keys.length > 0 || !isCurrent) return false;
+    grant.isOpen = false;
+    await this.#caller.read(leaseRevoke, { ID }, options).catch((error: unknown) => {
+      if (!hasReason(error, "leaseNotFound")) throw error;
+    });
+    return true;
+  }
+}
