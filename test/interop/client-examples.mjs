@@ -1,9 +1,15 @@
-// Runs the example programs and the tests of the client's atomic updates on a real etcd. Prints
-// "N passed, N failed".
+// Runs the example programs and the tests of the client's order, updates and TTLs on a real etcd.
+// Prints "N passed, N failed".
 import { startEtcd } from "./support/etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 
-const files = ["test/store-examples.process.test.ts", "src/client/kv/update.member.test.ts"];
+const files = [
+  "test/store-examples.process.test.ts",
+  "src/client/connection/call-order.member.test.ts",
+  "src/client/kv/update.member.test.ts",
+  "src/client/kv/update-queue.member.test.ts",
+  "src/client/lease/ttl-leases.member.test.ts",
+];
 const etcd = await startEtcd();
 const env = { PORTAL_TEST_STORE: `http://${etcd.endpoint}` };
 const run = runTests("client-examples", [...files, "-t", "the store at"], env);

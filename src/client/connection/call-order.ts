@@ -29,18 +29,25 @@ export interface Access {
 interface Lane {
   readonly start: string;
   readonly end: string | undefined;
-  /** The latest writes, which have not been hurried. */
-  readonly writes: Turn[];
+  lastWrite?: Turn;
   /** The reads that were called after the last write. */
   readonly reads: Set<Turn>;
-  hasHadReads: boolean;
+  /** The functions that hurry the latest writes. */
+  readonly hurries: (() => void)[];
+  strictWrites: number;
   calls: number;
+}
+
+/** The calls in one lane that a turn waits for. */
+interface Obstacle {
+  readonly write: Turn | undefined;
+  readonly reads: readonly Turn[];
+  /** Resolves once it is enough that `write` has been sent. */
+  readonly hurried: Promise<void> | undefined;
 }
 
 /** How many of a key's latest writes keep strict turns. More do if reads can observe the order. */
 const strictWrites = { plain: 2, amongReads: 8 };
-/** Every call is compared with every range, so further ranges are treated as covering all keys. */
-const maxRangeLanes = 64;
 const emptyKey = new Uint8Array(0);
 
 export class CallOrder {
@@ -48,42 +55,43 @@ export class CallOrder {
   readonly waitListeners = new Set<() => void>();
   readonly #keys = new Map<string, Lane>();
   readonly #sorted = new SortedKeys();
+  /** Every call is compared with each of these, since few range writes are in flight at a time. */
   readonly #ranges = new Map<string, Lane>();
 
   /** Takes a place behind the conflicting calls. The caller must `finish` the turn. */
   enter({ reads = [], writes = [] }: Access): Turn {
-    const earlierWrites: Turn[] = [];
-    const earlierReads: Turn[] = [];
-    for (const [at, keys] of [...writes, ...reads].entries()) {
-      for (const lane of this.#overlapping(keys)) {
-        earlierWrites.push(...lane.writes.slice(-1));
-        if (at < writes.length) for (const read of lane.reads) earlierReads.push(read);
-      }
-    }
+    const overwritten = new Set(writes.flatMap((keys) => this.#overlapping(keys)));
+    const met = new Set([...overwritten, ...reads.flatMap((keys) => this.#overlapping(keys))]);
     const written = writes.map((keys) => this.#join(keys));
     // A range can take long to read, so its reader does not delay later writes.
     const read = reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#join(keys));
-    const turn = new Turn(earlierWrites, earlierReads, () => {
+    const obstacles: Obstacle[] = [];
+    for (const lane of met) {
+      const [write, reads] = [lane.lastWrite, overwritten.has(lane) ? [...lane.reads] : []];
+      if (!write && reads.length === 0) continue;
+      if (write && write.followers !== "writes") write.followers = writes[0] ? "writes" : "reads";
+      obstacles.push({
+        write,
+        reads,
+        hurried: written.includes(lane) ? hurryLater(lane) : undefined,
+      });
+    }
+    const turn = new Turn(obstacles, () => {
       for (const lane of [...written, ...read]) this.#leave(lane, turn);
     });
-    for (const earlier of earlierWrites)
-      if (earlier.followers !== "writes") earlier.followers = writes.length ? "writes" : "reads";
     for (const lane of read) {
       lane.reads.add(turn);
-      lane.hasHadReads = true;
+      lane.strictWrites = strictWrites.amongReads;
     }
     for (const lane of written) {
       lane.reads.clear();
-      const limit = lane.hasHadReads ? strictWrites.amongReads : strictWrites.plain;
-      if (lane.writes.at(-1) !== turn && lane.writes.push(turn) > limit)
-        lane.writes.shift()?.hurry();
+      lane.lastWrite = turn;
     }
     if (!turn.isDue) for (const listener of this.waitListeners) listener();
     return turn;
   }
 
   #overlapping(keys: Keys): Lane[] {
-    if (this.#keys.size + this.#ranges.size === 0) return [];
     const [start, end] = boundsOf(keys);
     const names = keys.rangeEnd?.length ? this.#sorted.slice(start, end, this.#keys.size) : [start];
     const lanes = names.flatMap((name) => this.#keys.get(name) ?? []);
@@ -94,12 +102,18 @@ export class CallOrder {
 
   #join(keys: Keys): Lane {
     const lanes = keys.rangeEnd?.length ? this.#ranges : this.#keys;
-    const isCrowded = lanes === this.#ranges && lanes.size >= maxRangeLanes;
-    const [start, end] = isCrowded ? ["", undefined] : boundsOf(keys);
+    const [start, end] = boundsOf(keys);
     const name = lanes === this.#keys ? start : JSON.stringify([start, end]);
     let lane = lanes.get(name);
     if (!lane) {
-      lane = { start, end, writes: [], reads: new Set(), hasHadReads: false, calls: 0 };
+      lane = {
+        start,
+        end,
+        reads: new Set(),
+        hurries: [],
+        strictWrites: strictWrites.plain,
+        calls: 0,
+      };
       lanes.set(name, lane);
       if (lanes === this.#keys) this.#sorted.add(name);
     }
@@ -116,6 +130,13 @@ export class CallOrder {
   }
 }
 
+/** Returns a promise for a new write, which resolves when enough later ones have joined its lane. */
+function hurryLater({ hurries, strictWrites }: Lane): Promise<void> {
+  return new Promise((resolve) => {
+    if (hurries.push(resolve) > strictWrites) hurries.shift()?.();
+  });
+}
+
 /** A call's place in the order. */
 export class Turn {
   /** Resolves when the earlier calls have finished. */
@@ -126,7 +147,6 @@ export class Turn {
   isFinished = false;
   /** The kind of the later calls that wait for this write. */
   followers: "none" | "reads" | "writes" = "none";
-  readonly #hurried = withResolvers();
   readonly #sent = withResolvers();
   readonly #finished = withResolvers();
   /** These two also cover the earlier writes, because this call may give up before them. */
@@ -134,24 +154,23 @@ export class Turn {
   readonly #allFinished: Promise<unknown> = this.#finished.promise;
   readonly #onFinish: () => void;
 
-  constructor(writes: readonly Turn[], reads: readonly Turn[], onFinish: () => void) {
+  constructor(obstacles: readonly Obstacle[], onFinish: () => void) {
     this.#onFinish = onFinish;
-    if (writes.length + reads.length === 0) return;
-    // The results are dropped, because each would otherwise retain those of all earlier calls.
-    const all = (parts: readonly Promise<unknown>[]) => Promise.all(parts).then(() => {});
-    const sent = all(writes.map((turn) => turn.#allSent));
-    const finished = all(writes.map((turn) => turn.#allFinished));
-    this.#allSent = all([sent, this.#sent.promise]);
-    this.#allFinished = all([finished, this.#finished.promise]);
+    if (obstacles.length === 0) return;
+    const writes = obstacles.flatMap(({ write }) => write ?? []);
+    this.#allSent = all([this.#sent.promise, ...writes.map((turn) => turn.#allSent)]);
+    this.#allFinished = all([this.#finished.promise, ...writes.map((turn) => turn.#allFinished)]);
+    const cleared = obstacles.map(({ write, reads }) =>
+      all([write && write.#allFinished, ...reads.map((turn) => turn.#finished.promise)]),
+    );
+    const passable = obstacles.map(({ write, hurried }, at) =>
+      hurried ? Promise.race([cleared[at], all([hurried, write && write.#allSent])]) : cleared[at],
+    );
     this.isDue = false;
-    this.due = all([finished, ...reads.map((turn) => turn.#finished.promise)]).then(() => {
+    this.ready = all(passable);
+    this.due = all(cleared).then(() => {
       this.isDue = true;
     });
-    this.ready = Promise.race([this.due, all([sent, this.#hurried.promise])]);
-  }
-
-  hurry(): void {
-    this.#hurried.resolve();
   }
 
   /** Reports that the call's last request has been sent. */
@@ -167,6 +186,11 @@ export class Turn {
     this.#finished.resolve();
     this.#onFinish();
   }
+}
+
+/** Drops the results, because each would otherwise retain those of all earlier calls. */
+function all(parts: readonly unknown[]): Promise<void> {
+  return Promise.all(parts).then(() => {});
 }
 
 function boundsOf({ key = emptyKey, rangeEnd = emptyKey }: Keys): [string, string | undefined] {

@@ -1,0 +1,136 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, test } from "vitest";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { Random } from "../../base/random.ts";
+import { Client, compare, type KeyValue, op, prefix } from "../index.ts";
+import { describeStores } from "../testing/test-stores.ts";
+
+const append = (kv: KeyValue | undefined) => `${kv?.text ?? ""}+`;
+
+describeStores("order/", (store) => {
+  /** Returns a client whose requests overtake each other, as they can on etcd or after a retry. */
+  function shuffling(random: Random) {
+    const late = (stub) => async (request, options) => {
+      await sleep(random.uint32() % 4);
+      return stub(request, options);
+    };
+    return store.connect(({ kv }) => ({
+      kv: {
+        put: late(kv.put),
+        range: late(kv.range),
+        txn: late(kv.txn),
+        deleteRange: late(kv.deleteRange),
+      },
+    }));
+  }
+
+  test.each([1, 2, 3, 4])("calls that are not awaited act in sequence (seed %i)", async (seed) => {
+    const random = new Random(seed);
+    const client = shuffling(random);
+    const runBurst = async (key: string) => {
+      let model: string | undefined;
+      const calls: Promise<unknown>[] = [client.get(key)];
+      for (let step = 0; step < 6; step++) {
+        const [value, kind, before] = [`v${step}`, random.uint32() % 10, model];
+        const expectBefore = (kv?: KeyValue) => expect(kv?.text, `${key} ${step}`).toBe(before);
+        const [call, after] = [
+          () => [client.put(key, value), value],
+          () => [client.put(key, value, { ttlMs: 50_000 }), value],
+          () => [client.namespace(key[0]).put(key.slice(1), value, { ttlMs: 40_000 }), value],
+          () => [client.delete(key), undefined],
+          () => [client.delete(prefix(key)), undefined],
+          () => [client.txn().do(op.put(key, value), op.put("shared", value)).commit(), value],
+          () => [client.update(key, append), `${before ?? ""}+`],
+          () => [client.update(key, async (kv) => append(kv)), `${before ?? ""}+`],
+          () => [client.get(key).then(expectBefore), before],
+          () => [
+            client
+              .txn()
+              .do(op.get(key))
+              .commit()
+              .then((one) => expectBefore(one.results[0])),
+            before,
+          ],
+        ][kind]();
+        calls.push(call);
+        model = after;
+      }
+      const last = client.getAll(prefix(key));
+      await Promise.all(calls);
+      expect((await last).kvs[0]?.text, key).toBe(model);
+    };
+    for (let burst = 0; burst < 15; burst++) await runBurst(`k${burst}/`);
+  });
+
+  test("a long burst of writes overlaps, and still ends with the last value", async () => {
+    const shuffled = shuffling(new Random(1));
+    await Promise.all(Array.from({ length: 200 }, (_, at) => shuffled.put("k", String(at))));
+    expect((await store.client.get("k"))?.text).toBe("199");
+
+    const allSent = withResolvers();
+    let sent = 0;
+    const client = store.connect(({ kv }) => ({
+      kv: {
+        put: async (request, options) => {
+          if (++sent === 190) allSent.resolve();
+          await allSent.promise;
+          return kv.put(request, options);
+        },
+      },
+    }));
+    const calls = Array.from({ length: 200 }, (_, at) => [
+      client.put("k", `v${at}`),
+      client.get("k"),
+    ]);
+    await Promise.all(calls.flat());
+    expect((await calls[199][1])?.text).toBe("v199");
+  });
+
+  test("a hung write delays only its key, and a call that gives up is not overtaken by the next", async () => {
+    const grant = withResolvers();
+    const client = store.connect(({ lease }) => ({
+      lease: { leaseGrant: (request) => grant.promise.then(() => lease.leaseGrant(request)) },
+    }));
+    const first = client.put("k", "first", { ttlMs: 50_000 });
+    await expect(client.put("k", "second", { timeoutMs: 20 })).rejects.toMatchObject({
+      reason: "deadlineExceeded",
+      notExecuted: true,
+    });
+    const removal = client
+      .txn()
+      .when(compare.value("k", "=", "first"))
+      .do(op.delete("k"))
+      .commit();
+    await client.put("other", "1");
+    expect(await client.get("k", { serializable: true })).toBeUndefined();
+    grant.resolve();
+    await first;
+    expect((await removal).succeeded).toBe(true);
+  });
+
+  test("an update keeps its place before an earlier call, but lets its own function use the key", async () => {
+    const { client } = store;
+    const slow = client.update("k", () => sleep(150, "slow"));
+    await client.delete("k");
+    await slow;
+    expect(await client.get("k")).toBeUndefined();
+
+    const count = async () => String(await client.count(prefix("")));
+    const results = await Promise.all([client.update("a", count), client.update("b", count)]);
+    expect(results.map(({ changed }) => changed)).toEqual([true, true]);
+  });
+
+  test("hundreds of range calls in flight keep their order", async () => {
+    const { client } = store;
+    const keys = Array.from({ length: 300 }, (_, at) => `r${at}/`);
+    await Promise.all(keys.flatMap((key) => [client.put(key, "1"), client.delete(prefix(key))]));
+    expect(await client.count(prefix("r"))).toBe(0);
+  });
+});
+
+test("a call that waited behind another during an outage names the outage", async () => {
+  await using client = new Client({ endpoints: "unix:/nonexistent/portal.sock", timeoutMs: 500 });
+  const calls = [client.put("k", "1"), client.get("k"), client.update("k", append)];
+  for (const result of await Promise.allSettled(calls))
+    expect(result).toMatchObject({ reason: { reason: "unavailable", notExecuted: true } });
+});

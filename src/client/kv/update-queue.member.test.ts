@@ -1,0 +1,196 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, test } from "vitest";
+import { withResolvers } from "../../base/async/with-resolvers.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { deleteKey, type KeyValue } from "../index.ts";
+import { describeStores } from "../testing/test-stores.ts";
+
+const increment = (kv: KeyValue | undefined) => String(Number(kv?.text ?? 0) + 1);
+const times = <Item>(length: number, make: (at: number) => Item) =>
+  Array.from({ length }, (_, at) => make(at));
+const outcomes = (calls: Promise<{ current: KeyValue | undefined }>[]) =>
+  Promise.all(
+    calls.map((call) =>
+      call.then(
+        ({ current }) => current?.text,
+        (error) => error.reason ?? error.message,
+      ),
+    ),
+  );
+
+describeStores("combined/", (store) => {
+  const stored = async () => (await store.client.get("n"))?.text;
+
+  /** Returns a client that passes each compare-and-swap, with its number, through `intercept`. */
+  function intercepting(intercept: (send: () => Promise<unknown>, count: number) => unknown) {
+    let count = 0;
+    return store.connect(({ kv }) => ({
+      kv: {
+        txn: async (request, options) =>
+          request.compare?.length
+            ? intercept(() => kv.txn(request, options), ++count)
+            : kv.txn(request, options),
+      },
+    }));
+  }
+
+  test("waiting updates become one write, and each caller gets its own result and context", async () => {
+    const context = new AsyncLocalStorage<number>();
+    const update = (at: number) =>
+      store.client.update("n", (kv) => {
+        if (context.getStore() !== at) return "wrong context";
+        if (at === 1) throw new Error("mine");
+        return at === 2 ? undefined : at === 4 ? deleteKey : increment(kv);
+      });
+    const calls = times(6, (at) => context.run(at, update, at));
+    expect(await outcomes(calls)).toEqual(["1", "mine", "1", "2", undefined, "1"]);
+    const kv = await store.client.get("n");
+    expect(kv?.version).toBe(1);
+    expect(JSON.stringify((await calls[5]).current)).toBe(JSON.stringify(kv));
+    expect((await calls[2]).changed).toBe(false);
+  });
+
+  test("reads between the updates of a busy key do not cost a write each", async () => {
+    const { client } = store;
+    const pairs = times(200, () => [client.update("n", increment), client.get("n")] as const);
+    for (const [at, [, read]] of pairs.entries())
+      expect(Number((await read)?.text)).toBeGreaterThan(at);
+    expect((await client.get("n"))?.version).toBeLessThan(6);
+  });
+
+  test("contending clients count every increment once", async () => {
+    const callers = times(3, () => store.connect()).flatMap((client) =>
+      times(20, async () => {
+        const seen = [];
+        for (let at = 0; at < 10; at++)
+          seen.push(...(await outcomes([client.update("n", increment)])));
+        return seen;
+      }),
+    );
+    const all = (await Promise.all(callers)).flat().map(Number);
+    expect(all.sort((a, b) => a - b)).toEqual(times(600, (at) => at + 1));
+  });
+
+  test("an error that rests on an unconfirmed change is not delivered", async () => {
+    const client = intercepting(async (send, count) => {
+      if (count === 1) await store.client.put("n", "5");
+      return send();
+    });
+    const refuseOne = (kv: KeyValue | undefined) => {
+      if (kv?.text === "1") throw new Error("stale");
+      return increment(kv);
+    };
+    expect(await outcomes([client.update("n", increment), client.update("n", refuseOne)])).toEqual([
+      "6",
+      "7",
+    ]);
+  });
+
+  test("an update that joins during a read sees a write that preceded its call", async () => {
+    const [read, resume] = [withResolvers(), withResolvers()];
+    const client = store.connect(({ kv }) => ({
+      kv: {
+        txn: async (request, options) => {
+          const response = await kv.txn(request, options);
+          read.resolve();
+          return resume.promise.then(() => response);
+        },
+      },
+    }));
+    const first = client.update("n", () => undefined);
+    await read.promise;
+    await store.client.put("n", "new");
+    const second = client.update("n", () => undefined);
+    resume.resolve();
+    expect(await outcomes([first, second])).toEqual([undefined, "new"]);
+  });
+
+  test("a value that is too large fails only its own update", async () => {
+    const change = (at: number) => (at === 7 ? () => "x".repeat(1_700_000) : increment);
+    const calls = times(8, (at) => store.client.update("n", change(at)));
+    expect((await outcomes(calls)).slice(6)).toEqual(["7", "requestTooLarge"]);
+  });
+
+  test("a caller that has given up before the write is left out of it", async () => {
+    const { client } = store;
+    const abort = new AbortController();
+    const calls = [
+      client.update("n", increment, { signal: abort.signal }),
+      client.update("n", async (kv) => {
+        abort.abort();
+        return increment(kv);
+      }),
+    ];
+    expect(await outcomes(calls)).toEqual(["canceled", "1"]);
+    expect(await stored()).toBe("1");
+  });
+
+  test("a caller that gives up during the write does not cancel it for the others", async () => {
+    const abort = new AbortController();
+    const client = intercepting(async (send) => {
+      await sleep(1);
+      abort.abort();
+      return send();
+    });
+    const calls = [
+      client.update("n", increment, { signal: abort.signal }),
+      client.update("n", increment),
+    ];
+    expect(await outcomes(calls)).toEqual(["outcomeUnknown", "2"]);
+  });
+
+  test("a lost reply is unknown to the writers, and the other callers run again", async () => {
+    const client = intercepting(async (send, count) => {
+      const response = await send();
+      if (count === 1) throw new StatusError(Status.UNAVAILABLE, "the connection was lost");
+      return response;
+    });
+    const calls = [increment, increment, () => undefined].map((one) => client.update("n", one));
+    expect(await outcomes(calls)).toEqual(["outcomeUnknown", "outcomeUnknown", "2"]);
+  });
+
+  test("a hung function does not block the others, and a slow one alone runs once", async () => {
+    const { client } = store;
+    const abort = new AbortController();
+    const hung = client.update("n", () => new Promise<string>(() => {}), { signal: abort.signal });
+    const later = [client.update("n", increment), client.get("n")];
+    await Promise.all(later);
+    abort.abort();
+    expect(await outcomes([hung])).toEqual(["canceled"]);
+    let runs = 0;
+    await client.update("n", (kv) => sleep(150 + runs++, increment(kv)));
+    expect([runs, await stored()]).toEqual([1, "2"]);
+  });
+
+  test("initialTtlMs applies only to a key that the update creates", async () => {
+    const { client } = store;
+    const hit = () => client.update("n", increment, { initialTtlMs: 50_000 });
+    const [first] = await Promise.all([hit(), hit()]);
+    const { current } = await hit();
+    expect([current?.text, current?.lease]).toEqual(["3", first.current?.lease]);
+    expect((await client.leases.timeToLive(current?.lease ?? 0n)).grantedTtlMs).toBe(50_000);
+    await client.put("n", "0");
+    expect((await hit()).current?.lease).toBe(0n);
+  });
+
+  test.each([
+    [{}, 2_000],
+    [{ initialTtlMs: 40_000 }, 40_000],
+  ])(
+    "a key that expires during an update does not become permanent (%o)",
+    async (options, ttlMs) => {
+      const client = intercepting(async (send, count) => {
+        if (count === 1)
+          await store.client.leases.revoke((await store.client.get("n"))?.lease ?? 0n);
+        return send();
+      });
+      await store.connect().put("n", "5", { ttlMs: 50_000 });
+      const { current } = await client.update("n", increment, options);
+      expect(current?.text).toBe("1");
+      expect(current?.lease).not.toBe(0n);
+      const times = await client.leases.timeToLive(current?.lease ?? 0n).catch(() => undefined);
+      expect(times?.grantedTtlMs ?? 0).toBeLessThanOrEqual(ttlMs);
+    },
+  );
+});
