@@ -161,10 +161,12 @@ export class Turn {
     this.#allSent = all([this.#sent.promise, ...writes.map((turn) => turn.#allSent)]);
     this.#allFinished = all([this.#finished.promise, ...writes.map((turn) => turn.#allFinished)]);
     const cleared = obstacles.map(({ write, reads }) =>
-      all([write && write.#allFinished, ...reads.map((turn) => turn.#finished.promise)]),
+      all([write ? write.#allFinished : undefined, ...reads.map((turn) => turn.#finished.promise)]),
     );
     const passable = obstacles.map(({ write, hurried }, at) =>
-      hurried ? Promise.race([cleared[at], all([hurried, write && write.#allSent])]) : cleared[at],
+      hurried
+        ? Promise.race([cleared[at], all([hurried, write ? write.#allSent : undefined])])
+        : cleared[at],
     );
     this.isDue = false;
     this.ready = all(passable);
