@@ -51,6 +51,13 @@ describeStores("combined/", (store) => {
     expect((await calls[2]).changed).toBe(false);
   });
 
+  test("each function receives a Buffer of its own, as from a read", async () => {
+    await store.client.put("n", "0");
+    const inPlace = (kv) => kv.value.fill(kv.value.readUInt8() + 1);
+    const calls = times(3, () => store.client.update("n", inPlace));
+    expect(await outcomes(calls)).toEqual(["1", "2", "3"]);
+  });
+
   test("reads between the updates of a busy key do not cost a write each", async () => {
     const { client } = store;
     const pairs = times(200, () => [client.update("n", increment), client.get("n")] as const);

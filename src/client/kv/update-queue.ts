@@ -14,7 +14,6 @@ import { listenForAbort } from "../../base/async/abort.ts";
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CallOptions } from "../call-options.ts";
 import type { Turn } from "../connection/call-order.ts";
@@ -26,9 +25,7 @@ import type { Keyspace } from "./keyspace.ts";
 import { op } from "./operation.ts";
 import { namesOf, type Pairs, type SwapResult, swap } from "./swap.ts";
 import type { Txn } from "./txn.ts";
-
-/** For each key, its new value, null to delete it, or undefined to leave it as it is. */
-export type Changes = readonly (Uint8Array | null | undefined)[];
+import { type Changes, maxTurnMs, type Outcome, runFunction } from "./update-function.ts";
 
 export interface UpdateRequest {
   readonly run: (pairs: Pairs) => Changes | Promise<Changes>;
@@ -50,7 +47,6 @@ export interface UpdateQueueDependencies {
 }
 
 type Result = { readonly changed: boolean; readonly current: Pairs; readonly revision: number };
-type Outcome = { readonly changes: Changes } | { readonly error: unknown };
 /** A key's new lease. Without one, an existing key keeps its lease. */
 type Attachment = Expiry | bigint | undefined;
 
@@ -67,7 +63,7 @@ interface Update {
   /** The leases that the keys had in an earlier attempt. */
   formerLeases?: readonly Attachment[];
   /** The error with which the caller stopped waiting. */
-  failure?: unknown;
+  failure?: Error;
 }
 
 /** A function's part in a round. */
@@ -82,8 +78,6 @@ const maxWaiting = 100_000;
 const maxBatch = 1_000;
 /** How long a round runs functions, and how long it waits for the first run of one. */
 const batchMs = 100;
-/** How long a function that has been slow before, or that hangs, can delay other calls. */
-const maxTurnMs = 1_000;
 const conflictsPerPause = 4;
 const conflictBackoff = { initialMs: 2, maxMs: 500, jitter: 1 };
 
@@ -97,7 +91,7 @@ export class UpdateQueue {
   #lastPlace: Update["place"] | undefined;
   /** Cancels the requests of the round in progress. */
   #round: AbortController | undefined;
-  /** The updates whose changes the round is writing. */
+  /** The waiting updates whose changes the round is writing. */
   #writing: { readonly updates: Set<Update>; copies: number } | undefined;
   /** The state that the last conflict returned, and the updates that met it. */
   #found: (Required<SwapResult> & { readonly updates: readonly Update[] }) | undefined;
@@ -165,17 +159,13 @@ export class UpdateQueue {
 
   #giveUp(update: Update, error: PortalError): void {
     const writing = this.#writing;
-    if (!writing?.updates.has(update)) update.settle({ error });
-    else if (writing.copies > 0 && [...writing.updates].some((one) => this.#isOther(one, update)))
-      update.settle({ error: new OutcomeUnknownError(namesOf(this.#keys), error) });
+    if (!writing?.updates.delete(update)) update.settle({ error });
+    else if (writing.copies > 0 && writing.updates.size > 0)
+      update.settle({ error: this.#unknown(error) });
     else update.failure = error;
     // Only the end of the cancelled request shows whether it was sent.
     if (update.failure || this.#updates.size === 0) this.#round?.abort();
     this.#proceed();
-  }
-
-  #isOther(one: Update, update: Update): boolean {
-    return one !== update && this.#updates.has(one);
   }
 
   /** Starts a round, unless one is in progress or no update can take part. */
@@ -272,38 +262,21 @@ export class UpdateQueue {
       kv?.modRevision === pairs[at]?.modRevision;
     if (late && isStored && late.pairs.every(isSame)) return late.outcome;
     if (late && !this.#countConflict(update)) return { changes: [] };
-    // A call that waits while the function is suspended may be the function's own. The updates then
-    // give up their turns, which avoids a deadlock. The compare-and-swap still protects them.
-    const { clock, order } = this.#dependencies.caller;
-    let releaseTimer: Timer | undefined;
     const release = () => {
-      releaseTimer = undefined;
       for (const { turn } of this.#places) turn.finish();
     };
-    const onWait = () => {
-      releaseTimer ??= clock.setTimer(0, release);
-    };
-    const stopListening = () => order.waitListeners.delete(onWait) && releaseTimer?.cancel();
-    order.waitListeners.add(onWait);
-    const result = attempt(() => request.run(pairs));
-    if (!(result instanceof Promise)) {
-      stopListening();
-      return result;
-    }
+    const { caller } = this.#dependencies;
+    const result = runFunction(() => request.run(pairs), caller, release);
+    if (!(result instanceof Promise)) return result;
     update.isRunning = true;
     return new Promise((resolve) => {
       let isLate = false;
-      const lateTimer = clock.setTimer(update.conflicts > 0 ? maxTurnMs : batchMs, () => {
+      const timer = caller.clock.setTimer(update.conflicts > 0 ? maxTurnMs : batchMs, () => {
         isLate = true;
         resolve(undefined);
       });
-      const hungTimer = clock.setTimer(maxTurnMs, () => {
-        stopListening();
-        release();
-      });
       void result.then((outcome) => {
-        for (const timer of [lateTimer, hungTimer]) timer.cancel();
-        stopListening();
+        timer.cancel();
         update.isRunning = false;
         if (isLate) update.late = { pairs, outcome };
         resolve(outcome);
@@ -365,9 +338,8 @@ export class UpdateQueue {
     const writers = links.filter(changes).map(({ update }) => update);
     const isUnknown = error instanceof OutcomeUnknownError;
     for (const update of writers) {
-      const cause = update.failure as Error | undefined;
-      const unknown = () => new OutcomeUnknownError(namesOf(this.#keys), cause);
-      if (cause) update.settle({ error: isUnknown ? unknown() : cause });
+      if (update.failure)
+        update.settle({ error: isUnknown ? this.#unknown(update.failure) : update.failure });
     }
     if (signal.aborted && !isUnknown) return;
     // A key that expired during the update must not become permanent, so it gets the shortest lease.
@@ -375,12 +347,16 @@ export class UpdateQueue {
     if (expired.length > 0 && hasReason(error, "leaseNotFound")) {
       const shortest = { ttlMs: 1, owner: "", isShared: false };
       for (const one of expired)
-        one.formerLeases = one.formerLeases?.map((id) => id && shortest) as [];
+        one.formerLeases = one.formerLeases?.map((id) => (id ? shortest : id));
     } else if (writers.length > 1 && isTooLarge(error)) this.#batchSize = links.length >> 1;
     else {
       const readers = links.length > 0 ? links.map(({ update }) => update) : due;
       for (const update of writers.length > 0 ? writers : readers) update.settle({ error });
     }
+  }
+
+  #unknown(cause: Error): OutcomeUnknownError {
+    return new OutcomeUnknownError(namesOf(this.#keys), cause);
   }
 
   /** A round's requests last as long as any of its updates waits. */
@@ -404,18 +380,6 @@ function isLeaseId(lease: Attachment): boolean {
 function isTooLarge(error: unknown): boolean {
   const code = error instanceof StatusError && error.code;
   return code === Status.INVALID_ARGUMENT || code === Status.RESOURCE_EXHAUSTED;
-}
-
-function attempt(run: () => Changes | Promise<Changes>): Outcome | Promise<Outcome> {
-  const failed = (error: unknown) => ({ error });
-  try {
-    const changes = run();
-    return changes instanceof Promise
-      ? changes.then((all) => ({ changes: all }), failed)
-      : { changes };
-  } catch (error) {
-    return failed(error);
-  }
 }
 
 /** Returns the pair that results if `value` replaces `stored` at `revision`. */

@@ -1,15 +1,16 @@
 // Defines `update`: its options, and the conversion of a call into a request for an `UpdateQueue`.
 
 import { captureContext } from "../../base/async/call-context.ts";
-import { latin1 } from "../../base/bytes.ts";
+import { asBuffer, latin1 } from "../../base/bytes.ts";
 import { insteadOf, Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import { ttlKind } from "../../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
-import type { KeyValue } from "./key-value.ts";
+import { KeyValue } from "./key-value.ts";
 import type { Pairs } from "./swap.ts";
-import { type Changes, UpdateQueue, type UpdateQueueDependencies } from "./update-queue.ts";
+import type { Changes } from "./update-function.ts";
+import { UpdateQueue, type UpdateQueueDependencies } from "./update-queue.ts";
 
 /** Return this from the function of `update` to delete the key. */
 export const deleteKey: unique symbol = Symbol.for("portal-kv.deleteKey");
@@ -103,7 +104,7 @@ export async function updateKeys(
   };
   const run = (pairs: Pairs) =>
     whenResolved(
-      inContext(() => updater([...pairs])),
+      inContext(() => updater(pairs.map(copyOf))),
       toChanges,
     );
   return queue.add({ run, maxAttempts, signal, timeoutMs, expiry, initialExpiry });
@@ -116,6 +117,11 @@ export function whenResolved<Value, Result>(
 ): Result | Promise<Result> {
   const isPromise = typeof (value as PromiseLike<Value> | undefined)?.then === "function";
   return isPromise ? Promise.resolve(value).then(next) : next(value as Value);
+}
+
+/** A function may change its value in place, which must not affect the result of another. */
+function copyOf(pair: KeyValue | undefined): KeyValue | undefined {
+  return pair && new KeyValue({ ...pair, key: asBuffer(pair.key), value: Buffer.from(pair.value) });
 }
 
 function distinctKeys(given: readonly Bytes[]): Uint8Array[] {
