@@ -10,10 +10,10 @@ const append = (kv: KeyValue | undefined) => `${kv?.text ?? ""}+`;
 describeStores("order/", (store) => {
   /** Returns a client whose requests overtake each other, as they can on etcd or after a retry. */
   function shuffling(random: Random) {
-    const late = (stub) => async (request, options) => {
-      await sleep(random.uint32() % 4);
-      return stub(request, options);
-    };
+    const late =
+      <Args extends unknown[], Reply>(stub: (...args: Args) => Promise<Reply>) =>
+      (...args: Args) =>
+        sleep(random.below(4)).then(() => stub(...args));
     return store.connect(({ kv }) => ({
       kv: {
         put: late(kv.put),
@@ -31,12 +31,13 @@ describeStores("order/", (store) => {
       let model: string | undefined;
       const calls: Promise<unknown>[] = [client.get(key)];
       for (let step = 0; step < 6; step++) {
-        const [value, kind, before] = [`v${step}`, random.uint32() % 10, model];
+        const value = `v${step}`;
+        const before: string | undefined = model;
         const expectBefore = (kv?: KeyValue) => expect(kv?.text, `${key} ${step}`).toBe(before);
-        const [call, after] = [
+        const choices: (() => [Promise<unknown>, string | undefined])[] = [
           () => [client.put(key, value), value],
           () => [client.put(key, value, { ttlMs: 50_000 }), value],
-          () => [client.namespace(key[0]).put(key.slice(1), value, { ttlMs: 40_000 }), value],
+          () => [client.namespace("k").put(key.slice(1), value, { ttlMs: 40_000 }), value],
           () => [client.delete(key), undefined],
           () => [client.delete(prefix(key)), undefined],
           () => [client.txn().do(op.put(key, value), op.put("shared", value)).commit(), value],
@@ -51,7 +52,8 @@ describeStores("order/", (store) => {
               .then((one) => expectBefore(one.results[0])),
             before,
           ],
-        ][kind]();
+        ];
+        const [call, after] = (choices[random.below(choices.length)] as (typeof choices)[0])();
         calls.push(call);
         model = after;
       }
@@ -83,7 +85,7 @@ describeStores("order/", (store) => {
       client.get("k"),
     ]);
     await Promise.all(calls.flat());
-    expect((await calls[199][1])?.text).toBe("v199");
+    expect(await calls[199]?.[1]).toMatchObject({ text: "v199" });
   });
 
   test("a hung write delays only its key, and a call that gives up is not overtaken by the next", async () => {

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import type { TxnResponse } from "../../wire/generated/rpc.ts";
 import { deleteKey, type KeyValue } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
 
@@ -23,7 +24,9 @@ describeStores("combined/", (store) => {
   const stored = async () => (await store.client.get("n"))?.text;
 
   /** Returns a client that passes each compare-and-swap, with its number, through `intercept`. */
-  function intercepting(intercept: (send: () => Promise<unknown>, count: number) => unknown) {
+  function intercepting(
+    intercept: (send: () => Promise<TxnResponse>, count: number) => Promise<TxnResponse>,
+  ) {
     let count = 0;
     return store.connect(({ kv }) => ({
       kv: {
@@ -47,13 +50,13 @@ describeStores("combined/", (store) => {
     expect(await outcomes(calls)).toEqual(["1", "mine", "1", "2", undefined, "1"]);
     const kv = await store.client.get("n");
     expect(kv?.version).toBe(1);
-    expect(JSON.stringify((await calls[5]).current)).toBe(JSON.stringify(kv));
-    expect((await calls[2]).changed).toBe(false);
+    expect(JSON.stringify((await calls[5])?.current)).toBe(JSON.stringify(kv));
+    expect((await calls[2])?.changed).toBe(false);
   });
 
   test("each function receives a Buffer of its own, as from a read", async () => {
     await store.client.put("n", "0");
-    const inPlace = (kv) => kv.value.fill(kv.value.readUInt8() + 1);
+    const inPlace = (kv?: KeyValue) => kv?.value.fill((kv.value as Buffer).readUInt8() + 1);
     const calls = times(3, () => store.client.update("n", inPlace));
     expect(await outcomes(calls)).toEqual(["1", "2", "3"]);
   });

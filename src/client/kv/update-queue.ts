@@ -61,7 +61,7 @@ interface Update {
   /** The outcome of a slow function, and the pairs that it received. */
   late?: { readonly pairs: Pairs; readonly outcome: Outcome };
   /** The leases that the keys had in an earlier attempt. */
-  formerLeases?: readonly Attachment[];
+  formerLeases?: readonly Attachment[] | undefined;
   /** The error with which the caller stopped waiting. */
   failure?: Error;
 }

@@ -1,13 +1,14 @@
 import { expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import type { Transport } from "../connection/grpc-transport.ts";
 import { describeStores } from "../testing/test-stores.ts";
 
 const dayMs = 86_400_000;
 
 describeStores("ttl/", (store) => {
   /** Returns a client that records its leases, and whose clocks a test can advance. */
-  function recording(kv = (_real) => ({})) {
+  function recording(kv = (_real: Transport["kv"]): Partial<Transport["kv"]> => ({})) {
     const offsets = { steadyMs: 0, wallMs: 0 };
     const now = () => systemClock.now() + offsets.steadyMs;
     const clock = { ...systemClock, now, wallNow: () => Date.now() + offsets.wallMs };
@@ -38,7 +39,7 @@ describeStores("ttl/", (store) => {
     expect([...grants.values()]).toEqual([86_400, 86_460]);
   });
 
-  test.each(["steadyMs", "wallMs"])(
+  test.each(["steadyMs", "wallMs"] as const)(
     "a lease that would end early is not reused (%s)",
     async (name) => {
       const { client, offsets, leaseOf } = recording();
