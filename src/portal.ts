@@ -34,6 +34,9 @@ export interface PortalOptions {
   readonly log?: Logger;
 }
 
+/** A reload abandons a client without closing it, so the clients of later starts disconnect when idle. */
+const reusedIdleTimeoutMs = 5000;
+
 const rules = new OptionRules<PortalOptions>(
   "Portal.start",
   {
@@ -72,17 +75,23 @@ export class Portal implements AsyncDisposable {
   readonly #server: RunningServer;
   #closing: Promise<void> | undefined;
 
-  private constructor(server: RunningServer) {
+  private constructor(server: RunningServer & { readonly isReused?: boolean }) {
     this.#server = server;
     this.endpoints = server.clientUrls;
     this.nativeEndpoints = server.nativeUrls.map((url) => url.replace(/^\w+:\/\//, ""));
     this.failure = server.failure;
-    this.client = new Client({ endpoints: server.clientUrls });
+    this.client = new Client(
+      { endpoints: server.clientUrls },
+      server.isReused ? { idleTimeoutMs: reusedIdleTimeoutMs } : {},
+    );
   }
 
   /**
    * Starts a member and resolves once it is serving clients. Rejects with a ConfigError for invalid
    * settings, or with a StatusError if the member cannot start.
+   *
+   * If this process already runs the member, for example because a module was reloaded, the result
+   * shares it and has a client of its own. The member keeps the options of the first start.
    */
   static async start(rawOptions: PortalOptions = {}): Promise<Portal> {
     const options = rules.read(rawOptions);
@@ -94,17 +103,19 @@ export class Portal implements AsyncDisposable {
       // The native protocol is off unless `flags` enables it.
       ["listen-native-urls", ""],
       ["data-dir", options.dataDir ?? "./portal-data"],
+      ["name", options.name ?? "default"],
     ]);
-    if (options.name !== undefined) texts.set("name", options.name);
     // Import the server lazily, so that programs that use only the client never load it.
     const [
       { buildServerConfig },
       { startServer },
+      { shareServer },
       { checkFlagValue, unknownFlag },
       { flags, isFlagName },
     ] = await Promise.all([
       import("./store/config/server-config.ts"),
       import("./store/server/start-server.ts"),
+      import("./store/server/shared-server.ts"),
       import("./store/config/sources/arguments.ts"),
       import("./store/config/flags/flag-table.ts"),
     ]);
@@ -115,16 +126,19 @@ export class Portal implements AsyncDisposable {
     if (!choosesAccess(options)) refuseWebPages(texts);
     for (const [flag, text] of texts) checkFlagValue(flags[flag], text, `--${flag}`, 2);
     const { config } = buildServerConfig("portal", texts);
-    const server = await startServer(config, options.log ?? silentLogger, {
-      memory: options.memory === true,
-      embedded: true,
-    });
-    return new Portal(server);
+    const memory = options.memory === true;
+    const start = () =>
+      startServer(config, options.log ?? silentLogger, { memory, embedded: true });
+    if (memory) return new Portal(await start());
+    let portal: Portal | undefined;
+    const onSuperseded = () => portal?.client.dropWatches();
+    portal = new Portal(await shareServer(config.dataDir, { texts, onSuperseded }, start));
+    return portal;
   }
 
   /**
    * Closes the client, drains the calls in flight, flushes all data to disk and unlocks the data
-   * directory.
+   * directory. A member that several starts share keeps running until all of them are closed.
    */
   close(): Promise<void> {
     this.#closing ??= this.client.close().then(() => this.#server.close());

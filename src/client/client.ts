@@ -73,6 +73,8 @@ export interface ClientOptions {
 export interface ClientDependencies {
   /** @internal */
   readonly transport?: Transport;
+  /** @internal The time without calls after which the connection is closed until the next call. */
+  readonly idleTimeoutMs?: number;
   /**
    * The clock for timeouts and lease expiry. It should keep advancing while the machine is
    * suspended.
@@ -193,6 +195,11 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     await transport.close();
   }
 
+  /** @internal Silences the current watches and live copies. Their readers get no error. */
+  dropWatches(): void {
+    this.#connections.multiplexer.removeAll();
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
@@ -245,6 +252,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       holdsProcess: options.holdsProcess ?? false,
       connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
       maxReceiveMessageBytes: options.maxReceiveMessageBytes ?? defaultMaxReceiveMessageBytes,
+      idleTimeoutMs: dependencies.idleTimeoutMs,
       token: () => tokens?.current,
     });
   const timeoutMs = toTimeLimitMs(options.timeoutMs ?? defaultTimeoutMs);

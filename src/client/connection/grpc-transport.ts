@@ -27,6 +27,7 @@ export interface TransportOptions {
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
   readonly holdsProcess?: boolean;
+  readonly idleTimeoutMs?: number | undefined;
   readonly connectTimeoutMs: number;
   readonly maxReceiveMessageBytes: number;
   /** Returns the client's current auth token, if it has one. */
@@ -52,6 +53,7 @@ export function connectTransport(options: TransportOptions): Transport {
     ...(isSecure && { tls: options.tls ?? {} }),
     connectTimeoutMs: options.connectTimeoutMs,
     maxReceiveMessageBytes: options.maxReceiveMessageBytes,
+    ...(options.idleTimeoutMs && { idleTimeoutMs: options.idleTimeoutMs }),
     keepalive,
     backoff,
     holdsProcess: options.holdsProcess ?? false,

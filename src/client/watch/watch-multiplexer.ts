@@ -90,6 +90,10 @@ export class WatchMultiplexer {
     this.#onRemoved();
   }
 
+  removeAll(): void {
+    for (const subscription of this.#all()) this.remove(subscription);
+  }
+
   /**
    * Cancels a watch on the server but keeps the stream open, until the watch is added again or
    * removed.

@@ -37,7 +37,11 @@ export const lockFileName = "LOCK";
  * nothing. Otherwise a file is locked, never `folder` itself, because users start programs with
  * `flock FOLDER COMMAND`.
  */
-export async function lockDirectory(folder: string, inner?: string): Promise<DirectoryLock> {
+export async function lockDirectory(
+  folder: string,
+  inner?: string,
+  remedy = "Stop that process, or choose another --data-dir.",
+): Promise<DirectoryLock> {
   const file = join(folder, lockFileName);
   const lock = await (platform.directoryLock === "flock"
     ? lockOnLinux(folder, file, inner)
@@ -45,7 +49,7 @@ export async function lockDirectory(folder: string, inner?: string): Promise<Dir
   if (lock === undefined) {
     throw new StatusError(
       Status.FAILED_PRECONDITION,
-      `Cannot open data directory ${folder}: another process is using it, perhaps in another container. Stop that process, or choose another --data-dir.`,
+      `Cannot open data directory ${folder}: another process is using it, perhaps in another container. ${remedy}`,
     );
   }
   // A second release must not close a descriptor whose number has been reused.

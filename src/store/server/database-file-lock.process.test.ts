@@ -85,7 +85,9 @@ describe.runIf(process.geteuid?.() === 0 && process.platform === "linux")("the l
     const { dataDir } = newDirectory();
     await bindName(dataDir, 65534);
     await using _ = await Portal.start({ dataDir });
-    await expect(Portal.start({ dataDir })).rejects.toThrow("another process is using it");
+    await expect(Portal.start({ dataDir, name: "other" })).rejects.toThrow(
+      "another process is using it",
+    );
   });
 
   test("keeps a start out if the directory's owner holds it, as release 0.1.0 does", async () => {

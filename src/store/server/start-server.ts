@@ -11,6 +11,7 @@ import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import { monitoredDisk } from "../../io/disk/monitored-disk.ts";
+import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
@@ -70,6 +71,8 @@ export interface StartOptions {
   readonly clock?: Clock;
 }
 
+const sharingRemedy =
+  "To share the store, call Portal.start in one process, such as the primary of node:cluster, and use new Client(portal.endpoints) in the others. Otherwise stop that process, or choose another dataDir.";
 const drainMs = 5000;
 const mebibyte = 1024 * 1024;
 /**
@@ -139,6 +142,9 @@ export async function startServer(
     trace: (line) => log.named("raft/raw-node").info(line),
     ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
       checkData: (replica) => host.createMaintenance(replica).checkBeforeServing(),
+    }),
+    ...(options.embedded && {
+      lockFolder: (folder, inner) => lockDirectory(folder, inner, sharingRemedy),
     }),
     ...network?.dependencies,
   };
