@@ -123,6 +123,9 @@ export class Portal implements AsyncDisposable {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);
       else if (text !== undefined && text !== null) texts.set(flag, String(text));
     }
+    // A retention is the caller's own decision on how much history to keep.
+    const upkeep = texts.has("auto-compaction-retention") ? "auto-disarm" : "compact-when-full";
+    if (!texts.has(upkeep)) texts.set(upkeep, "true");
     if (!choosesAccess(options)) refuseWebPages(texts);
     for (const [flag, text] of texts) checkFlagValue(flags[flag], text, `--${flag}`, 2);
     const { config } = buildServerConfig("portal", texts);

@@ -159,8 +159,8 @@ function freeAddress(port) {
 }
 
 /**
- * Adds defaults for the data directory, listen address and allowed origins, unless the user set
- * them or named a configuration file.
+ * Adds defaults for the data directory, listen address, compaction and allowed origins, unless the
+ * user set them or named a configuration file.
  */
 function withDefaults(userArguments) {
   const settingOf = (flag) => {
@@ -176,6 +176,10 @@ function withDefaults(userArguments) {
   const address = "http://127.0.0.1:2379";
   setDefault("data-dir", `.${sep}portal-data`);
   setDefault("listen-client-urls", address);
+  // A retention is the user's own decision on how much history to keep.
+  const upkeep =
+    settingOf("auto-compaction-retention") === undefined ? "compact-when-full" : "auto-disarm";
+  if (settingOf(upkeep) === undefined) defaults.push(`--${upkeep}`);
   // By default, a member lets any web page read its keys, which include the secrets of workers.
   setDefault("cors", address);
   const urls = (settingOf("listen-client-urls") ?? address).split(",");

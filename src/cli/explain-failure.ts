@@ -8,6 +8,7 @@ import type { Client } from "../client/client.ts";
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/connection/endpoint.ts";
 import { PortalError } from "../client/errors.ts";
 import { systemNetwork } from "../io/net/network.ts";
+import { hasFullDisk } from "../operations/check/cluster-report.ts";
 import { causeOf } from "../rpc/grpc/rpc-error.ts";
 import { type FlagNames, type GlobalOptions, globalFlagNames } from "./commands/global-options.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
@@ -33,7 +34,12 @@ export async function explainFailure(
 ): Promise<unknown> {
   if (!(error instanceof PortalError)) return error;
   if (error.reason === "noSpace") {
-    if (causeOf(error.cause)) return new OperationError(error.message, fullDiskHint);
+    const cause = causeOf(error.cause);
+    // Any other cause names its own remedy.
+    if (cause)
+      return hasFullDisk({ errors: [cause] })
+        ? new OperationError(error.message, fullDiskHint)
+        : error;
     const status = await client?.maintenance.status().catch(() => undefined);
     return new OperationError(error.message, noSpaceHint(status));
   }

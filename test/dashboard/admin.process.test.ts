@@ -30,7 +30,7 @@ describe.skipIf(!chromium || isStoreShared)("administration", { timeout: 900_000
   let folder: string;
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), "portal-admin-"));
-    dashboard = await startTestDashboard({}, join(folder, "member"));
+    dashboard = await startTestDashboard({ "compact-when-full": "false" }, join(folder, "member"));
     address = await dashboard.listen();
     browser = await TestBrowser.start(chromium as string);
     page = await browser.open(`${address}/#/users`);

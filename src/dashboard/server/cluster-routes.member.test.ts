@@ -42,7 +42,7 @@ test("names the member that is out of space", async () => {
   const portal = await Portal.start({
     memory: true,
     name: "small",
-    flags: { "quota-backend-bytes": "65536" },
+    flags: { "quota-backend-bytes": "65536", "compact-when-full": "false" },
   });
   const client = portal.client;
   const monitor = new ClusterMonitor({ client, fetchText: async () => "" });

@@ -50,13 +50,24 @@ export class DiskHeadroom {
     this.#dependencies = dependencies;
   }
 
+  get hasDisk(): boolean {
+    return this.#folders.length > 0;
+  }
+
+  /** The bytes that writes may still take. It is negative once they have reached the headroom. */
+  get spareBytes(): number {
+    return this.#spareBytes - this.#chargedBytes;
+  }
+
+  hasRoom(messageBytes: number): boolean {
+    return !this.shortage && chargeFor(messageBytes) <= this.spareBytes;
+  }
+
   /** Charges a command, or returns false if it would use the headroom. */
   admit(messageBytes: number): boolean {
-    // The command is written to the WAL and again to the database.
-    const chargedBytes = this.#chargedBytes + 2 * messageBytes + commandBytes;
-    if (this.shortage || chargedBytes > this.#spareBytes) return false;
-    this.#chargedBytes = chargedBytes;
-    if (chargedBytes > this.#spareBytes / 8) void this.measure();
+    if (!this.hasRoom(messageBytes)) return false;
+    this.#chargedBytes += chargeFor(messageBytes);
+    if (this.#chargedBytes > this.#spareBytes / 8) void this.measure();
     return true;
   }
 
@@ -72,7 +83,7 @@ export class DiskHeadroom {
 
   async measure(): Promise<void> {
     const { clock, disk, store } = this.#dependencies;
-    if (this.#isMeasuring || !disk.freeBytes || this.#folders.length === 0) return;
+    if (this.#isMeasuring || !disk.freeBytes || !this.hasDisk) return;
     this.#isMeasuring = true;
     const [earlierBytes, pendingBytes] = [this.#chargedBytes, this.pendingBytes()];
     const { memtableBytes } = store;
@@ -96,4 +107,9 @@ export class DiskHeadroom {
     this.#measureAtMs = clock.now() + measureMs;
     this.#isMeasuring = false;
   }
+}
+
+/** A command is written to the WAL and again to the database. */
+function chargeFor(messageBytes: number): number {
+  return 2 * messageBytes + commandBytes;
 }

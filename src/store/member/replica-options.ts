@@ -46,6 +46,8 @@ export interface ReplicaOptions extends ApplierOptions {
   /** Longest time that a closing cluster member waits for its pending proposals. Default: 2 s. */
   readonly drainTimeoutMs?: number;
   readonly quotaBytes: number;
+  /** Compacts the oldest history instead of refusing writes. See space-reclaimer.ts. */
+  readonly compactsWhenFull?: boolean;
   /**
    * Interval between checks for a due flush. Reaching `flushChanges` or `flushBytes` makes a flush
    * due immediately.

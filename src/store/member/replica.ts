@@ -227,12 +227,11 @@ export class MemberReplica implements Replica {
     end: number,
     principal?: AuthInfo,
   ): void {
+    if (this.#housekeeping.reclaimer?.holds(field, proposer, message, start, end, principal))
+      return;
     const refusal =
       this.#outage() ?? this.#refusal() ?? this.#admission.refusal(field, message, start, end);
-    if (refusal) {
-      proposer?.fail(refusal.code, refusal.message);
-      return;
-    }
+    if (refusal) return proposer?.fail(refusal.code, refusal.message);
     this.#proposals.addCommand(field, proposer, message, start, end, principal);
     this.#loop.queueRun();
   }

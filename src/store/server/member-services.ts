@@ -106,7 +106,7 @@ export function memberServices(
   const rules = limitsFile && fileLimits(limitsFile, replica, callers, dependencies);
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) =>
-    text === EtcdErrors.noSpace.message ? replica.fullDisk : undefined;
+    text === EtcdErrors.noSpace.message ? noSpaceCause(replica, config) : undefined;
   const grpc = new GrpcServer({
     sharesContext: true,
     admission: inFlight,
@@ -160,6 +160,14 @@ export function memberServices(
     },
     closeTracing: async () => tracing?.close(),
   };
+}
+
+/** A member that compacts when full has no history left when it refuses a write. */
+function noSpaceCause(replica: MemberReplica, { member }: ServerConfig): string | undefined {
+  const { fullDisk } = replica;
+  if (!member.compactsWhenFull || replica.alarms().length > 0) return fullDisk;
+  if (fullDisk) return `${fullDisk}; delete keys, or free space on that disk`;
+  return `live data fills the quota of ${member.quotaBytes} bytes; delete keys, or raise the flag quota-backend-bytes`;
 }
 
 /**

@@ -157,6 +157,11 @@ export const memberFlags = {
     ),
     (bytes) => (bytes < 0 ? Number.POSITIVE_INFINITY : bytes || defaultQuotaGiB * 1024 ** 3),
   ),
+  compactsWhenFull: boolean(
+    "compact-when-full",
+    false,
+    "Compact the oldest history before the quota or the disk would refuse a write, and clear the member's NOSPACE alarm. Only live data can then fill the store. Portal only.",
+  ),
   flushIntervalMs: zeroMeans(
     defaultFlushIntervalMs,
     duration(

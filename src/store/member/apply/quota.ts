@@ -25,10 +25,13 @@ export class Quota {
     else this.maxBytes = configuredBytes === 0 ? defaultQuotaBytes : configuredBytes;
   }
 
+  /** Counts live rows instead of file sizes, because later merges reclaim the deleted rows. */
+  get usedBytes(): number {
+    return this.#store.size().inUseBytes + this.#store.memtableBytes;
+  }
+
   fits(field: CommandField, message: Uint8Array, start: number, end: number): boolean {
-    // Count live data instead of file sizes, because later merges reclaim the deleted rows in the
-    // files.
-    const used = this.#store.size().inUseBytes + this.#store.memtableBytes;
+    const used = this.usedBytes;
     // Skip decoding if the request would fit even if it consisted only of minimal puts.
     const maxPuts = 1 + (end - start) / smallestPutBytes;
     if (used + (end - start) + maxPuts * keyOverheadBytes < this.maxBytes) return true;

@@ -20,6 +20,8 @@ import { countersBetween, type RequestIds } from "./request-id.ts";
  * Receives the result of a proposal. The server's call objects implement this interface directly.
  */
 export interface Proposer {
+  /** True once the client no longer waits for the result. */
+  readonly cancelled?: boolean;
   /**
    * Called when the command is durable and applied. source[start, end) is the encoded response, and
    * is valid only during this call.

@@ -15,6 +15,7 @@ import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts"
 import { CommandField, type Replica } from "../replica-types.ts";
 import { CompactionPacer } from "./compaction-pacer.ts";
 import { LogRelease } from "./log-release.ts";
+import { SpaceReclaimer } from "./space-reclaimer.ts";
 
 /**
  * Number of unflushed keys that triggers a flush. Flushing this many takes about 6 ms on the main
@@ -29,6 +30,7 @@ const maxFlushDelays = 10;
 
 export class Housekeeping {
   readonly disk: DiskHealth;
+  readonly reclaimer: SpaceReclaimer | undefined;
   readonly #replica: Replica;
   readonly #options: ReplicaOptions;
   readonly #dependencies: ReplicaDependencies;
@@ -55,6 +57,8 @@ export class Housekeeping {
 
   constructor(replica: Replica, options: ReplicaOptions, dependencies: ReplicaDependencies) {
     this.disk = new DiskHealth(dependencies);
+    if (options.compactsWhenFull)
+      this.reclaimer = new SpaceReclaimer(replica, options, dependencies);
     this.#replica = replica;
     this.#options = options;
     this.#dependencies = dependencies;
@@ -100,6 +104,7 @@ export class Housekeeping {
   tick(): void {
     this.#dependencies.headroom.tick();
     this.disk.tick();
+    this.reclaimer?.tick();
     if (this.#store.unapplied) return;
     const hasWork = this.#store.isDirty || this.#logRelease.isDue(this.#replica.appliedIndex);
     const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
@@ -139,6 +144,7 @@ export class Housekeeping {
   /** Stops all background work and flushes the remaining changes. */
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.reclaimer?.stop();
     this.#compaction.stop();
     this.#dependencies.delivery.stop();
     await this.#flushing;
