@@ -28,7 +28,8 @@
 //
 // Clients cannot renew while there is no leader. A lease that is overdue or nearly due at the start
 // of a term therefore gets a grace period. It gets only one between two renewals, so that repeated
-// elections cannot keep it alive.
+// elections cannot keep it alive. A standalone member was closed rather than leaderless, and must not
+// serve a key that expired meanwhile. It gives grace only to a renewed lease that is not yet overdue.
 //
 // The invariant would break if a leader acknowledged a renewal that no committed entry covers, if
 // it expired leases before applying its term's first entry, or if one member used a timestamp from
@@ -53,11 +54,13 @@ export function extendForNewTerm(
   wasPledged: boolean,
   nowMs: number,
   graceMs: number,
+  isStandalone = false,
 ): number | undefined {
   const graceEndMs = nowMs + graceMs;
   if (!wasPledged || !Number.isFinite(lease.deadlineMs))
     return graceEndMs + lease.effectiveTtl * 1000;
   if (lease.deadlineMs >= graceEndMs || lease.hasUsedGrace) return undefined;
+  if (isStandalone && (!lease.isRenewed || lease.deadlineMs <= nowMs)) return undefined;
   lease.hasUsedGrace = true;
   // A client that kept its lease alive backs off during an outage. The longer the outage, the more
   // time it needs to notice the new leader.

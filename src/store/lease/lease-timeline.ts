@@ -5,6 +5,11 @@
 //
 // Invariant: the timeline never runs faster than real time, so any error lengthens leases instead
 // of shortening them.
+//
+// There is one deliberate exception. Only the wall clock knows how long a machine was switched off.
+// An embedded store on a laptop is off most of the time, so its keys would outlive their TTL many
+// times over. A standalone member (see `LessorDependencies`) therefore trusts the wall clock across a
+// reboot. While the machine stays up, a jump of that clock still shortens no lease.
 
 /** The readings of a member's clocks at one instant, in milliseconds. */
 export interface ClockStamp {
@@ -17,6 +22,8 @@ export interface ClockStamp {
 export interface ClockReading extends ClockStamp {
   /** The process's monotonic clock. */
   readonly nowMs: number;
+  /** Set only for a standalone member. It is empty if the system has no such id. */
+  readonly bootId?: string | undefined;
 }
 
 interface Anchor {
@@ -24,6 +31,7 @@ interface Anchor {
   readonly timeMs: number;
   readonly wallMs: number;
   readonly uptimeMs: number;
+  readonly bootId?: string | undefined;
 }
 
 /**
@@ -37,17 +45,21 @@ export class LeaseTimeline {
   /** The timeline's value minus the process's monotonic clock. */
   readonly #offsetMs: number;
   readonly #opened: ClockReading;
+  readonly #trustsWallClock: boolean;
   #anchoredMs = Number.NEGATIVE_INFINITY;
 
   constructor(row: Buffer | undefined, read: () => ClockReading) {
     this.#read = read;
     const reading = read();
     const anchor = row && (JSON.parse(row.toString()) as Anchor);
-    const timeMs =
-      anchor &&
-      anchor.timeMs + minElapsedMs({ ...anchor, memberId: BigInt(anchor.member) }, reading);
-    this.#offsetMs = (timeMs ?? 0) - reading.nowMs;
     this.#opened = reading;
+    this.#trustsWallClock =
+      anchor?.bootId !== undefined &&
+      reading.bootId !== undefined &&
+      (anchor.bootId !== reading.bootId || reading.uptimeMs < anchor.uptimeMs);
+    const timeMs =
+      anchor && anchor.timeMs + this.#elapsedMs({ ...anchor, memberId: BigInt(anchor.member) });
+    this.#offsetMs = (timeMs ?? 0) - reading.nowMs;
   }
 
   toStored(ms: number): number {
@@ -63,7 +75,7 @@ export class LeaseTimeline {
    * Returns undefined for other stamps.
    */
   toProcessTime(stamp: ClockStamp): number | undefined {
-    const agoMs = minElapsedMs(stamp, this.#opened);
+    const agoMs = this.#elapsedMs(stamp);
     // Uptime identifies stamps from this process even if the wall clock has been set back since it
     // started.
     const isFromThisProcess =
@@ -78,23 +90,27 @@ export class LeaseTimeline {
   dueAnchor(atMs: number): Buffer | undefined {
     if (atMs - this.#anchoredMs < maxAnchorAgeMs) return undefined;
     this.#anchoredMs = atMs;
-    const { memberId, nowMs, wallMs, uptimeMs } = this.#read();
+    const { memberId, nowMs, wallMs, uptimeMs, bootId } = this.#read();
     const anchor: Anchor = {
       member: String(memberId),
       timeMs: nowMs + this.#offsetMs,
       wallMs,
       uptimeMs,
+      bootId,
     };
     return Buffer.from(JSON.stringify(anchor));
   }
-}
 
-/**
- * Returns a lower bound on the time between two stamps. It takes the smaller result of two clocks,
- * because the wall clock can be set forward, while uptime cannot be set but restarts at boot.
- */
-function minElapsedMs(since: ClockStamp, { memberId, wallMs, uptimeMs }: ClockStamp): number {
-  if (since.memberId !== memberId) return 0;
-  const byUptime = uptimeMs >= since.uptimeMs ? uptimeMs - since.uptimeMs : uptimeMs;
-  return Math.max(0, Math.min(byUptime, wallMs - since.wallMs));
+  /**
+   * Returns a lower bound on the time from a stamp until the timeline was opened. It takes the smaller
+   * result of two clocks, because the wall clock can be set forward, while uptime cannot be set but
+   * restarts at boot.
+   */
+  #elapsedMs(since: ClockStamp): number {
+    const { memberId, wallMs, uptimeMs } = this.#opened;
+    if (since.memberId !== memberId) return 0;
+    const byUptime = uptimeMs >= since.uptimeMs ? uptimeMs - since.uptimeMs : uptimeMs;
+    const byWallClock = wallMs - since.wallMs;
+    return Math.max(0, this.#trustsWallClock ? byWallClock : Math.min(byUptime, byWallClock));
+  }
 }

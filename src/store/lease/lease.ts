@@ -116,3 +116,15 @@ export function decodeLease(row: Uint8Array, minTtl: number, timeline: LeaseTime
 export function withoutDeadline(row: Uint8Array): Buffer {
   return Buffer.from(LeaseMessage.encode(LeaseMessage.decode(row)).finish());
 }
+
+export function byExpiry(a: Lease, b: Lease): number {
+  if (a.expiryMs !== b.expiryMs) return a.expiryMs - b.expiryMs;
+  return a.id < b.id ? -1 : 1;
+}
+
+export function notifyWaiters(lease: Lease, isRevoked: boolean): void {
+  const waiters = lease.waiters;
+  lease.waiters = undefined;
+  if (waiters === undefined) return;
+  for (const waiter of waiters) waiter(isRevoked);
+}

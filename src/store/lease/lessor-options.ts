@@ -1,4 +1,4 @@
-// The settings and dependencies of the Lessor.
+// The settings, dependencies and checkpoints of the Lessor.
 
 import type { Backend } from "../storage/backend.ts";
 import type { ClockReading } from "./lease-timeline.ts";
@@ -15,12 +15,23 @@ export interface LessorOptions {
   readonly graceMs?: number;
 }
 
+export interface LeaseCheckpoint {
+  readonly id: bigint;
+  /** The remaining TTL, in seconds. */
+  readonly remainingTtl: number;
+}
+
 export type LeaseTables = Pick<Backend, "get" | "scanKeys" | "scan">;
 
 export interface LessorDependencies {
   readonly rows: LeaseRows;
   readonly backend: LeaseTables;
   readonly readClocks: () => ClockReading;
+  /**
+   * Returns true if the member is standalone: it is embedded in a program and is the only voter. Its
+   * leases keep running out while it is closed.
+   */
+  readonly isStandalone?: () => boolean;
 }
 
 /** Stages row writes, which are committed together with the command that is being applied. */

@@ -161,3 +161,25 @@ test("neither a revoked nor an expired lease is checkpointed", () => {
   // A remaining TTL of 0 would be applied as a renewal.
   expect(lessor.dueCheckpoints(63_000)).toEqual([]);
 });
+
+test("a standalone member trusts the wall clock only after a reboot, and needs no second pledge", async () => {
+  const backend = new MemoryBackend();
+  const rows = Store.open({}, { backend });
+  const clocks = { memberId: 1n, nowMs: 0, wallMs: 1e12, uptimeMs: 1e6, bootId: "first" };
+  const dependencies = {
+    rows,
+    backend,
+    readClocks: () => ({ ...clocks }),
+    isStandalone: () => true,
+  };
+  const open = () => new Lessor({ minTtlSeconds: 1, graceMs: 1_000 }, dependencies);
+  const first = lead(open(), 0);
+  first.grant(1n, 10, 0);
+  // The member crashes early in its next term.
+  runSteps(first.beginTerm(0));
+  await rows.flush(1);
+  Object.assign(clocks, { wallMs: 1e12 + 9_500, uptimeMs: 1e6 + 2_000 });
+  expectExpiry(lead(open(), 0), 8_000);
+  clocks.bootId = "second";
+  expectExpiry(lead(open(), 0), 500);
+});

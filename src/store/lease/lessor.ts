@@ -9,14 +9,22 @@ import { assert } from "../../base/assert.ts";
 import { type Steps, sortInSteps } from "../../base/async/steps.ts";
 import { emptyBytes, latin1Bytes } from "../../base/bytes.ts";
 import type { Backend } from "../storage/backend.ts";
-import { decodeLease, encodeLease, encodeLeaseId, Lease } from "./lease.ts";
+import {
+  byExpiry,
+  decodeLease,
+  encodeLease,
+  encodeLeaseId,
+  Lease,
+  notifyWaiters,
+} from "./lease.ts";
 import { extendForNewTerm, renewalSlackMs } from "./lease-deadline.ts";
 import { LeaseHeap } from "./lease-heap.ts";
 import { LeaseKeyRows } from "./lease-key-rows.ts";
 import { LeaseKeySet } from "./lease-key-set.ts";
 import { stampOf, withStamp } from "./lease-stamp.ts";
-import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
+import { LeaseTimeline } from "./lease-timeline.ts";
 import type {
+  LeaseCheckpoint,
   LeaseRows,
   LeaseTables,
   LessorDependencies,
@@ -54,12 +62,6 @@ export const RenewResult = {
   needsCheckpoint: -4,
 } as const;
 
-export interface LeaseCheckpoint {
-  readonly id: bigint;
-  /** The remaining TTL, in seconds. */
-  readonly remainingTtl: number;
-}
-
 export interface LeaseTimes {
   /**
    * The remaining time in seconds, rounded toward zero. It is negative if revocation is overdue.
@@ -86,7 +88,7 @@ export class Lessor {
   readonly #minTtl: number;
   readonly #checkpointIntervalMs: number;
   readonly #graceMs: number;
-  readonly #readClocks: () => ClockReading;
+  readonly #dependencies: LessorDependencies;
   /**
    * Batches of leases that were reported as expired, ordered by the time at which they are reported
    * again.
@@ -104,14 +106,14 @@ export class Lessor {
   #pledgeDueMs = 0;
 
   /** Loads the leases from `backend`. None of them expires until `promote` is called. */
-  constructor(options: LessorOptions, { rows, backend, readClocks }: LessorDependencies) {
+  constructor(options: LessorOptions, dependencies: LessorDependencies) {
     assert(options.minTtlSeconds >= 1, "minTtlSeconds must be at least 1");
-    this.#rows = rows;
-    this.#readClocks = readClocks;
+    this.#rows = dependencies.rows;
+    this.#dependencies = dependencies;
     this.#minTtl = options.minTtlSeconds;
     this.#checkpointIntervalMs = options.checkpointIntervalMs ?? 0;
     this.#graceMs = options.graceMs ?? 0;
-    this.#timeline = this.#restore(backend);
+    this.#timeline = this.#restore(dependencies.backend);
   }
 
   get size(): number {
@@ -159,7 +161,7 @@ export class Lessor {
 
   /** Appends this member's clock stamp to a grant or renewal that is about to be proposed. */
   stamp(request: Uint8Array): Buffer {
-    return withStamp(request, this.#readClocks());
+    return withStamp(request, this.#dependencies.readClocks());
   }
 
   /**
@@ -244,12 +246,14 @@ export class Lessor {
   /** Applies the first entry of a term, adjusting deadlines as lease-deadline.ts describes. */
   *beginTerm(nowMs: number): Steps {
     const wasPledged = this.#isPledged;
-    this.#isPledged = false;
-    if (wasPledged) this.#rows.stage("meta", pledgeRow, undefined);
+    const isStandalone = this.#dependencies.isStandalone?.() ?? false;
+    // A standalone member leads this term too. A crash before a new pledge would restart all TTLs.
+    this.#isPledged &&= isStandalone;
+    if (wasPledged && !isStandalone) this.#rows.stage("meta", pledgeRow, undefined);
     if (this.size > 0) this.#stageAnchor(nowMs);
     let visited = 0;
     for (const lease of this.#leases.values()) {
-      const deadlineMs = extendForNewTerm(lease, wasPledged, nowMs, this.#graceMs);
+      const deadlineMs = extendForNewTerm(lease, wasPledged, nowMs, this.#graceMs, isStandalone);
       if (deadlineMs !== undefined) this.#setDeadline(lease, deadlineMs, nowMs);
       if (++visited % leasesPerStep === 0) yield;
     }
@@ -354,6 +358,11 @@ export class Lessor {
     }
     if (due.length > 0) this.#retryQueue.push({ leases: due, retryMs: nowMs + revokeRetryMs });
     return due.map((lease) => lease.id);
+  }
+
+  /** Returns true while expired leases await revocation, or `expired` has some to examine by `atMs`. */
+  hasExpired(atMs: number): boolean {
+    return this.#revokingCount > 0 || this.#expiries.firstTimeMs <= atMs;
   }
 
   /** Lets an expired lease that cannot be revoked live until `untilMs`. */
@@ -468,7 +477,10 @@ export class Lessor {
   }
 
   #restore(backend: LeaseTables): LeaseTimeline {
-    const timeline = new LeaseTimeline(backend.get("meta", anchorRow), this.#readClocks);
+    const timeline = new LeaseTimeline(
+      backend.get("meta", anchorRow),
+      this.#dependencies.readClocks,
+    );
     this.#isPledged = backend.get("meta", pledgeRow) !== undefined;
     backend.scan("lease", {}, (_key, value) => {
       const lease = decodeLease(value, this.#minTtl, timeline);
@@ -484,16 +496,4 @@ export class Lessor {
     });
     return timeline;
   }
-}
-
-function byExpiry(a: Lease, b: Lease): number {
-  if (a.expiryMs !== b.expiryMs) return a.expiryMs - b.expiryMs;
-  return a.id < b.id ? -1 : 1;
-}
-
-function notifyWaiters(lease: Lease, isRevoked: boolean): void {
-  const waiters = lease.waiters;
-  lease.waiters = undefined;
-  if (waiters === undefined) return;
-  for (const waiter of waiters) waiter(isRevoked);
 }

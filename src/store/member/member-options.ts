@@ -89,6 +89,11 @@ export interface MemberDependencies {
    * Defaults to `clock.now`.
    */
   readonly uptimeMs?: () => number;
+  /**
+   * Identifies the current boot of the machine, or is empty if nothing does. Set it only for an embedded
+   * member, whose leases then run out while it is closed, unless it has other voters.
+   */
+  readonly bootId?: string;
   /** The file system for the WAL and the snapshot files. */
   readonly disk: Disk;
   /**

@@ -159,9 +159,9 @@ function buildReplica(
   const { memberId, clusterId, store, log, hardState, applied } = state;
   const ids = { memberId, clusterId };
   const metrics = new MemberMetrics();
-  const { lessor, watchHub } = openLeasesAndWatches(options, dependencies, state);
   const auth = AuthStore.open({ rows: store, tables: store.backend });
   const membership = new Membership(store.getMeta(MetaKey.members), options);
+  const { lessor, watchHub } = openLeasesAndWatches(options, dependencies, state, membership);
   const storage = new LogStorage({
     hardState,
     snapshot: { ...applied, confState: confStateOfStore(store, membership) },
@@ -341,9 +341,11 @@ function openLeasesAndWatches(
   options: MemberOptions,
   dependencies: MemberDependencies,
   state: OpenedState,
+  membership: Membership,
 ) {
-  const { store } = state;
-  const lessor = openLessor(options, dependencies, state);
+  const { store, memberId } = state;
+  const isStandalone = () => dependencies.bootId !== undefined && membership.isOnlyVoter(memberId);
+  const lessor = openLessor(options, dependencies, state, isStandalone);
   const watchHub = new WatchHub(store);
   store.prefetcher.watchesPrevious = () => watchHub.watchesPrevious;
   store.onEvents = (batch) => watchHub.publish(batch);
@@ -355,13 +357,15 @@ function openLeasesAndWatches(
 /** Loads the store's leases, and keeps their keys up to date as entries are applied. */
 export function openLessor(
   options: Pick<MemberOptions, "electionTimeoutMs" | "leaseCheckpointIntervalMs">,
-  { clock, uptimeMs }: Pick<MemberDependencies, "clock" | "uptimeMs">,
+  { clock, uptimeMs, bootId }: Pick<MemberDependencies, "clock" | "uptimeMs" | "bootId">,
   { store, memberId }: Pick<OpenedState, "store" | "memberId">,
+  isStandalone = () => false,
 ): Lessor {
   const bootMs = clock.now() - (uptimeMs?.() ?? clock.now());
   const readClocks = () => {
     const nowMs = clock.now();
-    return { memberId, nowMs, wallMs: clock.wallNow(), uptimeMs: nowMs - bootMs };
+    const stamp = { memberId, wallMs: clock.wallNow(), uptimeMs: nowMs - bootMs };
+    return { ...stamp, nowMs, bootId: isStandalone() ? bootId : undefined };
   };
   const lessor = new Lessor(
     {
@@ -369,7 +373,7 @@ export function openLessor(
       checkpointIntervalMs: options.leaseCheckpointIntervalMs,
       graceMs: options.electionTimeoutMs,
     },
-    { rows: store, backend: store.backend, readClocks },
+    { rows: store, backend: store.backend, readClocks, isStandalone },
   );
   store.onLeaseChange = (key, from, to) => {
     if (from !== 0n) lessor.detach(from, key);

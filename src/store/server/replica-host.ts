@@ -10,6 +10,7 @@ import { failedReadinessChecks } from "../api/http/health-endpoints.ts";
 import { healthSourceOf } from "../api/http/health-source.ts";
 import { registerNetworkMetrics } from "../api/metrics/network-metrics.ts";
 import type { ServerConfig } from "../config/server-config.ts";
+import { untilExpired } from "../member/leases/lease-expirer.ts";
 import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
 import type { MemberOptions, OpenedMember } from "../member/open-member.ts";
 import type { RepairingMemberHandler } from "../member/repair/repairing-member.ts";
@@ -28,6 +29,7 @@ export interface ReplicaHostDependencies extends ServiceDependencies {
   readonly listeners: ClientListeners;
   readonly network: PeerNetwork | undefined;
   readonly peerExtension: PeerExtension | undefined;
+  readonly isEmbedded?: boolean;
   readonly advertisedUrls: () => readonly string[];
 }
 
@@ -116,6 +118,8 @@ export class ReplicaHost implements RepairingMemberHandler {
     }
     ended.throwIfAborted();
     await replica.publish({ name: member.name, clientUrls: this.#dependencies.advertisedUrls() });
+    if (this.#dependencies.isEmbedded && replica.canReadNow())
+      await untilExpired(replica, clock.now());
     ended.throwIfAborted();
     this.#takeover = opened.finishTakeover();
     await this.#takeover;

@@ -2,6 +2,7 @@
 // the member's data directory and waits until it serves. replica-host.ts attaches the services, and
 // member-gate.ts defines what the member answers along the way.
 
+import { readFile } from "node:fs/promises";
 import { uptime } from "node:os";
 import { orAborted } from "../../base/async/abort.ts";
 import { closeAll } from "../../base/async/close-all.ts";
@@ -56,7 +57,7 @@ export interface StartOptions {
   readonly memory?: boolean;
   /**
    * True if the member is embedded in another program. It then listens for peers only if the
-   * settings require it.
+   * settings require it, and serves no key that expired while it was closed.
    */
   readonly embedded?: boolean;
   /** Connects to the discovery service. It is required if discovery is configured. */
@@ -69,6 +70,7 @@ export interface StartOptions {
   /** Receives the monitor of the member's disk, before the first operation on that disk. */
   readonly onDiskMonitor?: ((monitor: DiskMonitor) => void) | undefined;
   readonly clock?: Clock;
+  readonly uptimeMs?: () => number;
 }
 
 const sharingRemedy =
@@ -124,6 +126,7 @@ export async function startServer(
   const host = new ReplicaHost(config, {
     ...{ member, gated, listeners, network, peerExtension },
     ...{ gate, log, clock, tokenKeys, interceptors, limitsFile, samples: [] },
+    isEmbedded: options.embedded === true,
     advertisedUrls: () =>
       config.advertiseClientUrls.map((url) => withRealPort(url, config, clientUrls)),
   });
@@ -132,7 +135,7 @@ export async function startServer(
   );
   const dependencies: MemberDependencies = {
     clock,
-    uptimeMs: () => uptime() * 1000,
+    uptimeMs: options.uptimeMs ?? (() => uptime() * 1000),
     disk,
     diskMonitor,
     logger: log,
@@ -144,6 +147,8 @@ export async function startServer(
       checkData: (replica) => host.createMaintenance(replica).checkBeforeServing(),
     }),
     ...(options.embedded && {
+      // Other systems have no such file. A reboot then shows only as a lower uptime.
+      bootId: await readFile("/proc/sys/kernel/random/boot_id", "latin1").catch(() => ""),
       lockFolder: (folder, inner) => lockDirectory(folder, inner, sharingRemedy),
     }),
     ...network?.dependencies,

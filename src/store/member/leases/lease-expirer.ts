@@ -81,3 +81,16 @@ export class LeaseExpirer {
     this.#replica.propose(field, undefined, message, 0, end, this.#dependencies.auth.rootInfo);
   }
 }
+
+/**
+ * Resolves when the leader has revoked the leases that were overdue at `atMs`. It gives up if revokes
+ * make no progress, as on a full disk, because the member must still start.
+ */
+export async function untilExpired(replica: Replica, atMs: number): Promise<void> {
+  const { lessor } = replica;
+  for (let size = Number.POSITIVE_INFINITY; lessor.size < size && lessor.hasExpired(atMs); ) {
+    size = lessor.size;
+    // A repeated pledge changes nothing, and is applied after the revokes in flight.
+    await replica.proposeAsync(CommandField.txn, emptyBytes).catch(() => {});
+  }
+}
