@@ -126,11 +126,11 @@ export class InvalidValueError extends PortalError {
   /** The key, including the view's prefix. */
   readonly key: string;
 
-  constructor(action: "read" | "write", key: string, cause: unknown) {
+  constructor(action: "read" | "write", key: string, cause: unknown, advice = "") {
     const why = (cause as Error | undefined)?.message ?? cause;
     super(
       action === "read" ? Status.FAILED_PRECONDITION : Status.INVALID_ARGUMENT,
-      `Cannot ${action} ${JSON.stringify(key)}: ${why}`,
+      `Cannot ${action} ${JSON.stringify(key)}: ${why}${advice}`,
       { reason: "invalidValue", cause, notExecuted: true },
     );
     this.key = key;

@@ -4,7 +4,7 @@ import { latin1 } from "../../base/bytes.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { withoutIndex } from "../../base/options/ttl.ts";
 import type { DeepPartial, RangeRequest, RangeResponse } from "../../wire/generated/rpc.ts";
-import type { Bytes } from "../bytes.ts";
+import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
 import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
@@ -89,21 +89,40 @@ export class Kv {
     return this.#range(selector, { ...options, countOnly: true });
   }
 
-  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutResult> {
+  put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
+    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
+    return this.putRevised(key, value, withoutIndex(options, arguments[3]));
+  }
+
+  /** @internal Like `put`. If the key exists when its turn comes, `revise` chooses the value. */
+  async putRevised(
+    key: Bytes,
+    value: Bytes,
+    options: PutOptions = {},
+    revise?: (stored: Uint8Array) => string | Promise<string>,
+  ): Promise<PutResult> {
     const given = putRequest(key, value, options);
     const request = { ...given, key: this.#keyspace.key(given.key) };
-    // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
-    const call: CallOptions = withoutIndex(options, arguments[3]);
     const { caller, ttlLeases } = this.#shared;
     const send = async (lease: bigint, limits: CallOptions, turn: Turn) =>
       putResult(
         await caller.write(this.#stubs.put, { ...request, lease }, limits, putRules, turn),
         this.#keyspace,
       );
-    return caller.inOrder({ writes: [request] }, (turn) => {
+    return caller.inOrder({ writes: [request] }, async (turn) => {
+      if (revise) {
+        const remaining = caller.shareTimeLimit(options);
+        await caller.waitFor("earlier calls on the key", remaining(), () => turn.ready);
+        const [kv] = (await caller.read(this.#stubs.range, { key: request.key }, remaining())).kvs;
+        if (kv)
+          request.value = toBytes(
+            await caller.waitFor("the schema", remaining(), () => revise(kv.value)),
+          );
+        options = { ...options, timeoutMs: remaining().timeoutMs };
+      }
       // `false` results from `isTemporary && ttlMs`.
       if ((options.ttlMs ?? false) === false || request.lease !== 0n)
-        return send(request.lease, call, turn);
+        return send(request.lease, options, turn);
       // `read` would treat 0 and "" as unset.
       if (!options.ttlMs) expiringPutRules.check({ ttlMs: options.ttlMs });
       const checked = expiringPutRules.read(options);

@@ -7,20 +7,20 @@ import { InvalidValueError } from "../errors.ts";
 const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /**
- * Returns a function that gives the rounded integers in new JSON the digits that they have in
- * `stored`. That function throws if several stored integers round to the same number.
+ * Gives the rounded integers in `json` the digits that they have in `stored`. Throws if several
+ * stored integers round to the same number.
  */
-export function digitRestorer(stored: string): (json: string, key: string) => string {
+export function restoreDigits(json: string, stored: string, key: string): string {
+  if (!/\d{16}/.test(stored)) return json;
   const digits = new Map<string, string | null>();
-  for (const token of (/\d{16}/.test(stored) && stored.match(tokens)) || []) {
+  for (const token of stored.match(tokens) ?? []) {
     if (!/^-?\d+$/.test(token) || Number.isSafeInteger(Number(token))) continue;
     const rounded = String(Number(token));
     digits.set(rounded, digits.has(rounded) && digits.get(rounded) !== token ? null : token);
   }
-  const restore = (token: string, key: string) => {
+  return json.replace(tokens, (token) => {
     if (digits.get(token) !== null) return digits.get(token) ?? token;
-    const problem = `several stored integers round to ${token}. Store them as strings, or use put`;
+    const problem = `several stored integers round to ${token}. Store them as strings`;
     throw new InvalidValueError("write", key, new Error(problem));
-  };
-  return (json, key) => (digits.size > 0 ? json.replace(tokens, (one) => restore(one, key)) : json);
+  });
 }

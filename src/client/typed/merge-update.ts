@@ -1,34 +1,40 @@
-// Applies the changes that an update's function made to a schema's output to the stored JSON.
+// Applies the changes that the application made to a schema's output to the stored JSON.
 //
 // The function receives the output, but the store holds the input. Passing the whole output back
 // would apply every transform again and drop the fields that the schema strips. This three-way merge
 // therefore keeps the stored JSON wherever the function returned what it had received.
 //
 // Invariant: data that the schema hides never moves to another entity. An object is proven to be a
-// former one if the function returned that very object, or if it has the same content or `id` within
-// a proven parent. Any other object may be an edited copy or a replacement. It borrows the stored JSON
-// of a similar object, so that no transform applies twice, and the encoder removes what that JSON hides.
+// former one if `Origins` knows it, or if it has the same content or `id` within a proven parent. Any
+// other object may be an edited copy or a replacement. It borrows the stored JSON of a similar object,
+// so that no transform applies twice, and the encoder removes what that JSON hides.
+//
+// The one exception is a value whose copies cannot be traced, such as a deep clone or the argument of
+// a put. There, the object in a field counts as the former one if half of its content is unchanged.
+// An item gets no such benefit, because a list often loses one item and gains a similar one.
 
 import {
+  type Base,
+  conversionsOf,
+  hasSameId,
+  isAligned,
+  isHiding,
+  type Origins,
+  partOf,
+} from "./origins.ts";
+import {
+  type Difference,
   differences,
   field,
   fieldsOf,
   isRecord,
   isSame,
+  leavesOf,
   nameOf,
   type Path,
   show,
   traitsOf,
 } from "./value-tree.ts";
-
-/** A stored value or a part of it, as JSON and as the schema's output. */
-export interface Base {
-  readonly stored: unknown;
-  readonly read: unknown;
-}
-
-/** Maps each object that an update's function received to its state before the call. */
-export type Origins = Map<unknown, Base | undefined>;
 
 /** The effects of a merge. The strings are the names of paths. */
 export interface Merged {
@@ -40,28 +46,38 @@ export interface Merged {
   readonly added: [Path, unknown][];
   /** The positions that hold the stored JSON of an object that is not proven to be the same. */
   readonly borrowed: Set<string>;
-}
-
-/** Adds the objects in `value` to `origins`. Call it before the function can mutate them. */
-export function addOrigins(origins: Origins, value: unknown, base: Base): void {
-  if (!isAligned(base, value)) return;
-  // A schema may return one constant object in several places.
-  origins.set(value, origins.has(value) ? undefined : base);
-  for (const [name, one] of Object.entries(value as object))
-    if (typeof one === "object") addOrigins(origins, one, partOf(base, name));
+  /** The first position that loses hidden data, although it may hold an edited copy. */
+  readonly doubt: Path | undefined;
 }
 
 /** Merges `result` into `root`. `isOwn` states that both are the same entity. */
-export function mergeUpdate(origins: Origins, root: Base, result: unknown, isOwn: boolean): Merged {
+export function mergeUpdate(
+  origins: Origins,
+  root: Base,
+  result: unknown,
+  isOwn: boolean,
+  isTraced: boolean,
+): Merged {
   const [edits, borrowed] = [new Map<string, unknown>(), new Set<string>()];
   const added: Merged["added"] = [];
+  const [doubts, used] = [new Map<unknown, Path>(), new Set<unknown>()];
   const merge = (similar: Base, next: unknown, isSameEntity: boolean, path: Path): unknown => {
     if (similar.stored === next && similar.read === next) return next;
-    const base = origins.get(next) ?? similar;
+    const base = origins.get(next) ?? containerFor(origins, similar, next) ?? similar;
     const { stored, read } = base;
-    const isProven = isSameEntity || origins.get(next) !== undefined;
+    const isProven = isSameEntity || origins.has(next);
+    if (isProven) used.add(stored);
     if (isProven && isSame(read, next)) return stored;
-    if (!isAligned(base, next)) {
+    const hasParts = isAligned(base, next);
+    // A list that the schema filtered or sorted is replaced as a whole. A leaf counts only as an item.
+    if (isProven && !hasParts) used.delete(stored);
+    const isEntity = hasParts || Number(path.at(-1)) >= 0;
+    const mayBeCopy = isProven
+      ? !hasParts && Array.isArray(next)
+      : isEntity && resembles(read, next);
+    const isOwnData = (one: Difference) => isHiding(one) && (!hasParts || one.path.length === 1);
+    if (mayBeCopy && conversionsOf(base).some(isOwnData)) doubts.set(stored, path);
+    if (!hasParts) {
       const isEdited = !isSame(read, next);
       if (isEdited) edits.set(nameOf(path), read);
       else if (stored !== read) borrowed.add(nameOf(path));
@@ -77,13 +93,16 @@ export function mergeUpdate(origins: Origins, root: Base, result: unknown, isOwn
       const fields = fieldsOf(next, stored).map((name) => {
         const [from, part] = [partOf(base, name), field(next, name)];
         const isKept = isRecord(part)
-          ? identityOf(part) === identityOf(from.read)
+          ? identityOf(part) === identityOf(from.read) ||
+            (!isTraced && resembles(from.read, part, 0.5))
           : from.read !== undefined || part === undefined;
         return [name, mergePart(name, from, isKept)];
       });
       return Object.fromEntries(fields);
     }
-    const sources = next.every((one) => origins.get(one)) ? [] : sourcesOf(read as [], next);
+    const sources = next.every((one) => origins.has(one))
+      ? []
+      : sourcesOf(origins, read as [], next);
     const items = Array.from(next, (_, index) => {
       const [from, isKept] = sources[index] ?? [index, false];
       return mergePart(`${index}`, partOf(base, `${from}`), isKept);
@@ -92,23 +111,32 @@ export function mergeUpdate(origins: Origins, root: Base, result: unknown, isOwn
     if (isSame(stored, read) && isSame(items, next)) edits.set(nameOf(path), read);
     return items;
   };
-  return { draft: merge(root, result, isOwn, []), edits, added, borrowed };
+  const draft = merge(root, result, isOwn, []);
+  const doubt = [...doubts].find(([stored]) => !used.has(stored))?.[1];
+  return { draft, edits, added, borrowed, doubt };
 }
 
-function partOf({ stored, read }: Base, name: string): Base {
-  return { stored: field(stored, name), read: field(read, name) };
+/**
+ * Returns true if `next` has the ID of `read` and has changed at most a `share` of its leaves. By
+ * default, it may have changed all but one of them, or the only one.
+ */
+export function resembles(read: unknown, next: unknown, share?: number): boolean {
+  if (!isRecord(read) || !isRecord(next)) return isSame(read, next);
+  const leaves = leavesOf(read).length;
+  const limit = share ? share * leaves : Math.max(1, leaves - 1);
+  return hasSameId(read, next) && differences(read, next).length <= limit;
 }
 
-/** Returns true if the input and the output have corresponding parts, and `next` has their type. */
-function isAligned({ stored, read }: Base, next: unknown): boolean {
-  if (!Array.isArray(next)) return isRecord(next) && isRecord(read) && isRecord(stored);
-  if (!Array.isArray(stored) || !Array.isArray(read) || stored.length !== read.length) return false;
-  // A schema that sorts the items makes them trade their values.
-  const pairs = differences(stored, read)
-    .filter((one) => one.given !== undefined && one.read !== undefined)
-    .map((one) => [one.given, one.read instanceof Date ? one.read.toJSON() : one.read]);
-  const [inputs, outputs] = [0, 1].map((side) => new Set(pairs.map((pair) => pair[side])));
-  return !pairs.some(([one, other]) => one !== other && outputs?.has(one) && inputs?.has(other));
+/** Returns an empty base for a new list or object into which a received object has moved. */
+function containerFor(origins: Origins, { stored }: Base, next: unknown): Base | undefined {
+  const empty = Array.isArray(next) ? [] : isRecord(next) && {};
+  if (
+    stored === undefined &&
+    empty &&
+    Object.values(next as object).some((one) => origins.has(one))
+  )
+    return { stored: empty, read: empty };
+  return undefined;
 }
 
 function identityOf(item: unknown): string {
@@ -116,21 +144,35 @@ function identityOf(item: unknown): string {
 }
 
 /** Returns the index of each item's most similar predecessor, and whether it is the same entity. */
-function sourcesOf(before: readonly unknown[], after: readonly unknown[]): [number, boolean][] {
-  const index = (items: readonly unknown[]) => {
-    const identities = items.map(identityOf);
-    const unique = new Map<string, number>();
-    for (const [at, one] of identities.entries()) unique.set(one, unique.has(one) ? -1 : at);
-    return { identities, unique };
+function sourcesOf(
+  origins: Origins,
+  before: readonly unknown[],
+  after: readonly unknown[],
+): [number, boolean][] {
+  const index = (identities: readonly (string | undefined)[]) => {
+    const places = new Map<string | undefined, number[]>();
+    for (const [at, one] of identities.entries())
+      places.get(one)?.push(at) ?? places.set(one, [at]);
+    return places;
   };
-  const [former, current] = [index(before), index(after)];
+  // The items that `origins` knows need no source, and their predecessors are taken.
+  const taken = new Set(after.flatMap((one) => (origins.has(one) ? [origins.get(one)?.read] : [])));
+  const former = index(before.map((one) => (taken.has(one) ? undefined : identityOf(one))));
+  const same = new Map<number | undefined, [number, boolean]>();
+  for (const [identity, places] of index(
+    after.map((one) => (origins.has(one) ? undefined : identityOf(one))),
+  )) {
+    const sources = (identity && former.get(identity)) || [];
+    // Equal items are paired in order. If one is missing, it is unknown which of them remain.
+    for (const [nth, from] of sources.entries())
+      same.set(places[nth], [from, places.length >= sources.length]);
+  }
   const traits = before.map(traitsOf);
   const holders = new Map<string, number>();
   for (const [from, all] of traits.entries()) for (const one of all) holders.set(one, from);
-  return current.identities.map((identity, to) => {
-    const same = former.unique.get(identity) ?? -1;
-    if (same >= 0) return [same, current.unique.get(identity) === to];
-    const own = traitsOf(after[to]);
+  return after.map((item, to) => {
+    if (same.has(to) || origins.has(item)) return same.get(to) ?? [to, false];
+    const own = traitsOf(item);
     const score = (from: number) => own.filter((one) => traits[from]?.includes(one)).length;
     const others = own.map((one) => holders.get(one) ?? to);
     return [

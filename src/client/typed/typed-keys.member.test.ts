@@ -159,3 +159,60 @@ test("a live map survives a compaction while it is disconnected, and ends with i
   expect(await live.reaches(revision + 1, Number.POSITIVE_INFINITY)).toBe(false);
   await expect(other.live("team/")).rejects.toMatchObject({ reason: "closed" });
 });
+
+test.each([
+  ["a synchronous", z.object({ n: z.number() })],
+  ["an asynchronous", z.object({ n: z.number() }).refine(async () => true)],
+])("calls on one key keep their order with %s schema", async (_, schema) => {
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const view = client.typed("", schema);
+  const add = () => view.update("k", (one) => ({ n: (one?.n ?? 0) + 1 }), { ttlMs: 60_000 });
+  // The first put reads the key again, because the view has seen a field that it strips.
+  await client.put("k", '{"n":0,"note":""}');
+  await view.get("k");
+  const results = await Promise.all([
+    view.put("k", { n: 10 }, { ttlMs: 60_000 }),
+    view.get("k"),
+    add(),
+    view.get("k"),
+    view.delete("k"),
+    view.get("k"),
+    add(),
+    view.put("k", { n: 20 }),
+    view.delete(allKeys),
+    view.get("k"),
+  ]);
+  expect([1, 3, 5, 9].map((at) => results[at])).toEqual([
+    { n: 10 },
+    { n: 11 },
+    undefined,
+    undefined,
+  ]);
+  expect([results[6].current, warn.mock.calls]).toEqual([{ n: 1 }, []]);
+});
+
+test("concurrent updates of a counter get their own results and pass their options on", async () => {
+  const counters = client.typed("", z.number().max(99));
+  const options = { initialTtlMs: 60_000, sharesLease: true };
+  const results = await Promise.allSettled(
+    Array.from({ length: 100 }, () => counters.update("k", (n = 0) => n + 1, options)),
+  );
+  expect(
+    results.map((one) => (one.status === "fulfilled" ? one.value.current : one.reason.reason)),
+  ).toEqual([...Array.from({ length: 99 }, (_, at) => at + 1), "invalidValue"]);
+  await counters.put("other", 1, { ttlMs: 60_000, sharesLease: true });
+  const [one, other] = [await client.get("k"), await client.get("other")];
+  expect([one?.lease === 0n, one?.lease]).toEqual([false, other?.lease]);
+});
+
+test("an asynchronous schema can read another key of its own view", async () => {
+  const hasParent = async (parent: string): Promise<boolean> => {
+    await client.get("k");
+    return !parent || (await tree.get(parent)) !== undefined;
+  };
+  const tree = client.typed("", z.string().refine(hasParent));
+  await tree.put("root", "");
+  await tree.put("leaf", "root");
+  expect(await tree.get("leaf")).toBe("root");
+});

@@ -126,9 +126,23 @@ test.each<Case>([
     expect.stringContaining("would change"),
   ],
   [
-    "refuses an edit that a renaming would lose",
+    "follows a renaming",
     z.object({ in_stock: z.number() }).transform((one) => ({ stock: one.in_stock })),
     { in_stock: 1 },
+    sell,
+    { in_stock: 0, stock: 0 },
+  ],
+  [
+    "leaves a stripped field that happens to equal the edited one",
+    z.object({ stock: z.number().default(0) }),
+    { stock: 1, views: 1 },
+    sell,
+    { stock: 0, views: 1 },
+  ],
+  [
+    "refuses an edit that a conversion would lose",
+    z.object({ boxes: z.number() }).transform((one) => ({ stock: one.boxes * 6 })),
+    { boxes: 1 },
     sell,
     expect.stringContaining("ignores the change"),
   ],
@@ -187,7 +201,7 @@ test.each<Case>([
     z.array(User.catch(nobody)),
     [{ a: 1 }, { b: 1 }],
     (list) => [list[0], list[1], eve],
-    [nobody, nobody, eve],
+    [{ a: 1 }, { b: 1 }, eve],
   ],
   [
     "of items that the schema sorted",
@@ -237,9 +251,19 @@ test.each<Case>([
     { admin: false },
   ],
   [
-    "refuses a removal that it cannot store",
+    "removes a field that has an alias, beside a transform",
     withLegacyAdmin(Item.extend({ admin: z.boolean().optional() })),
     { price: 1, stock: 1, is_admin: true },
+    revoke,
+    { price: 1, stock: 1 },
+  ],
+  [
+    "refuses a removal that it cannot store",
+    z.preprocess(
+      (one: Any) => ({ admin: one.role && true, ...one }),
+      Item.extend({ admin: z.boolean().optional() }),
+    ),
+    { price: 1, stock: 1, role: "admin" },
     revoke,
     expect.stringContaining("admin would keep"),
   ],
@@ -251,7 +275,7 @@ test.each<Case>([
     { admin: false, kept: 1 },
   ],
   ["removes a normalized key", Counts, { A: 1, b: 2 }, ({ b }) => ({ b }), { b: 2 }],
-  ["changes a normalized key", Counts, { A: 1 }, ({ a }) => ({ a: a + 1 }), { a: 2 }],
+  ["changes a normalized key", Counts, { A: 1 }, ({ a }) => ({ a: a + 1 }), { a: 2, A: 2 }],
   [
     "migrates a former format",
     z.union([z.object({ user: z.string() }).transform(({ user }) => ({ name: user })), User]),

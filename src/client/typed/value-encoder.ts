@@ -8,6 +8,9 @@
 // fixes generated defaults and fallbacks, and leaves the input in place where a transform would
 // apply twice. Storing the output in a wrapper would be simpler, but other clients could not read it.
 //
+// The same experiment keeps the data that a schema hides. If a write has to replace the stored JSON,
+// the encoder puts back each hidden part that leaves the output unchanged.
+//
 // The methods are generators that yield the schema's results, so that one implementation serves both
 // kinds of schema. A put with a synchronous schema must not wait, or later calls would overtake it.
 
@@ -15,7 +18,17 @@ import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { isThenable, toJson } from "../../base/encoding/strict-json.ts";
 import { validValue } from "../../base/options/check-message.ts";
 import { Status } from "../../base/status.ts";
-import { type Base, type Merged, mergeUpdate, type Origins } from "./merge-update.ts";
+import { parseJson, toText } from "../bytes.ts";
+import { type Merged, mergeUpdate, resembles } from "./merge-update.ts";
+import {
+  type Base,
+  conversionsOf,
+  hasSameId,
+  isAligned,
+  isHiding,
+  type Origins,
+  partOf,
+} from "./origins.ts";
 import {
   at,
   type Difference,
@@ -30,8 +43,16 @@ import {
   show,
 } from "./value-tree.ts";
 
-type Encoded<Value> = { readonly text: string; readonly value: Value };
+export interface Written {
+  readonly text: string;
+  /** A position at which the write drops hidden data that the application may have meant to keep. */
+  readonly dropped?: Path | undefined;
+}
+
+export type Encoded<Value> = Written & { readonly value: Value };
+type Decoded<Value> = { value: Value; isPartial: boolean; base?: Base };
 type Settled<Value> = { encoded: Encoded<Value>; unpinned: Difference[] };
+type Restored = Written & { lost: Difference[] };
 type Pinned = { json: unknown; read: unknown; kept?: ReadonlySet<Difference> };
 /** The values that an update's function received, for all of its keys. */
 type Received = { readonly bases: readonly (Base | undefined)[]; readonly origins: Origins };
@@ -41,9 +62,34 @@ export class ValueEncoder<Value> {
   /** The schemas that have given the same recent time before and after a tick of the clock. */
   static readonly #ignoresClock = new WeakSet<object>();
   readonly #schema: StandardSchemaV1<unknown, Value>;
+  /** Whether the schema changed its own output, when it first converted a stored value. */
+  #hasTransform: boolean | undefined;
 
   constructor(schema: StandardSchemaV1<unknown, Value>) {
     this.#schema = schema;
+  }
+
+  /**
+   * Returns the schema's output, and whether that lacks some of the stored data. In that case, or with
+   * `needsBase`, it also returns the base. The base pins the defaults in the output, and shares no
+   * object with it, because the application may mutate it.
+   */
+  *read(bytes: Uint8Array, needsBase: boolean): Steps<Decoded<Value>> {
+    const value = checkedValue<Value>(yield this.#schema["~standard"].validate(parseJson(bytes)));
+    const stored = parseJson(bytes);
+    const conversions = conversionsOf({ stored, read: value });
+    let isPartial = conversions.some(isHiding);
+    if (!isPartial && conversions.length > 0) {
+      this.#hasTransform ??= !isSame(value, (yield* this.#attempt(value))?.value);
+      isPartial = !this.#hasTransform;
+    }
+    if (!needsBase && !(isPartial && hasJson(stored))) return { value, isPartial };
+    const defaults = differences(stored, value).filter(({ given }) => given === undefined);
+    // The fields of a fallback do not belong in the data that it stands for.
+    const fallbacks = yield* this.#fallbacksAround(stored, value, defaults);
+    const pins = defaults.filter(({ path }) => !isWithin(path, fallbacks));
+    const { json, read } = yield* this.#pin(stored, value, pins);
+    return { value, isPartial, base: { stored: json, read, text: toText(bytes) } };
   }
 
   /** Encodes a value that replaces the key's content. */
@@ -53,21 +99,28 @@ export class ValueEncoder<Value> {
     return (yield* this.#settle(draft, value, differences(draft, value))).encoded;
   }
 
-  /**
-   * Returns the base for an update whose function will receive `value`. It pins the defaults in
-   * `value`, and shares no object with it, because the function may mutate its argument.
-   */
-  *base(stored: unknown, value: Value): Steps<Base> {
-    const defaults = differences(stored, value).filter(({ given }) => given === undefined);
-    const { json, read } = yield* this.#pin(stored, value, defaults);
-    return { stored: json, read };
+  /** Adds to the put `fresh` the hidden data of the objects that `input` came from, or of `own`. */
+  *putCopy(fresh: Encoded<Value>, input: unknown, own: Base, origins: Origins): Steps<Written> {
+    const isOwn = origins.has(input) || Array.isArray(input) || resembles(own.read, input);
+    const merge = mergeUpdate(origins, own, input, isOwn, false);
+    yield* this.#followRenames(merge, input);
+    const { text, dropped } = yield* this.#keepHidden(fresh, merge, input);
+    const isUnrelated = !isOwn && hasSameId(own.read, input) && conversionsOf(own).some(isHiding);
+    return { text, dropped: isUnrelated ? [] : dropped };
   }
 
   /** Encodes `next`, which an update's function returned for the key at `index`. */
-  *update(received: Received, index: number, next: unknown): Steps<Encoded<Value>> {
-    if (!received.bases.some(Boolean)) return yield* this.put(next);
+  *update({ bases, origins }: Received, index: number, next: unknown): Steps<Encoded<Value>> {
+    if (!bases.some(Boolean)) return yield* this.put(next);
+    const own = bases[index];
+    // The function may have copied the value of another key.
+    const copied = own && isRecord(next) ? own : bases.find((one) => one && isSame(one.read, next));
+    const base = (own && isSame(own.read, next) ? own : (copied ?? own)) ?? missing;
+    const isOwn = base === own && hasSameId(own.read, next);
+    const merge = mergeUpdate(origins, base, next, isOwn, origins.has(next));
+    yield* this.#followRenames(merge, next);
     try {
-      return yield* this.#merge(received, index, next);
+      return { ...(yield* this.#merge(merge, bases, next)), dropped: merge.doubt };
     } catch (error) {
       // The stored JSON may be in the way, for example in a former format. The result can replace it
       // if the schema only completes, sorts or shortens it, and then accepts its own output.
@@ -82,18 +135,69 @@ export class ValueEncoder<Value> {
       const { encoded, unpinned } = yield* this.#settle(draft, result.value, pins);
       if (changes.some(({ given }) => given !== undefined) && unpinned.some(hasOneKind))
         throw error;
-      return encoded;
+      const { text, dropped, lost } = yield* this.#keepHidden(encoded, merge, next);
+      const fallbacks = yield* this.#fallbacksAround(base.stored, base.read, lost);
+      const overwritten = lost.find(({ path }) => isWithin(path, fallbacks));
+      if (overwritten) throw refusal(overwritten.path.slice(0, -1), isFallback);
+      return { ...encoded, text, dropped };
     }
   }
 
+  /**
+   * Copies each edit to the hidden field from which the schema derives the edited one. The version
+   * that uses the former name then sees the edit, and that field cannot undo it.
+   */
+  *#followRenames({ draft, edits }: Merged, next: unknown): Steps<void> {
+    const isRenamed = new Map<string, boolean>();
+    for (const { path, given, read } of edits.size > 0 ? differences(next, draft) : []) {
+      const parent = at(draft, path.slice(0, -1)) as Record<string, unknown>;
+      for (const name of given === undefined ? Object.keys(parent) : []) {
+        const current = path.with(-1, name);
+        if (!isSame(edits.get(nameOf(current)), read)) continue;
+        const pair = nameOf([name, ...path.slice(-1)]);
+        if (!isRenamed.has(pair)) isRenamed.set(pair, yield* this.#derives(draft, current, path));
+        if (isRenamed.get(pair)) parent[path.at(-1) as string] = parent[name];
+      }
+    }
+  }
+
+  /** Returns true if the output at `current` follows the input at `former` when it has no input. */
+  *#derives(draft: unknown, current: Path, former: Path): Steps<boolean> {
+    if (!hasJson(draft)) return false;
+    const json = withPins(draft, [{ path: current, read: undefined }]);
+    const before = yield* this.#attempt(json);
+    const after = yield* this.#attempt(
+      withPins(json, [{ path: former, read: at(draft, current) }]),
+    );
+    const follows = (result: typeof before) =>
+      isSame(at(result?.value, current), at(draft, former));
+    return after !== undefined && follows(before) && !follows(after);
+  }
+
+  /** Puts the hidden data of a merge back into an encoded value, as far as its output stays the same. */
+  *#keepHidden({ text, value }: Encoded<Value>, merge: Merged, next: unknown): Steps<Restored> {
+    const hidden = differences(next, merge.draft).filter(
+      ({ path, read }) => read !== undefined && !isWithin(path, merge.borrowed),
+    );
+    // The positions in `next` do not apply to a list that the schema has sorted or filtered.
+    const moved = new Set(unalignedIn({ stored: next, read: value }).map(nameOf));
+    const pins = hidden.filter(({ path }) => !isWithin(path.slice(0, -1), moved));
+    let { json, kept = new Set() } = yield* this.#pin(JSON.parse(text), value, pins);
+    // A field of a former format makes another field fail, so the rest are tried by name.
+    const names = new Set(pins.filter((one) => !kept.has(one)).map(({ path }) => path.at(-1)));
+    for (const name of [...names].slice(0, maxTrials)) {
+      const group = pins.filter(({ path }) => path.at(-1) === name);
+      const trial = withPins(json, group);
+      if (isSame(value, (yield* this.#attempt(trial))?.value))
+        [json, kept] = [trial, new Set([...kept, ...group])];
+    }
+    const lost = hidden.filter((one) => !kept.has(one));
+    const data = lost.find(({ path, given, read }) => isHiding({ path, given: read, read: given }));
+    return { text: toJson(json), dropped: data?.path ?? merge.doubt, lost };
+  }
+
   /** Applies the function's changes to the stored JSON, and throws if that has other effects. */
-  *#merge({ bases, origins }: Received, index: number, next: unknown): Steps<Encoded<Value>> {
-    const own = bases[index];
-    // The function may have copied the value of another key.
-    const copied = own && isRecord(next) ? own : bases.find((one) => one && isSame(one.read, next));
-    const base = own && isSame(own.read, next) ? own : (copied ?? own);
-    const isOwn = base === own && isSame(at(own?.read, ["id"]), at(next, ["id"]));
-    const merge = mergeUpdate(origins, base ?? { stored: undefined, read: undefined }, next, isOwn);
+  *#merge(merge: Merged, bases: Received["bases"], next: unknown): Steps<Encoded<Value>> {
     const { draft } = merge;
     const value = checkedValue(yield* this.#validate(draft));
     const all = differences(draft, value);
@@ -107,6 +211,9 @@ export class ValueEncoder<Value> {
       if (isRecord(kept) || (kept !== undefined && !isSame(kept, given)))
         throw refusal(path, wouldChange);
     }
+    const undone = surprises.filter(isEdited);
+    const fallbacks = yield* this.#fallbacksAround(draft, value, undone);
+    for (const { path } of undone) if (isWithin(path, fallbacks)) throw refusal(path, isIgnored);
     const hidden = all.filter(({ path, read }) => (read ?? at(next, path)) === undefined);
     if (hidden.length > 0 && surprises.length > 0) {
       // Pins would sort the visible fields of the items, and leave the hidden ones behind.
@@ -114,7 +221,7 @@ export class ValueEncoder<Value> {
       if (moved && holdsAll(value, next)) throw refusal(moved.path, wouldChange);
       // A hidden field, such as a former name, may override an edit or bring a removed field back.
       const bare = (yield* this.#attempt(withPins(draft, hidden)))?.value;
-      for (const { path, given, read } of surprises.filter(isEdited)) {
+      for (const { path, given, read } of undone) {
         const isUndone = isSame(read, merge.edits.get(nameOf(path)));
         if (isUndone ? !isSame(read, at(bare, path)) : bare && isSame(given, at(bare, path)))
           throw refusal(path, isIgnored);
@@ -130,6 +237,15 @@ export class ValueEncoder<Value> {
     if (drifted.length === 0) return encoded;
     const computed = drifted.map((one) => ({ ...one, given: at(draft, one.path) }));
     return (yield* this.#settle(draft, value, [...pins, ...computed])).encoded;
+  }
+
+  /** Names the parents of `fields` that are fallbacks, which give the same output for any input. */
+  *#fallbacksAround(json: unknown, value: unknown, fields: Difference[]): Steps<Set<string>> {
+    const junk = new Map<string, Difference>();
+    for (const path of fields.flatMap((one) => (one.path.length ? [one.path.slice(0, -1)] : [])))
+      junk.set(nameOf(path), { path, given: null, read: "junk" });
+    const pinned = junk.size > 0 ? yield* this.#pin(json, value, [...junk.values()]) : undefined;
+    return new Set([...(pinned?.kept ?? [])].map(({ path }) => nameOf(path)));
   }
 
   /** Pins what it can, and throws unless the result reads back as `value`. */
@@ -151,7 +267,7 @@ export class ValueEncoder<Value> {
   }
 
   /** Tries all pins at once and drops those that fail, so that a large value needs few rounds. */
-  *#pin(draft: unknown, value: Value, pins: readonly Difference[]): Steps<Pinned> {
+  *#pin(draft: unknown, value: unknown, pins: readonly Difference[]): Steps<Pinned> {
     for (let kept = pins.filter(({ read }) => hasJson(read)); kept.length > 0; ) {
       const json = withPins(draft, kept);
       let failed: Path[] = [];
@@ -195,23 +311,37 @@ const wouldChange = `would change, although the function did not change it. ${us
 const isIgnored = `would keep its former value, because the schema ignores the change. ${usePut}`;
 const isBorrowed =
   "may belong to an object that was replaced. Change the object in place, or use put";
+const isFallback = `is a fallback for stored data that does not fit the schema, and the change would overwrite that data. To replace it, use put`;
 const isUnstable =
   "could read back differently. Make the schema accept its own output as JSON, as z.coerce.date() does";
+const missing: Base = { stored: undefined, read: undefined };
+/** Limits the validations that one write spends on the fields of a former format. */
+const maxTrials = 32;
 const yearMs = 365 * 24 * 60 * 60 * 1000;
 
 /** Runs the steps of an encoder. The result is a promise only if the schema is asynchronous. */
 export function run<Result>(steps: Steps<Result>, step = steps.next()): Result | Promise<Result> {
+  while (!step.done && !isThenable(step.value)) step = steps.next(step.value as never);
   if (step.done) return step.value;
-  const resume = (result: unknown) => run(steps, steps.next(result as never));
-  if (!isThenable(step.value)) return resume(step.value);
-  return Promise.resolve(step.value).then(resume, (error) => run(steps, steps.throw(error)));
+  return Promise.resolve(step.value).then(
+    (result) => run(steps, steps.next(result as never)),
+    (error) => run(steps, steps.throw(error)),
+  );
 }
 
-export function checkedValue<Value>(result: StandardSchemaV1.Result<Value>): Value {
+function checkedValue<Value>(result: StandardSchemaV1.Result<Value>): Value {
   return validValue(result, Status.INVALID_ARGUMENT, "its JSON does not fit the schema");
 }
 
-function withPins(draft: unknown, pins: readonly Difference[]): unknown {
+/** Lists the objects and lists whose parts do not correspond between a schema's input and output. */
+function unalignedIn(base: Base, path: Path = []): Path[] {
+  if (!isAligned(base, base.read)) return Object(base.read) === base.read ? [path] : [];
+  return Object.keys(base.read as object).flatMap((name) =>
+    unalignedIn(partOf(base, name), [...path, name]),
+  );
+}
+
+function withPins(draft: unknown, pins: readonly Omit<Difference, "given">[]): unknown {
   const root = { json: JSON.parse(toJson(draft)) };
   for (const { path, read: value } of pins) {
     const parents = ["json", ...path];
