@@ -60,8 +60,10 @@ export class CallOrder {
 
   /** Takes a place behind the conflicting calls. The caller must `finish` the turn. */
   enter({ reads = [], writes = [] }: Access): Turn {
-    const overwritten = new Set(writes.flatMap((keys) => this.#overlapping(keys)));
-    const met = new Set([...overwritten, ...reads.flatMap((keys) => this.#overlapping(keys))]);
+    const [overwritten, met] = [new Set<Lane>(), new Set<Lane>()];
+    for (const keys of writes) for (const lane of this.#overlapping(keys)) overwritten.add(lane);
+    for (const lane of overwritten) met.add(lane);
+    for (const keys of reads) for (const lane of this.#overlapping(keys)) met.add(lane);
     const written = writes.map((keys) => this.#join(keys));
     // A range can take long to read, so its reader does not delay later writes.
     const read = reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#join(keys));
@@ -94,7 +96,7 @@ export class CallOrder {
   #overlapping(keys: Keys): Lane[] {
     const [start, end] = boundsOf(keys);
     const names = keys.rangeEnd?.length ? this.#sorted.slice(start, end, this.#keys.size) : [start];
-    const lanes = names.flatMap((name) => this.#keys.get(name) ?? []);
+    const lanes = names.map((name) => this.#keys.get(name)).filter((lane) => lane !== undefined);
     for (const lane of this.#ranges.values())
       if (isBefore(start, lane.end) && isBefore(lane.start, end)) lanes.push(lane);
     return lanes;

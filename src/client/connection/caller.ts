@@ -208,7 +208,7 @@ export class Caller {
       if (signal?.aborted) throw cancelled(signal);
       const timeoutMs = deadlineMs - this.clock.now();
       if (timeoutMs <= 0) throw timedOut("before the write");
-      return { ...({ signal, token, repeatable } as CallOptions), timeoutMs };
+      return { signal, token, repeatable, timeoutMs } as ReturnType<TimeLimit>;
     };
   }
 

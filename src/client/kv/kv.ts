@@ -161,15 +161,15 @@ export class Kv {
     options: UpdateOptions = {},
   ): Promise<UpdateResult<readonly (KeyValue | undefined)[]>> {
     return updateKeys(keys, updater, options, {
-      ...this.#shared,
       txn: this.txn(),
       keyspace: this.#keyspace,
+      ...this.#shared,
     });
   }
 
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
     const range = this.#keyspace.range(toWireRange(selector));
-    const request = { ...range, prevKv: options.prevKv ?? false };
+    const request = { prevKv: options.prevKv ?? false, ...range };
     const response = await this.#caller.inOrder({ writes: [range] }, (turn) =>
       this.#caller.write(this.#stubs.deleteRange, request, options, deleteRules, turn),
     );

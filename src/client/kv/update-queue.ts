@@ -109,7 +109,7 @@ export class UpdateQueue {
     this.#dependencies = dependencies;
   }
 
-  add(request: UpdateRequest): Promise<Result> {
+  add(request: UpdateRequest, guess?: Pairs): Promise<Result> {
     const { caller } = this.#dependencies;
     if (this.#updates.size >= maxWaiting) {
       const text = `Cannot update ${namesOf(this.#keys)}: ${maxWaiting} updates are waiting. Await some before you start more`;
@@ -134,6 +134,9 @@ export class UpdateQueue {
     };
     const deadlineMs = startMs + timeoutMs;
     const update: Update = { request, deadlineMs, place, settle, conflicts: 0, isRunning: false };
+    // A guess covers no update, so the round's transaction confirms it even if nothing changes.
+    if (guess && !this.#round && this.#updates.size === 0)
+      this.#found = { found: guess, revision: guess[0]?.modRevision ?? 0, updates: [] };
     this.#updates.add(update);
     this.#proceed();
     return promise;
@@ -364,7 +367,7 @@ export class UpdateQueue {
     const { caller } = this.#dependencies;
     const deadlineMs = Math.max(...updates.map((update) => update.deadlineMs));
     const timeoutMs = Math.max(1, deadlineMs - caller.clock.now());
-    return caller.shareTimeLimit({ ...this.#token, signal, timeoutMs });
+    return caller.shareTimeLimit({ signal, timeoutMs, ...this.#token });
   }
 }
 

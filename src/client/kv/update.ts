@@ -1,7 +1,7 @@
 // Defines `update`: its options, and the conversion of a call into a request for an `UpdateQueue`.
 
 import { captureContext } from "../../base/async/call-context.ts";
-import { asBuffer, latin1 } from "../../base/bytes.ts";
+import { latin1 } from "../../base/bytes.ts";
 import { insteadOf, Kind, withoutNullish } from "../../base/options/option-rules.ts";
 import { ttlKind } from "../../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
@@ -41,6 +41,11 @@ export interface UpdateOptions
   readonly initialTtlMs?: number;
   /** Lets the keys share a lease with other keys, as in `put`. */
   readonly sharesLease?: boolean;
+  /**
+   * @internal What the keys probably hold, which saves the first read. A wrong guess only costs a
+   * conflict.
+   */
+  readonly guess?: Pairs | undefined;
 }
 
 export interface UpdateResult<Current> {
@@ -64,6 +69,7 @@ const rules = clientOptionRules<UpdateOptions>(
     ttlMs: { ...ttlKind, isExact: true },
     initialTtlMs: { ...ttlKind, isExact: true },
     sharesLease: Kind.boolean,
+    guess: { ...Kind.any, isInternal: true },
   },
   { ttl: insteadOf("ttlMs"), lease: insteadOf("ttlMs", "use ttlMs, or a transaction") },
 );
@@ -92,7 +98,7 @@ export async function updateKeys(
     if (updateQueues.get(name) === queue) updateQueues.delete(name);
   };
   const queue: UpdateQueue =
-    updateQueues.get(name) ?? new UpdateQueue(keys, token, { ...dependencies, onEmpty });
+    updateQueues.get(name) ?? new UpdateQueue(keys, token, { onEmpty, ...dependencies });
   updateQueues.set(name, queue);
   // The queue runs the function, which must see its own caller's AsyncLocalStorage.
   const inContext = captureContext();
@@ -107,7 +113,7 @@ export async function updateKeys(
       inContext(() => updater(pairs.map(copyOf))),
       toChanges,
     );
-  return queue.add({ run, maxAttempts, signal, timeoutMs, expiry, initialExpiry });
+  return queue.add({ run, maxAttempts, signal, timeoutMs, expiry, initialExpiry }, read.guess);
 }
 
 /** @internal Applies `next` to a value, or to a promise's result. A value costs no extra turn. */
@@ -121,7 +127,9 @@ export function whenResolved<Value, Result>(
 
 /** A function may change its value in place, which must not affect the result of another. */
 function copyOf(pair: KeyValue | undefined): KeyValue | undefined {
-  return pair && new KeyValue({ ...pair, key: asBuffer(pair.key), value: Buffer.from(pair.value) });
+  return (
+    pair && new KeyValue({ ...pair, key: Buffer.from(pair.key), value: Buffer.from(pair.value) })
+  );
 }
 
 function distinctKeys(given: readonly Bytes[]): Uint8Array[] {
