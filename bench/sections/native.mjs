@@ -1,15 +1,13 @@
 // Compares Set and Get of a single key over the native protocol with Redis, which is configured to
 // fsync every write. One load generator (kv-load.c) drives both.
 import { execFileSync } from "node:child_process";
-import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts } from "../../test/support/free-ports.mjs";
-import { spawnServer } from "../../test/support/servers.mjs";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { root } from "../../tools/support.mjs";
 import { capture } from "../support/h2load.mjs";
 import { measureSpeed } from "../support/measure.mjs";
+import { startRedis } from "../support/redis.mjs";
 
 export const title = "The native protocol and Redis";
 export const baseline = "Redis";
@@ -41,24 +39,4 @@ export async function run(context) {
       context.record(`Single key: ${operation}, 50 × ${pipeline}`, figures);
     }
   }
-}
-
-async function startRedis({ folder, defer }, port) {
-  const dir = mkdtempSync(join(folder, "redis-"));
-  const flags = {
-    port,
-    bind: "127.0.0.1",
-    dir,
-    appendonly: "yes",
-    appendfsync: "always",
-    save: "",
-  };
-  const args = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  const redis = spawnServer({ name: "redis", command: ["redis-server", ...args] });
-  defer(() => redis.kill());
-  for (let waitedMs = 0; !redis.output.includes("Ready to accept"); waitedMs += 20) {
-    if (waitedMs > 10_000) throw new Error(`redis-server did not start:\n${redis.output}`);
-    await sleep(20);
-  }
-  return { pids: [redis.pid], folder };
 }

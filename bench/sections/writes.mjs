@@ -5,7 +5,7 @@
 // once and take turns under load, each for a fraction of a second.
 import assert from "node:assert/strict";
 import { h2load, requireH2load } from "../support/h2load.mjs";
-import { measure } from "../support/measure.mjs";
+import { inTurn, measure } from "../support/measure.mjs";
 import { requests } from "../support/requests.mjs";
 
 export const title = "Writes";
@@ -16,7 +16,6 @@ const loads = [
   { connections: 10, streams: 100, putsPerTurn: 24_000 },
   { connections: 1, streams: 1, putsPerTurn: 600 },
 ];
-let lastTurn = Promise.resolve();
 
 export async function run({ start, scaled, record }) {
   for (const [name, size] of [
@@ -51,9 +50,4 @@ async function send(load, turns) {
     seconds += load.count / rate;
   }
   return { count: turns * load.count, rate: (turns * load.count) / seconds };
-}
-
-function inTurn(work) {
-  lastTurn = lastTurn.then(work, work);
-  return lastTurn;
 }

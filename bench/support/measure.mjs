@@ -87,6 +87,14 @@ export async function elapsedMs(work) {
   return performance.now() - startedMs;
 }
 
+let lastTurn = Promise.resolve();
+
+/** Runs `work` after all earlier work, so that the concurrent runs of a section take turns. */
+export function inTurn(work) {
+  lastTurn = lastTurn.then(work, work);
+  return lastTurn;
+}
+
 function totalCpuSeconds(pids) {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
 }
