@@ -46,6 +46,7 @@ export const layers = {
   client: ["client/key-queue", "rpc", "io"],
   micro: ["client", "rpc/frames", "rpc", "io"],
   groupcache: ["client", "rpc", "io"],
+  adapters: ["client"],
   // The scheduler uses rpc for the gRPC health checks of workers.
   scheduler: ["client", "rpc", "io"],
   "scheduler/import": ["scheduler", "io"],

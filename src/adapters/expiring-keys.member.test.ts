@@ -1,0 +1,123 @@
+// Tests the failures that are hard to cause through the real libraries, whose tests are in
+// test/interop/adapters/.
+
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { Status, type StatusCode, StatusError } from "../base/status.ts";
+import { Client } from "../client/client.ts";
+import { connectTransport } from "../client/connection/grpc-transport.ts";
+import { Portal } from "../portal.ts";
+import { ExpiringKeys } from "./expiring-keys.ts";
+import { PortalRateLimitStore } from "./express-rate-limit.ts";
+
+let portal: Portal;
+beforeAll(async () => {
+  portal = await Portal.start({ memory: true });
+});
+afterAll(() => portal.close());
+
+/** Returns a client whose next `losses.count` writes are applied, and then fail with `losses.code`. */
+function lossyClient() {
+  const { endpoints } = portal;
+  const limits = { connectTimeoutMs: 60_000, maxReceiveMessageBytes: 1e6 };
+  const real = connectTransport({ endpoints, tls: undefined, ...limits });
+  const txns = { reads: 0, conflicts: 0 };
+  const losses = { count: 0, code: Status.UNAVAILABLE as StatusCode };
+  const lose = <Response>(response: Response) => {
+    if (losses.count === 0) return response;
+    losses.count--;
+    throw new StatusError(losses.code, "the reply was lost");
+  };
+  const kv: typeof real.kv = {
+    ...real.kv,
+    put: (...values) => real.kv.put(...values).then(lose),
+    deleteRange: (...values) => real.kv.deleteRange(...values).then(lose),
+    txn: async (...values) => {
+      const response = await real.kv.txn(...values);
+      if (!values[0].compare?.length) txns.reads++;
+      else if (!response.succeeded) txns.conflicts++;
+      else return lose(response);
+      return response;
+    },
+  };
+  const client = new Client({ endpoints, timeoutMs: 60_000 }, { transport: { ...real, kv } });
+  onTestFinished(() => client.close());
+  return { client, losses, txns };
+}
+
+test("a write, a delete and a clear succeed although their reply is lost", async () => {
+  const { client, losses } = lossyClient();
+  const keys = new ExpiringKeys(client, "lost/");
+  const set = (ttlMs: number) => () => keys.set("a", "1", ttlMs);
+  for (const [write, isStored] of [
+    [set(Number.POSITIVE_INFINITY), true],
+    [() => keys.delete("a"), false],
+    [set(600_000), true],
+    [() => keys.clear(), false],
+  ] as const) {
+    losses.count = 1;
+    await write();
+    expect([losses.count, (await keys.get("a")) !== undefined]).toEqual([0, isStored]);
+  }
+});
+
+test("after a lost reply, the rate limiter errs toward the limit and does not fail", async () => {
+  const { client, losses } = lossyClient();
+  const limits = new PortalRateLimitStore(client, "lost");
+  limits.init({ windowMs: 600_000 });
+  for (const totalHits of [2, 4]) {
+    losses.count = 1;
+    expect(await limits.increment("ann")).toMatchObject({ totalHits });
+  }
+  losses.count = 1;
+  await limits.decrement("ann");
+  expect(await limits.get("ann")).toMatchObject({ totalHits: 3 });
+});
+
+test.each([
+  ["every reply is lost", Status.UNAVAILABLE, 3],
+  ["its time has run out", Status.DEADLINE_EXCEEDED, 1],
+])("an increment gives up if %s", async (name, code, totalHits) => {
+  const { client, losses } = lossyClient();
+  const limits = new PortalRateLimitStore(client, name);
+  limits.init({ windowMs: 600_000 });
+  Object.assign(losses, { count: 10, code });
+  await expect(limits.increment("ann")).rejects.toMatchObject({ reason: "outcomeUnknown" });
+  expect(await limits.get("ann")).toMatchObject({ totalHits });
+});
+
+test("the rate limiter skips its reads only while no other process counts its keys", async () => {
+  const { client, txns } = lossyClient();
+  const limits = new PortalRateLimitStore(client, "guess");
+  const other = new PortalRateLimitStore(portal.client, "guess");
+  for (const store of [limits, other]) store.init({ windowMs: 600_000 });
+  for (let hits = 1; hits <= 30; hits++) await limits.increment("ann");
+  expect(txns).toEqual({ reads: 9, conflicts: 0 });
+  for (let totalHits = 32; totalHits <= 50; totalHits += 2) {
+    await other.increment("ann");
+    expect(await limits.increment("ann")).toMatchObject({ totalHits });
+  }
+  expect(txns).toEqual({ reads: 18, conflicts: 1 });
+});
+
+test("a wrong guess changes no result, even if the update writes nothing", async () => {
+  const keys = new ExpiringKeys(portal.client, "guess/");
+  await keys.set("a", "old", 600_000);
+  const guess = await keys.get("a");
+  await keys.set("a", "new", 600_000);
+  expect(String((await keys.update("a", 600_000, () => undefined, guess))?.value)).toBe("new");
+  await keys.delete("a");
+  expect(await keys.update("a", 600_000, (item) => item, guess)).toBeUndefined();
+});
+
+test("a listing continues after a compaction, and skips values that no adapter wrote", async () => {
+  const { client } = portal;
+  const keys = new ExpiringKeys(client, "list/");
+  const names = Array.from({ length: 1_100 }, (_, at) => String(at)).sort();
+  await Promise.all(names.map((name) => keys.set(name, name, Number.POSITIVE_INFINITY)));
+  await Promise.all(["", "text", "a b"].map((value) => client.put(`list/5-${value}`, value)));
+  const found: string[] = [];
+  for await (const [name] of keys.entries()) {
+    if (found.push(name) === 1) await client.kv.compact((await client.put("other", "")).revision);
+  }
+  expect(found).toEqual(names);
+});

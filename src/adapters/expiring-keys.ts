@@ -1,0 +1,144 @@
+// The storage that all adapters share: values under one prefix, with an exact expiry.
+//
+// A lease lasts whole seconds and may end late, for example after an election. The libraries expect
+// a value to disappear on time. Each stored value therefore starts with its expiry, in milliseconds
+// since the epoch or as "Infinity", and a space. Reads ignore an expired value, and its lease only
+// reclaims the space.
+//
+// Every write here is safe to repeat, so it is repeated if a member fails before it replies.
+
+import { asBuffer } from "../base/bytes.ts";
+import { insteadOf } from "../base/options/option-rules.ts";
+import { ttlKind } from "../base/options/ttl.ts";
+import { Status, type StatusError } from "../base/status.ts";
+import { type Bytes, toBytes } from "../client/bytes.ts";
+import { clientOptionRules, orderedWrite } from "../client/call-options.ts";
+import { hasReason, invalidArgument, isCompacted } from "../client/errors.ts";
+import type { KeyspaceClient } from "../client/keyspace-client.ts";
+import type { KeyValue } from "../client/kv/key-value.ts";
+
+export interface Item<Value = Buffer> {
+  readonly value: Value;
+  /** When the value expires, in milliseconds since the epoch, or Infinity. */
+  readonly expiresAtMs: number;
+  /** The stored pair, if the item was read or written. */
+  readonly pair?: KeyValue;
+}
+
+/** The longest lease that a server grants is 9e9 s. A value that outlasts this one gets none. */
+const maxLeaseMs = 8e12;
+const maxAttempts = 3;
+
+export class ExpiringKeys {
+  readonly #client: KeyspaceClient;
+
+  constructor(client: KeyspaceClient, prefix: string) {
+    if (typeof client?.namespace !== "function")
+      throw invalidArgument("Cannot create the adapter: pass a Client, or a Portal's client");
+    this.#client = client.namespace(prefix);
+  }
+
+  async get(key: string): Promise<Item | undefined> {
+    return unpack(await this.#client.get(key));
+  }
+
+  /** Writes a value. A time to live that is not positive deletes the key. */
+  async set(key: string, value: Bytes, ttlMs: number): Promise<void> {
+    if (ttlMs <= 0) return void (await this.delete(key));
+    const stored = pack({ value, expiresAtMs: Date.now() + ttlMs });
+    await this.#client.put(key, stored, { ...orderedWrite, ...leaseOptions(ttlMs) });
+  }
+
+  /**
+   * Replaces a value atomically, unless `change` returns undefined, and resolves to what the key
+   * then holds. The new item must expire within `ttlMs`. If the key still holds `guess`, the update
+   * needs one request instead of two.
+   *
+   * If a member's failure hides the outcome, the change is applied again, so it may be applied twice.
+   * Pass 1 as `attempts` if that is unsafe.
+   */
+  async update(
+    key: string,
+    ttlMs: number,
+    change: (item: Item | undefined) => Item<Bytes> | undefined,
+    guess?: Item,
+    attempts = maxAttempts,
+  ): Promise<Item | undefined> {
+    const updater = (kv: KeyValue | undefined) => {
+      const item = change(unpack(kv));
+      return item && pack(item);
+    };
+    const options = { guess: guess?.pair && [guess.pair], ...leaseOptions(ttlMs) };
+    try {
+      return unpack((await this.#client.update(key, updater, options)).current, 0);
+    } catch (error) {
+      if (attempts <= 1 || !isReplyLost(error)) throw error;
+      return this.update(key, ttlMs, change, undefined, attempts - 1);
+    }
+  }
+
+  /** Resolves to true if the key held a value that had not expired. */
+  async delete(key: string): Promise<boolean> {
+    const { previous } = await this.#client.delete(key, { ...orderedWrite, prevKv: true });
+    return unpack(previous[0]) !== undefined;
+  }
+
+  async clear(prefix = ""): Promise<void> {
+    await this.#client.delete({ prefix }, orderedWrite);
+  }
+
+  /** Yields the keys under `prefix`, without it, and their values. It reads one page at a time. */
+  async *entries(prefix = ""): AsyncGenerator<[string, Buffer], void> {
+    for (let from = ""; ; ) {
+      try {
+        for await (const kv of this.#client.namespace(prefix).kv.scan({ from })) {
+          const item = unpack(kv);
+          from = `${kv.keyText}\0`;
+          if (item) yield [kv.keyText, item.value];
+        }
+        return;
+      } catch (error) {
+        // The caller needs no snapshot, so the scan continues at the current revision.
+        if (!isCompacted(error)) throw error;
+      }
+    }
+  }
+}
+
+/** Returns true if an update's outcome is unknown because a member failed, and time remains. */
+export function isReplyLost(error: unknown): boolean {
+  if (!hasReason(error, "outcomeUnknown")) return false;
+  const { cause } = error as { cause?: StatusError };
+  return cause === undefined || cause.code === Status.UNAVAILABLE;
+}
+
+/** Validates the options of an adapter that has a default time to live. */
+export const ttlRules = clientOptionRules<{ ttlMs?: number }>(
+  "the adapter",
+  { ttlMs: { ...ttlKind, isExact: true } },
+  {
+    ttl: insteadOf("ttlMs"),
+    prefix: insteadOf("namespace", "pass client.namespace(prefix) as the client"),
+    base: insteadOf("namespace", "pass client.namespace(base) as the client"),
+  },
+);
+
+function leaseOptions(ttlMs: number) {
+  return { ttlMs: ttlMs > maxLeaseMs ? Number.POSITIVE_INFINITY : ttlMs, sharesLease: true };
+}
+
+function pack({ value, expiresAtMs }: Item<Bytes>): Bytes {
+  const header = `${Math.ceil(expiresAtMs)} `;
+  if (typeof value === "string") return header + value;
+  return Buffer.concat([Buffer.from(header), toBytes(value)]);
+}
+
+/** Returns undefined for a value that is missing, has expired by `nowMs` or has no header. */
+function unpack(kv: KeyValue | undefined, nowMs = Date.now()): Item | undefined {
+  if (kv === undefined) return undefined;
+  const stored = asBuffer(kv.value);
+  const end = stored.indexOf(0x20);
+  const expiresAtMs = Number(stored.toString("latin1", 0, end));
+  if (!(expiresAtMs > nowMs)) return undefined;
+  return { value: stored.subarray(end + 1), expiresAtMs, pair: kv };
+}

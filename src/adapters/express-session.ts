@@ -1,0 +1,128 @@
+// The entry point `portal-kv/express-session`, a store for express-session.
+//
+// Invariant: a session that was destroyed or has expired never comes back. A slow request may hold
+// it while another request logs out, and express-session then saves it with the same `set` that
+// creates a session. The store therefore remembers which session objects it has loaded or saved,
+// and writes those only if their key still exists.
+//
+// express-session touches a session on every request that does not save it. Each write would sync the
+// disk and add the whole session to the store's history, only to move its expiry by a few seconds. A
+// write therefore adds a slack of 1% of the idle time, up to a minute, and a touch does nothing while
+// the stored expiry suffices. A session never ends early, and ends late by at most the slack.
+
+import type { KeyspaceClient } from "../client/keyspace-client.ts";
+import { ExpiringKeys, type Item, ttlRules } from "./expiring-keys.ts";
+
+export interface SessionStoreOptions {
+  /** How long an idle session lives if its cookie has no `maxAge`. Defaults to one day. */
+  readonly ttlMs?: number;
+}
+
+/** The methods that express-session's `Store` leaves optional. */
+export interface SessionStoreMethods<Session> {
+  all(callback: (error: unknown, sessions?: (Session & { id: string })[]) => void): void;
+  length(callback: (error: unknown, length?: number) => void): void;
+  clear(callback?: (error?: unknown) => void): void;
+  touch(id: string, session: Session, callback?: (error?: unknown) => void): void;
+}
+
+/** The part of express-session's `Store` class that Portal's store builds on. */
+export interface BaseSessionStore<Session> {
+  createSession(request: never, session: Session): object;
+}
+
+type Stored = { cookie?: { expires?: Date | string | null; originalMaxAge?: number | null } };
+
+const dayMs = 86_400_000;
+
+/**
+ * Returns a store that keeps sessions under `express-session/`. It never closes the client. The
+ * first argument is the express-session module, whose `Store` class it extends.
+ *
+ * ```ts
+ * app.use(session({ store: createSessionStore(session, client), secret, resave: false }));
+ * ```
+ */
+export function createSessionStore<Store, Session>(
+  module: { readonly Store: abstract new () => Store & BaseSessionStore<Session> },
+  client: KeyspaceClient,
+  options: SessionStoreOptions = {},
+): SessionStoreMethods<Session> & Store {
+  if (typeof module?.Store !== "function")
+    throw new TypeError("Cannot create the store: pass express-session and then the client");
+  const keys = new ExpiringKeys(client, "express-session/");
+  const defaultMs = ttlRules.read(options)?.ttlMs ?? dayMs;
+  const store = new (module.Store as new () => Store & BaseSessionStore<Stored>)();
+  const { createSession } = store;
+  /** The ID and the item with which each session object was last loaded or saved. */
+  const origins = new WeakMap<object, { id: string; item?: Item | undefined } | undefined>();
+  /** Writes a whole session, or for a touch only its cookie, so that it cannot undo another save. */
+  const write = async (id: string, session: Stored, isTouch: boolean) => {
+    const { cookie } = session;
+    const slackMs = slackOf(cookie?.expires ? cookie.originalMaxAge : defaultMs);
+    const nowMs = Date.now();
+    const idleAtMs = cookie?.expires ? new Date(cookie.expires).getTime() : nowMs + defaultMs;
+    const expiresAtMs = idleAtMs + slackMs;
+    const origin = origins.get(session)?.id === id ? origins.get(session) : undefined;
+    const spareMs = Number(origin?.item?.expiresAtMs) - idleAtMs;
+    if (isTouch && spareMs >= 0 && spareMs <= slackMs) return;
+    const json = isTouch ? undefined : JSON.stringify(session);
+    const change = (old?: Item) =>
+      old && { value: json ?? JSON.stringify({ ...parse(old.value), cookie }), expiresAtMs };
+    let item: Item | undefined;
+    if (expiresAtMs <= nowMs) await keys.delete(id);
+    else if (json && !origin) await keys.set(id, json, expiresAtMs - nowMs);
+    else item = await keys.update(id, expiresAtMs - nowMs, change, origin?.item);
+    if (json || origin) origins.set(session, { id, item });
+  };
+  return Object.assign(store, {
+    createSession(request: never, data: Stored) {
+      const session = createSession.call(store, request, data);
+      origins.set(session, origins.get(data));
+      return session;
+    },
+    get: withCallback(async (id: string) => {
+      const item = await keys.get(id);
+      const session = item && parse(item.value);
+      if (session) origins.set(session, { id, item });
+      return session ?? null;
+    }),
+    set: withCallback((id: string, session: Stored) => write(id, session, false)),
+    touch: withCallback((id: string, session: Stored) => write(id, session, true)),
+    destroy: withCallback(async (id: string) => void (await keys.delete(id))),
+    clear: withCallback(() => keys.clear()),
+    all: withCallback(async () => {
+      const sessions = [];
+      for await (const [id, value] of keys.entries()) sessions.push({ ...parse(value), id });
+      return sessions;
+    }),
+    length: withCallback(async () => {
+      let count = 0;
+      for await (const _ of keys.entries()) count++;
+      return count;
+    }),
+  }) as never;
+}
+
+function slackOf(idleMs: number | null | undefined): number {
+  return Math.floor(Math.max(0, Math.min(60_000, (idleMs ?? 0) / 100)));
+}
+
+function parse(value: Buffer): Stored {
+  return JSON.parse(value.toString());
+}
+
+/**
+ * Adds an optional callback after the function's parameters. Without one, a failure is a process
+ * warning, because `req.session.destroy()` discards the promise and must not crash the process.
+ */
+function withCallback(work: (...values: never[]) => Promise<unknown>) {
+  return (...values: never[]) => {
+    const callback = values[work.length] as
+      | ((error: unknown, result?: unknown) => void)
+      | undefined;
+    const result = work(...values);
+    result.then((value) => callback?.(null, value), callback ?? process.emitWarning);
+    return result;
+  };
+}

@@ -1,0 +1,87 @@
+// The entry point `portal-kv/keyv`, a storage adapter for Keyv 5 and 6.
+//
+// It has the interface of Keyv 5, which Keyv 6 wraps. Keyv 6 leaves namespaces to the adapter only
+// if it has all of the batch methods. Without them, clearing a Keyv that has no namespace would
+// clear every other one too.
+
+import { invalidArgument } from "../client/errors.ts";
+import type { KeyspaceClient } from "../client/keyspace-client.ts";
+import { ExpiringKeys } from "./expiring-keys.ts";
+
+/**
+ * Stores the entries of one Keyv under `keyv/NAMESPACE/`. It never closes the client.
+ *
+ * ```ts
+ * const cache = new Keyv(new KeyvPortal(client), { namespace: "pages" });
+ * ```
+ */
+export class KeyvPortal {
+  /** Keyv 5 offers `iterator` only for the dialects that it knows. */
+  readonly opts = { dialect: "etcd" };
+  /** Keyv sets this to its own namespace. */
+  namespace: string | undefined = undefined;
+  readonly #keys: ExpiringKeys;
+  /** The namespaces of the Keyv instances that used this adapter before the current one. */
+  readonly #earlierNamespaces = new Set<string>();
+
+  constructor(client: KeyspaceClient) {
+    this.#keys = new ExpiringKeys(client, "keyv/");
+  }
+
+  /** Each Keyv calls this before it sets `namespace`. There are no events, because calls reject. */
+  on(_event: string, _listener: (...values: never[]) => void): this {
+    if (this.namespace !== undefined) this.#earlierNamespaces.add(this.namespace);
+    return this;
+  }
+
+  async get<Value>(key: string): Promise<Value | undefined> {
+    return (await this.#keys.get(this.#prefix + key))?.value.toString() as Value | undefined;
+  }
+
+  getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
+    return Promise.all(keys.map((key) => this.get<Value>(key)));
+  }
+
+  async has(key: string): Promise<boolean> {
+    return (await this.#keys.get(this.#prefix + key)) !== undefined;
+  }
+
+  hasMany(keys: string[]): Promise<boolean[]> {
+    return Promise.all(keys.map((key) => this.has(key)));
+  }
+
+  async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
+    await this.#keys.set(this.#prefix + key, value, ttlMs ?? Number.POSITIVE_INFINITY);
+    return true;
+  }
+
+  // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 declares void, but returns this array of booleans
+  setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<any> {
+    return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+  }
+
+  delete(key: string): Promise<boolean> {
+    return this.#keys.delete(this.#prefix + key);
+  }
+
+  /** Resolves to true if all of the keys existed. */
+  async deleteMany(keys: string[]): Promise<boolean> {
+    return (await Promise.all(keys.map((key) => this.delete(key)))).every(Boolean);
+  }
+
+  /** Rejects if several namespaces share this adapter, because Keyv does not say which to clear. */
+  async clear(): Promise<void> {
+    if ([...this.#earlierNamespaces].some((earlier) => earlier !== this.namespace))
+      throw invalidArgument("Cannot clear a KeyvPortal that namespaces share: create one for each");
+    await this.#keys.clear(this.#prefix);
+  }
+
+  async *iterator(): AsyncGenerator<[string, string], void> {
+    for await (const [key, value] of this.#keys.entries(this.#prefix)) yield [key, String(value)];
+  }
+
+  /** The escaping keeps the namespace "a/b" out of the namespace "a". */
+  get #prefix(): string {
+    return `${encodeURIComponent(this.namespace ?? "")}/`;
+  }
+}

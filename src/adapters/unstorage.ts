@@ -1,0 +1,47 @@
+// The entry point `portal-kv/unstorage`, a driver for unstorage.
+
+import type { Bytes } from "../client/bytes.ts";
+import type { KeyspaceClient } from "../client/keyspace-client.ts";
+import { ExpiringKeys, ttlRules } from "./expiring-keys.ts";
+
+export interface PortalDriverOptions {
+  /** The time to live of an item that is set without `ttl`. By default, it does not expire. */
+  readonly ttlMs?: number;
+}
+
+/**
+ * Returns a driver that stores items under `unstorage/`. It never closes the client.
+ *
+ * ```ts
+ * const storage = createStorage({ driver: portalDriver(client) });
+ * ```
+ */
+export function portalDriver(client: KeyspaceClient, options: PortalDriverOptions = {}) {
+  const keys = new ExpiringKeys(client, "unstorage/");
+  const defaultMs = ttlRules.read(options)?.ttlMs ?? Number.POSITIVE_INFINITY;
+  // unstorage's `ttl` is in seconds, and 0 means no expiry.
+  const setItem = (key: string, value: Bytes, given?: { readonly ttl?: number }) => {
+    const ttlMs = 1000 * (given?.ttl ?? defaultMs / 1000);
+    return keys.set(key, value, ttlMs === 0 ? Number.POSITIVE_INFINITY : ttlMs);
+  };
+  return {
+    name: "portal",
+    flags: { ttl: true },
+    hasItem: async (key: string) => (await keys.get(key)) !== undefined,
+    getItem: async (key: string) => (await keys.get(key))?.value.toString() ?? null,
+    // The copy keeps the rest of the network buffer out of the result's `buffer`.
+    getItemRaw: async (key: string): Promise<Buffer | null> => {
+      const item = await keys.get(key);
+      return item ? Buffer.from(new Uint8Array(item.value).buffer) : null;
+    },
+    setItem,
+    setItemRaw: setItem,
+    removeItem: async (key: string) => void (await keys.delete(key)),
+    clear: (base?: string) => keys.clear(base),
+    async getKeys(base = "") {
+      const found: string[] = [];
+      for await (const [key] of keys.entries(base)) found.push(base + key);
+      return found;
+    },
+  };
+}

@@ -1,0 +1,148 @@
+// Runs the tests of all adapters on each kind of store. ../adapters.mjs starts this file.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { KeyvPortal } from "../../../src/adapters/keyv.ts";
+import { portalDriver } from "../../../src/adapters/unstorage.ts";
+import { Client, Portal } from "../../../src/index.ts";
+import { startCluster } from "../../support/cluster.mjs";
+import { startEtcd } from "../support/etcd-process.mjs";
+import { keyvTests } from "./keyv-tests.mjs";
+import { packageTests } from "./package-tests.mjs";
+import { rateLimitTests, startLimitedApp } from "./rate-limit-tests.mjs";
+import { sessionTests, startSessionApp } from "./session-tests.mjs";
+import { require } from "./support.mjs";
+import { unstorageTests } from "./unstorage-tests.mjs";
+
+/**
+ * The tests during which the leader is killed. The others that count or that have a short TTL cannot
+ * tolerate a repeated write or an election.
+ */
+const killedTests = /an object containing a buffer|namespaced clear|a late save.*destroy|thousands/;
+
+describe("embedded", () => {
+  testAdapters(async () => {
+    const dataDir = mkdtempSync(join(tmpdir(), "portal-adapters-"));
+    const portal = await Portal.start({ dataDir });
+    const stop = () => portal.close().then(() => rmSync(dataDir, { recursive: true }));
+    return { client: portal.client, endpoints: portal.endpoints, stop };
+  });
+});
+
+describe("etcd", () => {
+  testAdapters(async () => {
+    const etcd = await startEtcd();
+    return { endpoints: [etcd.endpoint], stop: etcd.stop };
+  });
+});
+
+describe("three members", () => {
+  let cluster;
+  let killed;
+  const store = testAdapters(async () => {
+    cluster = await startCluster({ kinds: ["portal", "portal", "portal"], hasProxies: false });
+    return { endpoints: cluster.endpoints, stop: () => cluster.stop() };
+  });
+  /** Connects the test's client to the leader or to a follower, and resolves to the leader. */
+  const connectTo = async (role) => {
+    const first = (await cluster[role]()).endpoint;
+    store.client = store.newClient([first, ...cluster.endpoints.filter((one) => one !== first)]);
+    return cluster.leader();
+  };
+
+  beforeEach(async ({ task }) => {
+    if (!killedTests.test(task.name)) return;
+    const leader = await connectTo("leader");
+    // The kill follows the test's first write, so that it interrupts the next requests.
+    const watcher = store.newClient().watch({ all: true });
+    await watcher.ready;
+    killed = watcher[Symbol.asyncIterator]()
+      .next()
+      .then(() => leader.kill());
+  });
+  afterEach(async () => {
+    await killed;
+    for (const member of cluster.members) if (!member.isRunning) await member.start();
+  });
+
+  test.each(["leader", "follower"])("no request through a %s fails in a kill", async (role) => {
+    const leader = await connectTo(role);
+    const { steps, limiter } = await openWorkload(store.client);
+    let [rounds, endRound] = [0, Number.POSITIVE_INFINITY];
+    const lanes = steps.map(async (step) => {
+      let done = 0;
+      for (; rounds < endRound; rounds++) await step(++done);
+      return done;
+    });
+    const killing = expect
+      .poll(() => rounds)
+      .toBeGreaterThan(100)
+      .then(() => leader.kill())
+      .then(() => {
+        endRound = rounds + 200;
+      });
+    const [counts] = await Promise.all([Promise.all(lanes), killing]);
+    const requests = counts.slice(0, 4).reduce((sum, count) => sum + count);
+    // Each of the four requests in flight at the kill may have been counted twice.
+    const extraHits = (await limiter.getKey("ann")).totalHits - requests;
+    expect([0, 1, 2, 3, 4]).toContain(extraHits);
+  });
+});
+
+describe("the package", packageTests);
+
+/** Declares the tests. Each gets an empty namespace as `store.client`. */
+function testAdapters(start) {
+  const clients = [];
+  let [server, shared, tests] = [undefined, undefined, 0];
+  const store = {
+    newClient(endpoints = server.endpoints) {
+      clients.push(new Client({ endpoints, timeoutMs: 60_000 }));
+      return clients.at(-1).namespace(store.prefix);
+    },
+  };
+  beforeAll(async () => {
+    server = await start();
+    store.endpoints = server.endpoints;
+    shared = server.client ?? new Client({ endpoints: server.endpoints, timeoutMs: 60_000 });
+  });
+  beforeEach(() => {
+    store.prefix = `${tests++}/`;
+    store.client = shared.namespace(store.prefix);
+  });
+  afterAll(async () => {
+    await Promise.all([shared, ...clients].map((client) => client.close()));
+    await server.stop();
+  });
+  for (const declare of [keyvTests, unstorageTests, sessionTests, rateLimitTests]) declare(store);
+  return store;
+}
+
+/** Resolves to four steps for each adapter, starting with the limiter's. A step checks its result. */
+async function openWorkload(client) {
+  const options = { limit: 1e9, windowMs: 3_600_000, keyGenerator: () => "ann" };
+  const { send, limiter } = await startLimitedApp(client, options);
+  const { logIn } = await startSessionApp(client);
+  const keyv = new (require("keyv").Keyv)(new KeyvPortal(client), { throwOnErrors: true });
+  const storage = require("unstorage").createStorage({ driver: portalDriver(client) });
+  const lanes = ["a", "b", "c", "d"];
+  const users = await Promise.all(lanes.map(logIn));
+  const steps = [
+    ...lanes.map(() => async () => expect((await send("/")).status).toBe(200)),
+    ...users.map((user) => async (round) => {
+      expect((await user.send(`/set?round=${round}`)).status).toBe(200);
+      expect(await user.read()).toEqual({ user: "ann", round: String(round) });
+    }),
+    ...lanes.map((key) => async (round) => {
+      await keyv.set(key, round, 600_000);
+      expect(await keyv.get(key)).toBe(round);
+      await keyv.delete(key);
+    }),
+    ...lanes.map((key) => async (round) => {
+      await storage.setItem(key, round);
+      expect(await storage.getItem(key)).toBe(round);
+    }),
+  ];
+  return { steps, limiter };
+}
