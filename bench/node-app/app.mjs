@@ -7,9 +7,9 @@
 // behind a proxy, so that each user has a counter of their own.
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { Client, Portal } from "portal-kv";
-import { PortalRateLimitStore } from "portal-kv/express-rate-limit";
-import { createSessionStore } from "portal-kv/express-session";
+import { PortalRateLimitStore } from "../../dist/src/adapters/express-rate-limit.js";
+import { createSessionStore } from "../../dist/src/adapters/express-session.js";
+import { Client, Portal } from "../../dist/src/index.js";
 
 const [modules, kind, place] = process.argv.slice(2);
 const require = createRequire(modules);
