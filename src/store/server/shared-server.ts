@@ -9,8 +9,8 @@
 // Invariant: an entry stays in the table until its server has released the data directory. A start
 // that finds a closing or failed server waits for that, and then opens the directory again.
 
-import { realpathSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { resolve } from "node:path";
+import { realPath } from "../../io/disk/real-path.ts";
 import type { RunningServer } from "./start-server.ts";
 
 /** One start's share of a server. Closing the last share closes the server. Close it only once. */
@@ -103,13 +103,4 @@ function addHolder(entry: Entry, holder: Holder): void {
       `Portal.start: ${folder} was started more than ${maxRecentHolders} times without close(), so the watches and live copies of older starts have stopped. This is harmless after reloads. Otherwise, start it once and share the result.`,
     );
   entry.hasWarned = true;
-}
-
-/** Resolves symbolic links and letter case in the part of an absolute path that exists. */
-function realPath(path: string): string {
-  try {
-    return realpathSync.native(path);
-  } catch {
-    return dirname(path) === path ? path : join(realPath(dirname(path)), basename(path));
-  }
 }

@@ -2,7 +2,6 @@
 // the member's data directory and waits until it serves. replica-host.ts attaches the services, and
 // member-gate.ts defines what the member answers along the way.
 
-import { readFile } from "node:fs/promises";
 import { uptime } from "node:os";
 import { orAborted } from "../../base/async/abort.ts";
 import { closeAll } from "../../base/async/close-all.ts";
@@ -13,6 +12,7 @@ import { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { diskWithoutSync } from "../../io/disk/disk-without-sync.ts";
 import { monitoredDisk } from "../../io/disk/monitored-disk.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
+import { procTable } from "../../io/process/proc-table.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
@@ -147,8 +147,8 @@ export async function startServer(
       checkData: (replica) => host.createMaintenance(replica).checkBeforeServing(),
     }),
     ...(options.embedded && {
-      // Other systems have no such file. A reboot then shows only as a lower uptime.
-      bootId: await readFile("/proc/sys/kernel/random/boot_id", "latin1").catch(() => ""),
+      // Other systems have no /proc. A reboot then shows only as a lower uptime.
+      bootId: await procTable.bootId().catch(() => ""),
       lockFolder: (folder, inner) => lockDirectory(folder, inner, sharingRemedy),
     }),
     ...network?.dependencies,
