@@ -226,6 +226,8 @@ export class Housekeeping {
    * disk blocks them. They then continue when there is space.
    */
   async whenCompacted(): Promise<void> {
+    // A flush in progress may have begun before the request, and would keep the next from starting.
+    await this.#flushing;
     if (this.#compaction.isRunning) {
       // A compaction starts only after it has been flushed.
       this.#flush();
