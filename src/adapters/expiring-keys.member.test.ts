@@ -8,6 +8,7 @@ import { connectTransport } from "../client/connection/grpc-transport.ts";
 import { Portal } from "../portal.ts";
 import { ExpiringKeys } from "./expiring-keys.ts";
 import { PortalRateLimitStore } from "./express-rate-limit.ts";
+import { KeyvPortal } from "./keyv.ts";
 
 let portal: Portal;
 beforeAll(async () => {
@@ -107,6 +108,12 @@ test("a wrong guess changes no result, even if the update writes nothing", async
   expect(String((await keys.update("a", 600_000, () => undefined, guess))?.value)).toBe("new");
   await keys.delete("a");
   expect(await keys.update("a", 600_000, (item) => item, guess)).toBeUndefined();
+});
+
+test("a batch may have more keys than a new client lets wait for its connection", async () => {
+  const keyv = new KeyvPortal(lossyClient().client);
+  const keys = Array.from({ length: 10_500 }, (_, at) => String(at));
+  expect(await keyv.hasMany(keys)).toEqual(keys.map(() => false));
 });
 
 test("a listing continues after a compaction, and skips values that no adapter wrote", async () => {

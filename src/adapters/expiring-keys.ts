@@ -28,6 +28,7 @@ export interface Item<Value = Buffer> {
 /** The longest lease that a server grants is 9e9 s. A value that outlasts this one gets none. */
 const maxLeaseMs = 8e12;
 const maxAttempts = 3;
+const groupSize = 1_000;
 
 export class ExpiringKeys {
   readonly #client: KeyspaceClient;
@@ -110,6 +111,17 @@ export function isReplyLost(error: unknown): boolean {
   if (!hasReason(error, "outcomeUnknown")) return false;
   const { cause } = error as { cause?: StatusError };
   return cause === undefined || cause.code === Status.UNAVAILABLE;
+}
+
+/** Maps the entries of a batch in groups, because a client lets only 10,000 calls wait. */
+export async function mapInGroups<Entry, Result>(
+  entries: readonly Entry[],
+  call: (entry: Entry) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let at = 0; at < entries.length; at += groupSize)
+    results.push(...(await Promise.all(entries.slice(at, at + groupSize).map(call))));
+  return results;
 }
 
 /** Validates the options of an adapter that has a default time to live. */

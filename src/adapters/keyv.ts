@@ -6,7 +6,7 @@
 
 import { invalidArgument } from "../client/errors.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
-import { ExpiringKeys } from "./expiring-keys.ts";
+import { ExpiringKeys, mapInGroups } from "./expiring-keys.ts";
 
 /**
  * Stores the entries of one Keyv under `keyv/NAMESPACE/`. It never closes the client.
@@ -39,7 +39,7 @@ export class KeyvPortal {
   }
 
   getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    return Promise.all(keys.map((key) => this.get<Value>(key)));
+    return mapInGroups(keys, (key) => this.get<Value>(key));
   }
 
   async has(key: string): Promise<boolean> {
@@ -47,7 +47,7 @@ export class KeyvPortal {
   }
 
   hasMany(keys: string[]): Promise<boolean[]> {
-    return Promise.all(keys.map((key) => this.has(key)));
+    return mapInGroups(keys, (key) => this.has(key));
   }
 
   async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
@@ -57,7 +57,7 @@ export class KeyvPortal {
 
   // biome-ignore lint/suspicious/noExplicitAny: Keyv 5 declares void, but returns this array of booleans
   setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<any> {
-    return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+    return mapInGroups(entries, ({ key, value, ttl }) => this.set(key, value, ttl));
   }
 
   delete(key: string): Promise<boolean> {
@@ -66,7 +66,7 @@ export class KeyvPortal {
 
   /** Resolves to true if all of the keys existed. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    return (await Promise.all(keys.map((key) => this.delete(key)))).every(Boolean);
+    return (await mapInGroups(keys, (key) => this.delete(key))).every(Boolean);
   }
 
   /** Rejects if several namespaces share this adapter, because Keyv does not say which to clear. */

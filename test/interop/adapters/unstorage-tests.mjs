@@ -65,7 +65,7 @@ function expiryTests(store, open) {
     const storage = open({ ttlMs: 90_000 });
     skipTime(0);
     await storage.setItem("default", 1);
-    await storage.setItem("fraction", 1, { ttl: 60.5 });
+    await storage.setItems([{ key: "fraction", value: 1 }], { ttl: 60.5 });
     await storage.setItem("never", 1, { ttl: 0 });
     await storage.setItem("past", 1);
     await storage.setItem("past", 1, { ttl: -1 });
