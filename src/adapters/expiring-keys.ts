@@ -16,6 +16,7 @@ import { clientOptionRules, orderedWrite } from "../client/call-options.ts";
 import { hasReason, invalidArgument, isCompacted } from "../client/errors.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
 import type { KeyValue } from "../client/kv/key-value.ts";
+import { KeyBatcher } from "./key-batcher.ts";
 
 export interface Item<Value = Buffer> {
   readonly value: Value;
@@ -32,22 +33,25 @@ const groupSize = 1_000;
 
 export class ExpiringKeys {
   readonly #client: KeyspaceClient;
+  readonly #batcher: KeyBatcher;
 
   constructor(client: KeyspaceClient, prefix: string) {
     if (typeof client?.namespace !== "function")
       throw invalidArgument("Cannot create the adapter: pass a Client, or a Portal's client");
     this.#client = client.namespace(prefix);
+    this.#batcher = new KeyBatcher(this.#client);
   }
 
   async get(key: string): Promise<Item | undefined> {
-    return unpack(await this.#client.get(key));
+    return unpack(await this.#batcher.call(key));
   }
 
   /** Writes a value. A time to live that is not positive deletes the key. */
   async set(key: string, value: Bytes, ttlMs: number): Promise<void> {
     if (ttlMs <= 0) return void (await this.delete(key));
     const stored = pack({ value, expiresAtMs: Date.now() + ttlMs });
-    await this.#client.put(key, stored, { ...orderedWrite, ...leaseOptions(ttlMs) });
+    const options = { ...orderedWrite, ttlMs: leaseMsOf(ttlMs), sharesLease: true };
+    await this.#flushed().put(key, stored, options);
   }
 
   /**
@@ -69,9 +73,9 @@ export class ExpiringKeys {
       const item = change(unpack(kv));
       return item && pack(item);
     };
-    const options = { guess: guess?.pair && [guess.pair], ...leaseOptions(ttlMs) };
+    const update = { change: updater, ttlMs: leaseMsOf(ttlMs), guess: guess?.pair };
     try {
-      return unpack((await this.#client.update(key, updater, options)).current, 0);
+      return unpack(await this.#batcher.call(key, update), 0);
     } catch (error) {
       if (attempts <= 1 || !isReplyLost(error)) throw error;
       return this.update(key, ttlMs, change, undefined, attempts - 1);
@@ -80,19 +84,19 @@ export class ExpiringKeys {
 
   /** Resolves to true if the key held a value that had not expired. */
   async delete(key: string): Promise<boolean> {
-    const { previous } = await this.#client.delete(key, { ...orderedWrite, prevKv: true });
+    const { previous } = await this.#flushed().delete(key, { ...orderedWrite, prevKv: true });
     return unpack(previous[0]) !== undefined;
   }
 
   async clear(prefix = ""): Promise<void> {
-    await this.#client.delete({ prefix }, orderedWrite);
+    await this.#flushed().delete({ prefix }, orderedWrite);
   }
 
   /** Yields the keys under `prefix`, without it, and their values. It reads one page at a time. */
   async *entries(prefix = ""): AsyncGenerator<[string, Buffer], void> {
     for (let from = ""; ; ) {
       try {
-        for await (const kv of this.#client.namespace(prefix).kv.scan({ from })) {
+        for await (const kv of this.#flushed().namespace(prefix).kv.scan({ from })) {
           const item = unpack(kv);
           from = `${kv.keyText}\0`;
           if (item) yield [kv.keyText, item.value];
@@ -103,6 +107,12 @@ export class ExpiringKeys {
         if (!isCompacted(error)) throw error;
       }
     }
+  }
+
+  /** Returns the client for a request that must not overtake the batched calls. */
+  #flushed(): KeyspaceClient {
+    this.#batcher.flush();
+    return this.#client;
   }
 }
 
@@ -135,8 +145,8 @@ export const ttlRules = clientOptionRules<{ ttlMs?: number }>(
   },
 );
 
-function leaseOptions(ttlMs: number) {
-  return { ttlMs: ttlMs > maxLeaseMs ? Number.POSITIVE_INFINITY : ttlMs, sharesLease: true };
+function leaseMsOf(ttlMs: number): number {
+  return ttlMs > maxLeaseMs ? Number.POSITIVE_INFINITY : ttlMs;
 }
 
 function pack({ value, expiresAtMs }: Item<Bytes>): Bytes {
