@@ -27,7 +27,15 @@ const defaultSections = [
   "failover",
   "replacement",
 ];
-const extraSections = ["large-cluster", "maintenance", "native", "node", "repair", "writes"];
+const extraSections = [
+  "counter",
+  "large-cluster",
+  "maintenance",
+  "native",
+  "node",
+  "repair",
+  "writes",
+];
 /** Benchmarks that are separate programs with their own options. */
 const programs = ["large", "rpc", "start"];
 const cache = join(root, "bench/.cache");
