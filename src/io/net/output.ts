@@ -2,10 +2,6 @@
 // one buffer. It is passed to the socket in a single write on `process.nextTick`, or earlier if it
 // fills up.
 //
-// A client in a web server makes each call in a different callback, which would cost both ends a
-// system call for each. While `isBusy`, a short write therefore waits for the end of the event loop's
-// turn. The wait also ends at `batchBytes`, so that the peer can work during a long turn.
-//
 // Only one write is in flight at a time. If the buffer fills up meanwhile, `congested` signals
 // writers of stream data to wait, so that only small control frames can add to it.
 
@@ -13,7 +9,6 @@ import type { Clock } from "../time/clock.ts";
 import type { Connection } from "./network.ts";
 
 const outputBufferBytes = 64 << 10;
-const batchBytes = 2 << 10;
 const maxSpareBuffers = 64;
 const emptyBuffer = Buffer.alloc(0);
 
@@ -50,14 +45,11 @@ export class Output {
   length = 0;
   /** The time at which the write in flight started. */
   stalledSinceMs = 0;
-  /** Returns true if the callbacks that follow in this turn are likely to write too. */
-  isBusy: (() => boolean) | undefined = undefined;
   readonly #connection: Connection;
   readonly #host: OutputHost;
   #inFlight: Buffer | undefined = undefined;
   #inFlightBytes = 0;
   #scheduled = false;
-  #isWaitingForTurn = false;
   #ending = false;
   #closed = false;
 
@@ -132,17 +124,6 @@ export class Output {
     } else if (this.#ending) this.#finish();
   }
 
-  onTick(): void {
-    if (this.length >= batchBytes || !this.isBusy?.()) return this.flushScheduled();
-    this.#scheduled = false;
-    if (this.#isWaitingForTurn) return;
-    this.#isWaitingForTurn = true;
-    setImmediate(() => {
-      this.#isWaitingForTurn = false;
-      this.flushScheduled();
-    });
-  }
-
   flushScheduled(): void {
     this.#scheduled = false;
     this.flush();
@@ -184,5 +165,5 @@ export class Output {
 }
 
 function flushOutput(output: Output): void {
-  output.onTick();
+  output.flushScheduled();
 }
