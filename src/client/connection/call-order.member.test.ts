@@ -122,6 +122,33 @@ describeStores("order/", (store) => {
     expect(results.map(({ changed }) => changed)).toEqual([true, true]);
   });
 
+  test("writes that are called while an update's function waits do not overtake it", async () => {
+    const { client } = store;
+    const [started, fetched] = [withResolvers(), withResolvers<string>()];
+    const fill = client.update("k", () => {
+      started.resolve();
+      return fetched.promise;
+    });
+    await started.promise;
+    const later = [client.update("k", (kv) => `${kv?.text}!`), client.delete("k")] as const;
+    // A read may be the function's own, so it passes.
+    expect(await client.get("k")).toBeUndefined();
+    await sleep(150);
+    fetched.resolve("page");
+    await Promise.all([fill, ...later]);
+    expect([(await later[0]).current?.text, await client.get("k")]).toEqual(["page!", undefined]);
+  });
+
+  test.each([0, 1])("a function that writes its own key after %i ms runs again", async (ms) => {
+    const { client } = store;
+    const change = async (kv: KeyValue | undefined) => {
+      if (ms > 0) await sleep(ms);
+      if (!kv) await client.put("k", "own");
+      return `${kv?.text}!`;
+    };
+    expect((await client.update("k", change)).current?.text).toBe("own!");
+  });
+
   test("hundreds of range calls in flight keep their order", async () => {
     const { client } = store;
     const keys = Array.from({ length: 300 }, (_, at) => `r${at}/`);

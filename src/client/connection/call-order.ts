@@ -35,6 +35,8 @@ interface Lane {
   /** The functions that hurry the latest writes. */
   readonly hurries: (() => void)[];
   strictWrites: number;
+  /** While this is positive, reads do not wait for the lane's writes. */
+  readPasses: number;
   calls: number;
 }
 
@@ -52,7 +54,7 @@ const emptyKey = new Uint8Array(0);
 
 export class CallOrder {
   /** Called whenever a new call has to wait. */
-  readonly waitListeners = new Set<() => void>();
+  onWait: (() => void) | undefined;
   readonly #keys = new Map<string, Lane>();
   readonly #sorted = new SortedKeys();
   /** Every call is compared with each of these, since few range writes are in flight at a time. */
@@ -63,7 +65,8 @@ export class CallOrder {
     const [overwritten, met] = [new Set<Lane>(), new Set<Lane>()];
     for (const keys of writes) for (const lane of this.#overlapping(keys)) overwritten.add(lane);
     for (const lane of overwritten) met.add(lane);
-    for (const keys of reads) for (const lane of this.#overlapping(keys)) met.add(lane);
+    for (const keys of reads)
+      for (const lane of this.#overlapping(keys)) if (lane.readPasses === 0) met.add(lane);
     const written = writes.map((keys) => this.#join(keys));
     // A range can take long to read, so its reader does not delay later writes.
     const read = reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#join(keys));
@@ -89,8 +92,19 @@ export class CallOrder {
       lane.reads.clear();
       lane.lastWrite = turn;
     }
-    if (!turn.isDue) for (const listener of this.waitListeners) listener();
+    if (!turn.isDue) this.onWait?.();
     return turn;
+  }
+
+  /** Runs `work`. Meanwhile, new reads of these keys do not wait for the earlier writes. */
+  async passingReads<Result>(keys: readonly Keys[], work: () => Promise<Result>): Promise<Result> {
+    const lanes = keys.flatMap((one) => this.#overlapping(one));
+    for (const lane of lanes) lane.readPasses++;
+    try {
+      return await work();
+    } finally {
+      for (const lane of lanes) lane.readPasses--;
+    }
   }
 
   #overlapping(keys: Keys): Lane[] {
@@ -114,6 +128,7 @@ export class CallOrder {
         reads: new Set(),
         hurries: [],
         strictWrites: strictWrites.plain,
+        readPasses: 0,
         calls: 0,
       };
       lanes.set(name, lane);

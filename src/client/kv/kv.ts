@@ -129,7 +129,7 @@ export class Kv {
       const isShared = checked.sharesLease ?? false;
       const owner = latin1(isShared ? this.#keyspace.prefix : request.key);
       const remaining = caller.shareTimeLimit(checked);
-      const expiry = { ttlMs: checked.ttlMs as number, owner, isShared };
+      const expiry = { ttlMs: checked.ttlMs as number, owner, isShared, key: request.key };
       return ttlLeases.attach(expiry, remaining, (id) => send(id, remaining(), turn));
     });
   }

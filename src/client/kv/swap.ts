@@ -17,7 +17,7 @@ import { StatusError } from "../../base/status.ts";
 import { toText } from "../bytes.ts";
 import type { CallOptions } from "../call-options.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, toPortalError } from "../errors.ts";
-import { compare } from "./compare.ts";
+import { type Comparison, compare } from "./compare.ts";
 import type { KeyValue } from "./key-value.ts";
 import { op } from "./operation.ts";
 import type { Txn } from "./txn.ts";
@@ -55,9 +55,7 @@ export async function swap(
   );
   const names = () => namesOf(writes.map(({ key }) => key));
   const result = await txn
-    .when(
-      ...steps.map(({ key, before }) => compare.modRevision(key, "=", before?.modRevision ?? 0)),
-    )
+    .when(...steps.map(comparisonOf))
     .do(...operations)
     .otherwise(...steps.map(({ key }) => op.get(key)))
     .commitUnordered({ ...options, repeatable: writes.some(({ before }) => before) }, (sent) => {
@@ -73,7 +71,13 @@ export async function swap(
         },
       );
     })
-    .catch((error: unknown) => {
+    .catch(async (error: unknown) => {
+      if (
+        doubt.copies === 1 &&
+        hasReason(error, "noSpace") &&
+        (await isUnchanged(txn, writes, options))
+      )
+        doubt.copies = 0;
       if (doubt.copies === 0 || !(error instanceof StatusError)) throw error;
       throw new OutcomeUnknownError(names(), error);
     });
@@ -81,6 +85,21 @@ export async function swap(
   if (doubt.copies === 0 || steps.some((step, at) => wasOvertaken(step, result.results[at])))
     return { revision: result.revision, found: result.results };
   throw new OutcomeUnknownError(names());
+}
+
+/** Resolves to true if the keys are certainly as they were read. */
+function isUnchanged(txn: Txn, steps: readonly Step[], options: CallOptions): Promise<boolean> {
+  return txn
+    .when(...steps.map(comparisonOf))
+    .commitUnordered(options)
+    .then(
+      ({ succeeded }) => succeeded,
+      () => false,
+    );
+}
+
+function comparisonOf({ key, before }: Step): Comparison {
+  return compare.modRevision(key, "=", before?.modRevision ?? 0);
 }
 
 /** Reports whether `now` is the version that directly followed the read, and is not our write. */

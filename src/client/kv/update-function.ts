@@ -1,7 +1,11 @@
 // Runs the application's function of an update, during which later calls on its keys are waiting.
+//
+// One of those calls may be the function's own, which would deadlock. Only AsyncLocalStorage could
+// tell, and it slows every promise of the process before Node.js 24. The update therefore lets reads
+// pass, and keeps later writes waiting for a limited time. After that they go first, and the
+// compare-and-swap still protects the update.
 
-import type { Timer } from "../../io/time/clock.ts";
-import type { Caller } from "../connection/caller.ts";
+import type { CallOrder } from "../connection/call-order.ts";
 
 /** For each key, its new value, null to delete it, or undefined to leave it as it is. */
 export type Changes = readonly (Uint8Array | null | undefined)[];
@@ -9,38 +13,28 @@ export type Changes = readonly (Uint8Array | null | undefined)[];
 export type Outcome = { readonly changes: Changes } | { readonly error: unknown };
 
 /** How long a slow or hung function can delay other calls. */
-export const maxTurnMs = 1_000;
+export const maxTurnMs = 3_000;
 
 /**
  * Returns the outcome of `run`, which is a promise only if the function is asynchronous. It calls
- * `release` if the update must give up its turn. That is the case if the function hangs, or if a new
- * call has to wait while the function is suspended. Such a call may be the function's own, and would
- * deadlock. The compare-and-swap still protects the update.
+ * `onOwnWait` if the function makes a call that has to wait, before its first `await`.
  */
 export function runFunction(
   run: () => Changes | Promise<Changes>,
-  { clock, order }: Caller,
-  release: () => void,
+  order: CallOrder,
+  onOwnWait: () => void,
 ): Outcome | Promise<Outcome> {
-  const timers: Timer[] = [];
-  // A function that only waits for other promises finishes before this timer.
-  const onWait = () => void timers.push(clock.setTimer(0, release));
-  const finish = (outcome: Outcome) => {
-    order.waitListeners.delete(onWait);
-    for (const timer of timers) timer.cancel();
-    return outcome;
-  };
-  const [succeed, fail] = [
-    (changes: Changes) => finish({ changes }),
-    (error: unknown) => finish({ error }),
-  ];
-  order.waitListeners.add(onWait);
+  order.onWait = onOwnWait;
   try {
     const changes = run();
-    if (!(changes instanceof Promise)) return succeed(changes);
-    timers.push(clock.setTimer(maxTurnMs, () => order.waitListeners.delete(onWait) && release()));
-    return changes.then(succeed, fail);
+    if (!(changes instanceof Promise)) return { changes };
+    return changes.then(
+      (changes) => ({ changes }),
+      (error: unknown) => ({ error }),
+    );
   } catch (error) {
-    return fail(error);
+    return { error };
+  } finally {
+    order.onWait = undefined;
   }
 }

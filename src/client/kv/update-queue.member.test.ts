@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
 import type { TxnResponse } from "../../wire/generated/rpc.ts";
 import { deleteKey, type KeyValue } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
@@ -182,6 +183,36 @@ describeStores("combined/", (store) => {
     expect((await client.leases.timeToLive(current?.lease ?? 0n)).grantedTtlMs).toBe(50_000);
     await client.put("n", "0");
     expect((await hit()).current?.lease).toBe(0n);
+  });
+
+  test("a key that expires while the function is slow does not become permanent", async () => {
+    await store.connect().put("n", "5", { ttlMs: 50_000 });
+    const slow = store.client.update("n", async (kv) => {
+      if (kv) await store.connect().leases.revoke(kv.lease);
+      return sleep(kv ? 700 : 0, increment(kv));
+    });
+    const other = store.client.update("n", increment);
+    expect((await slow).current?.lease).not.toBe(0n);
+    expect((await other).current?.lease).not.toBe(0n);
+  });
+
+  test("a key that an earlier update of the same write has deleted is created anew", async () => {
+    const { client } = store;
+    await client.put("n", "5", { ttlMs: 50_000 });
+    await Promise.all([client.update("n", () => deleteKey), client.update("n", increment)]);
+    expect(await client.get("n")).toMatchObject({ text: "1", lease: 0n });
+  });
+
+  test.each([
+    [false, "noSpace"],
+    [true, "outcomeUnknown"],
+  ])("a full store's refusal is reported as such (applied: %s)", async (isApplied, reason) => {
+    const client = intercepting(async (send, count) => {
+      if (count > 1) return send();
+      if (isApplied) await send();
+      throw new StatusError(EtcdErrors.noSpace.code, EtcdErrors.noSpace.message);
+    });
+    expect(await outcomes([client.update("n", increment)])).toEqual([reason]);
   });
 
   test.each([

@@ -16,7 +16,7 @@ import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CallOptions } from "../call-options.ts";
-import type { Turn } from "../connection/call-order.ts";
+import type { Keys, Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import { cancelled, hasReason, OutcomeUnknownError, PortalError } from "../errors.ts";
 import type { Expiry, TtlLeases } from "../lease/ttl-leases.ts";
@@ -76,13 +76,15 @@ interface Link {
 
 const maxWaiting = 100_000;
 const maxBatch = 1_000;
-/** How long a round runs functions, and how long it waits for the first run of one. */
+/** After this time, a round starts no further function. */
 const batchMs = 100;
 const conflictsPerPause = 4;
 const conflictBackoff = { initialMs: 2, maxMs: 500, jitter: 1 };
 
 export class UpdateQueue {
   readonly #keys: readonly Uint8Array[];
+  /** The keys with the namespace's prefix. */
+  readonly #fullKeys: readonly Keys[];
   readonly #token: CallOptions;
   readonly #dependencies: UpdateQueueDependencies;
   /** The unfinished updates, in the order of their calls. */
@@ -105,6 +107,7 @@ export class UpdateQueue {
     dependencies: UpdateQueueDependencies,
   ) {
     this.#keys = keys;
+    this.#fullKeys = keys.map((key) => ({ key: dependencies.keyspace.key(key) }));
     this.#token = token === undefined ? {} : { token };
     this.#dependencies = dependencies;
   }
@@ -147,12 +150,11 @@ export class UpdateQueue {
    * passes the reads in between, because each of them would otherwise cost a round.
    */
   #takePlace(): Update["place"] {
-    const { caller, keyspace } = this.#dependencies;
+    const { caller } = this.#dependencies;
     const turn = this.#lastPlace?.turn;
     const passesReads = turn?.followers === "reads" && !turn.isDue && this.#places.size > 2;
     if (!this.#lastPlace || turn?.isFinished || !(turn?.followers === "none" || passesReads)) {
-      const writes = this.#keys.map((key) => ({ key: keyspace.key(key) }));
-      this.#lastPlace = { turn: caller.order.enter({ writes }), updates: 0 };
+      this.#lastPlace = { turn: caller.order.enter({ writes: this.#fullKeys }), updates: 0 };
       this.#places.add(this.#lastPlace);
       void this.#lastPlace.turn.due?.then(() => this.#proceed());
     }
@@ -206,7 +208,8 @@ export class UpdateQueue {
       const { found: stored, revision } = this.#found ?? (await this.#read(due, signal));
       this.#found = undefined;
       const leases: Attachment[] = this.#keys.map(() => undefined);
-      for (const link of await this.#chain(stored, revision, leases)) {
+      const chain = () => this.#chain(stored, revision, leases);
+      for (const link of await caller.order.passingReads(this.#fullKeys, chain)) {
         if (link.after === stored && covered.has(link.update)) deliver(link, revision, []);
         else links.push(link);
       }
@@ -230,7 +233,10 @@ export class UpdateQueue {
     const { caller } = this.#dependencies;
     const endMs = caller.clock.now() + batchMs;
     const links: Link[] = [];
-    for (const update of this.#dueUpdates()) {
+    const due = this.#dueUpdates();
+    for (const update of stored.some((pair) => pair?.lease) ? due : [])
+      update.formerLeases = stored.map((pair, at) => pair?.lease ?? update.formerLeases?.[at]);
+    for (const update of due) {
       const nowMs = caller.clock.now();
       if (nowMs > endMs) break;
       // Under overload, the oldest updates would time out during the round and spoil it for the rest.
@@ -246,11 +252,10 @@ export class UpdateQueue {
         const value = "changes" in outcome ? outcome.changes[at] : undefined;
         if (!value) return value === null ? undefined : pair;
         const { expiry, initialExpiry } = update.request;
-        const initial = initialExpiry ?? update.formerLeases?.[at] ?? 0n;
+        const initial = initialExpiry ?? (stored[at] ? 0n : update.formerLeases?.[at]) ?? 0n;
         leases[at] = expiry ?? (pair ? leases[at] : initial);
         return written(this.#keys[at] as Uint8Array, value, stored[at], revision + 1);
       });
-      if (stored.some((pair) => pair?.lease)) update.formerLeases = stored.map((kv) => kv?.lease);
       const after = results.some((pair, at) => pair !== before[at]) ? results : before;
       links.push({ update, outcome, before, after });
     }
@@ -269,13 +274,14 @@ export class UpdateQueue {
       for (const { turn } of this.#places) turn.finish();
     };
     const { caller } = this.#dependencies;
-    const result = runFunction(() => request.run(pairs), caller, release);
+    const result = runFunction(() => request.run(pairs), caller.order, release);
     if (!(result instanceof Promise)) return result;
     update.isRunning = true;
     return new Promise((resolve) => {
       let isLate = false;
-      const timer = caller.clock.setTimer(update.conflicts > 0 ? maxTurnMs : batchMs, () => {
+      const timer = caller.clock.setTimer(Math.min(maxTurnMs, request.timeoutMs / 3), () => {
         isLate = true;
+        release();
         resolve(undefined);
       });
       void result.then((outcome) => {
@@ -348,7 +354,7 @@ export class UpdateQueue {
     // A key that expired during the update must not become permanent, so it gets the shortest lease.
     const expired = writers.filter(({ formerLeases }) => formerLeases?.some(isLeaseId));
     if (expired.length > 0 && hasReason(error, "leaseNotFound")) {
-      const shortest = { ttlMs: 1, owner: "", isShared: false };
+      const shortest = { ttlMs: 1, owner: "", isShared: false, key: new Uint8Array() };
       for (const one of expired)
         one.formerLeases = one.formerLeases?.map((id) => (id ? shortest : id));
     } else if (writers.length > 1 && isTooLarge(error)) this.#batchSize = links.length >> 1;

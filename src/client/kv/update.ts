@@ -91,7 +91,9 @@ export async function updateKeys(
   const [prefix = "", ...names] = [keyspace.prefix, ...keys].map(latin1);
   const owner = isShared ? prefix : names.map((name) => prefix + name).join("\u0100");
   const [expiry, initialExpiry] = [read.ttlMs, read.initialTtlMs].map((ttlMs) =>
-    ttlMs === undefined ? undefined : { ttlMs, owner, isShared },
+    ttlMs === undefined
+      ? undefined
+      : { ttlMs, owner, isShared, key: keyspace.key(keys[0] ?? toBytes("")) },
   );
   const name = JSON.stringify([token, prefix, names]);
   const onEmpty = () => {

@@ -70,9 +70,10 @@ describeStores("ttl/", (store) => {
     const { client, grants } = recording();
     const options = { ttlMs: dayMs, sharesLease: true };
     await Promise.all(Array.from({ length: 1_200 }, (_, at) => client.put(`k${at}`, "1", options)));
-    // The writes can straddle the end of a period.
-    expect([2, 3]).toContain(grants.size);
-    expect(new Set(grants.values())).toEqual(new Set([86_460]));
+    // The client's first eight keys have exact leases, and the rest can straddle the end of a period.
+    const shared = [...grants.values()].filter((seconds) => seconds === 86_460);
+    expect([2, 3]).toContain(shared.length);
+    expect(grants.size - shared.length).toBe(8);
   });
 
   test("empty leases are revoked, but not one that another client has put a key on", async () => {
@@ -82,6 +83,34 @@ describeStores("ttl/", (store) => {
     for (let at = 1; at <= 300; at++) await client.put(`k${at % 5}`, "1", { ttlMs: at * dayMs });
     await vi.waitFor(async () => expect((await alive()).length).toBeLessThan(60), 30_000);
     expect(await client.count({ all: true })).toBe(6);
+  });
+
+  test.each([false, true])(
+    "short-lived clients revoke the leases of their predecessors (shared: %s)",
+    async (sharesLease) => {
+      const clients = Array.from({ length: 6 }, () => recording());
+      const options = { ttlMs: dayMs, sharesLease };
+      for (const { client } of clients) {
+        await client.put("a", "1", options);
+        await client.update("b", () => "1", options);
+        await client.close();
+      }
+      const { ids } = await store.client.leases.list();
+      const left = clients.map(({ grants }) => ids.filter((id) => grants.has(id)).length);
+      expect(left).toEqual([0, 0, 0, 0, 0, 2]);
+    },
+  );
+
+  test("a new client spares a former lease that has keys, or that its holder may use again", async () => {
+    const { client, leaseOf } = recording();
+    const own = await client.leases.grant({ ttlMs: dayMs });
+    await client.put("own", "1", { lease: own });
+    for (const key of ["busy", "busy", "host"]) await client.put(key, "1", { ttlMs: dayMs });
+    await client.put("guest", "1", { lease: await leaseOf("host") });
+    const keys = ["own", "busy", "host"];
+    const former = await Promise.all(keys.map(leaseOf));
+    for (const key of keys) await store.connect().put(key, "2", { ttlMs: dayMs });
+    expect((await client.leases.list()).ids).toEqual(expect.arrayContaining(former));
   });
 
   test("the lease of a write that may still arrive is not revoked", async () => {
@@ -102,7 +131,7 @@ describeStores("ttl/", (store) => {
   test("a cancelled put does not fail the puts that share its grant", async () => {
     const { client } = store;
     const abort = new AbortController();
-    const options = { ttlMs: 3 * dayMs, sharesLease: true };
+    const options = { ttlMs: 50_000, sharesLease: true };
     const first = client.put("a", "1", { ...options, signal: abort.signal });
     const second = client.put("b", "1", options);
     abort.abort();

@@ -12,7 +12,13 @@
 // A key that moves to a new lease or is deleted leaves an empty one behind. Every few grants, the
 // client checks its oldest leases and revokes them until it finds one that is in use. That bounds the
 // empty leases by a small multiple of the others, and needs no timer.
+//
+// A short-lived process, such as a cron job, exits before that. A client's first few keys therefore
+// get a single-use lease, which has a marked ID and is never attached again. The next client that
+// starts by writing such a key revokes that lease. It cannot revoke any other, because the lease's
+// client could attach a key between the check and the revocation.
 
+import { latin1 } from "../../base/bytes.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import type { CallOptions } from "../call-options.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
@@ -23,6 +29,8 @@ export interface Expiry {
   /** Identifies the key, or the namespace if `isShared`. */
   readonly owner: string;
   readonly isShared: boolean;
+  /** One of the written keys, with the namespace's prefix. */
+  readonly key: Uint8Array;
 }
 
 interface Grant {
@@ -50,6 +58,8 @@ const maxOwnerLength = 1_024;
 /** A lease that ends within this time is not worth revoking. */
 const minRevokedTtlMs = 60_000;
 const sweep = { maxLeases: 100_000, minLeases: 16, everyGrants: 4, maxSteps: 64 };
+/** The mark is the upper half of the ID. The clean-up delays the write's result, so it is limited. */
+const singleUse = { mark: 0x7074746cn, maxKeys: 8, timeoutMs: 1_000 };
 
 export class TtlLeases {
   readonly #caller: Caller;
@@ -57,6 +67,7 @@ export class TtlLeases {
   readonly #latest = new Map<string, Grant>();
   /** The leases to check, oldest first. Those that do not fit are left to expire. */
   readonly #granted = new BoundedQueue<Grant>(sweep.maxLeases);
+  readonly #firstKeys = new Set<string>();
   #grants = 0;
 
   constructor(caller: Caller) {
@@ -73,9 +84,17 @@ export class TtlLeases {
     write: (lease: bigint) => Promise<Result>,
   ): Promise<Result> {
     if (expiry.ttlMs === Number.POSITIVE_INFINITY) return write(0n);
+    const formerId = this.#isFirstWrite(expiry) && this.#leaseOf(expiry.key, remaining());
     for (let isLast = false; ; isLast = true) {
       const options = remaining();
-      const grant = this.#grantFor(expiry, options, !isLast);
+      const grant =
+        formerId && !isLast
+          ? this.#grantFor(
+              { ...expiry, isShared: false, owner: latin1(expiry.key) },
+              options,
+              "single-use",
+            )
+          : this.#grantFor(expiry, options, isLast ? "new" : "any");
       const isReused = grant.uses++ > 0;
       let id: bigint | undefined;
       grant.unanswered++;
@@ -85,22 +104,49 @@ export class TtlLeases {
         id = await (isPending
           ? this.#caller.waitFor("a lease", options, () => grant.id)
           : grant.id);
+        const former = formerId ? await formerId : 0n;
         const result = await write(id);
         grant.revision = Math.max(grant.revision, result.revision);
         grant.unanswered--;
+        if (former >> 32n === singleUse.mark) {
+          const limits = { ...options, timeoutMs: singleUse.timeoutMs };
+          await this.#revokeIfEmpty(former, result.revision, limits).catch(() => {});
+        }
         return result;
       } catch (error) {
         if (id === undefined || isFinalFailure(error)) grant.unanswered--;
         // A put also needs permission for the other keys of its lease.
         const isUnusable = isReused && (id === undefined || hasReason(error, "permissionDenied"));
-        if (isLast || !(isUnusable || hasReason(error, "leaseNotFound"))) throw error;
+        const needsAnother = hasReason(error, "leaseNotFound") || hasReason(error, "leaseExists");
+        if (isLast || !(isUnusable || needsAnother)) throw error;
         grant.isOpen = false;
       }
     }
   }
 
-  #grantFor({ ttlMs, owner, isShared }: Expiry, options: CallOptions, mayReuse: boolean): Grant {
-    const { clock, transport } = this.#caller;
+  #isFirstWrite({ key, ttlMs }: Expiry): boolean {
+    const { size } = this.#firstKeys;
+    if (size >= singleUse.maxKeys || ttlMs <= minRevokedTtlMs) return false;
+    return this.#firstKeys.add(latin1(key)).size > size;
+  }
+
+  /**
+   * Resolves to 0 if the key has no lease, or if this client cannot read it. It reads the value too,
+   * because etcd 3.7 omits the lease with `keysOnly`.
+   */
+  #leaseOf(key: Uint8Array, options: CallOptions): Promise<bigint> {
+    return this.#caller.read(this.#caller.transport.kv.range, { key }, options).then(
+      ({ kvs }) => kvs[0]?.lease ?? 0n,
+      () => 0n,
+    );
+  }
+
+  #grantFor(
+    { ttlMs, owner, isShared }: Expiry,
+    options: CallOptions,
+    kind: "any" | "new" | "single-use",
+  ): Grant {
+    const { clock, transport, random } = this.#caller;
     const slackMs = 1_000 * Math.max(1, Math.min(60, Math.floor(ttlMs / 20_000)));
     const period = isShared ? `${slackMs}/${Math.floor((clock.now() + ttlMs) / slackMs)}` : "";
     const name = `${options.token} ${period} ${owner}`;
@@ -114,21 +160,24 @@ export class TtlLeases {
       isBusy ||= isSimilar && ageMs - latest.usedAtAgeMs < slackMs / 2;
       latest.usedAtAgeMs = ageMs;
       const hasRoom = latest.isOpen && !(isShared && latest.uses >= maxSharedUses);
-      if (mayReuse && hasRoom && leftMs >= ttlMs && leftMs <= wholeMs + slackMs) return latest;
+      if (kind === "any" && hasRoom && leftMs >= ttlMs && leftMs <= wholeMs + slackMs)
+        return latest;
     }
     const TTL = Math.min((wholeMs + (isBusy ? slackMs : 0)) / 1_000, Number.MAX_SAFE_INTEGER);
+    const ID =
+      kind === "single-use" ? (singleUse.mark << 32n) + BigInt(Math.floor(random() * 2 ** 32)) : 0n;
     const grant: Grant = {
-      ...{ steadyMs: clock.now(), wallMs: clock.wallNow(), ttlMs: TTL * 1_000 },
-      ...{
-        token: options.token,
-        usedAtAgeMs: 0,
-        uses: 0,
-        unanswered: 0,
-        revision: 0,
-        isOpen: true,
-      },
+      steadyMs: clock.now(),
+      wallMs: clock.wallNow(),
+      ttlMs: TTL * 1_000,
+      token: options.token,
+      usedAtAgeMs: 0,
+      uses: 0,
+      unanswered: 0,
+      revision: 0,
+      isOpen: kind !== "single-use",
       // A repeated grant only leaves an unused lease, which expires.
-      id: this.#caller.read(transport.lease.leaseGrant, { TTL }, options).then(({ ID }) => ID),
+      id: this.#caller.read(transport.lease.leaseGrant, { TTL, ID }, options).then(({ ID }) => ID),
     };
     if (this.#latest.size >= maxOwners) this.#latest.clear();
     if (owner.length <= maxOwnerLength) this.#latest.set(name, grant);
@@ -163,14 +212,32 @@ export class TtlLeases {
   async #discard(grant: Grant): Promise<boolean> {
     if (grant.ttlMs - this.#ageMsOf(grant) <= minRevokedTtlMs) return true;
     if (grant.unanswered > 0) return false;
-    const { uses, token } = grant;
+    const { uses, token, revision } = grant;
+    return this.#revokeIfEmpty(
+      await grant.id,
+      revision,
+      token === undefined ? {} : { token },
+      () => {
+        if (grant.uses === uses) grant.isOpen = false;
+        return grant.uses === uses;
+      },
+    );
+  }
+
+  /**
+   * Revokes a lease that has no keys at `minRevision` or later, unless `close` returns false.
+   * Resolves to true if the lease is gone.
+   */
+  async #revokeIfEmpty(
+    ID: bigint,
+    minRevision: number,
+    options: CallOptions,
+    close = () => true,
+  ): Promise<boolean> {
     const { leaseTimeToLive, leaseRevoke } = this.#caller.transport.lease;
-    const [ID, options] = [await grant.id, token === undefined ? {} : { token }];
     const { keys, header } = await this.#caller.read(leaseTimeToLive, { ID, keys: true }, options);
     // A deposed leader of etcd can answer from a state that lacks the latest write.
-    const isCurrent = grant.uses === uses && (header?.revision ?? 0) >= grant.revision;
-    if (keys.length > 0 || !isCurrent) return false;
-    grant.isOpen = false;
+    if (keys.length > 0 || (header?.revision ?? 0) < minRevision || !close()) return false;
     await this.#caller.read(leaseRevoke, { ID }, options).catch((error: unknown) => {
       if (!hasReason(error, "leaseNotFound")) throw error;
     });
