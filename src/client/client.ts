@@ -281,6 +281,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     caller,
     ttlLeases: new TtlLeases(caller),
     updateQueues: new Map(),
+    partialKeys: new Set(),
     multiplexer: new WatchMultiplexer(caller),
     leases: new Leases(caller, new Keyspace(), keepAlive),
     keepAlive,

@@ -64,8 +64,8 @@ export class KeyspaceClient {
     schema: StandardSchemaV1<Input, Value>,
     options: TypedOptions = {},
   ): TypedKeys<Value, Input> {
-    const { caller } = this.#shared;
-    return new TypedKeys(prefix, schema, options, { client: this.namespace(prefix), caller });
+    const [client, namespace] = [this.namespace(prefix), toText(this.#keyspace.prefix)];
+    return new TypedKeys(prefix, schema, options, { ...this.#shared, client, namespace });
   }
 
   /**

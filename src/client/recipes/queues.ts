@@ -65,6 +65,8 @@ export interface LockOptions {
 export interface SharedConnections extends KvDependencies {
   readonly multiplexer: WatchMultiplexer;
   readonly leases: Leases;
+  /** The keys in which typed views have seen data that their schema hides. */
+  readonly partialKeys: Set<string>;
 }
 
 interface AcquireRequest {

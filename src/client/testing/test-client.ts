@@ -38,6 +38,7 @@ export function testClient(
     caller,
     ttlLeases: new TtlLeases(caller),
     updateQueues: new Map(),
+    partialKeys: new Set<string>(),
     multiplexer,
     leases,
   });

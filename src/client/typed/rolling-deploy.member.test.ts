@@ -293,14 +293,14 @@ const bob = { name: "bob", n: 1, isAdmin: true };
 
 test("a put of a fresh value replaces the key with one request", async () => {
   const view = client.typed("", User.extend({ n: z.number().transform((n) => n * 100) }));
-  await client.put("k", JSON.stringify(bob));
+  await client.put("unread", JSON.stringify(bob));
   const requests = vi.spyOn(Caller.prototype, "unary");
   onTestFinished(() => requests.mockRestore());
-  await view.put("k", { name: "bob", n: 2 });
-  await view.get("k");
-  await view.put("k", { name: "bob", n: 3 });
+  await view.put("unread", { name: "bob", n: 2 });
+  await view.get("unread");
+  await view.put("unread", { name: "bob", n: 3 });
   expect(requests.mock.calls.map(([, kind]) => kind)).toEqual(["write", "read", "write"]);
-  expect(await stored()).toEqual({ name: "bob", n: 3 });
+  expect(await stored("unread")).toEqual({ name: "bob", n: 3 });
 });
 
 test.each([
@@ -327,10 +327,11 @@ test("a put of a copy keeps the current fields, with their digits, instead of th
   expect((await client.get("moved"))?.text).toBe(now?.text);
 });
 
-test("a put through a new view drops the hidden fields", async () => {
-  await client.put("k", JSON.stringify(bob));
-  await client.typed("", User).put("k", (await client.typed("", User).get("k")) as Any);
-  expect([await stored(), warnings]).toEqual([{ name: "bob", n: 1 }, []]);
+test("a view that is created for each call keeps the hidden fields", async () => {
+  const users = () => client.namespace("app/").typed("", User);
+  await client.put("app/k", JSON.stringify(bob));
+  await users().put("k", bump(await users().get("k")));
+  expect([await stored("app/k"), warnings]).toEqual([bump(bob), []]);
 });
 
 test("a put that reads first is not overtaken by a plain call", async () => {

@@ -5,7 +5,7 @@
 //
 // Several versions of an application can share a prefix, so a write keeps the stored data that this
 // view's schema hides. An update has that data at hand. A put has it if its argument is an object that
-// the view returned. A put of any other value reads the key first, but only if the view has seen hidden
+// the view returned. A put of any other value reads the key first, but only if the client has seen hidden
 // data in that key. Remembering the data instead would save a request, but an unrelated put could then
 // restore a field long after its owner removed it.
 
@@ -65,13 +65,22 @@ export interface TypedWatcher<Value>
     AsyncDisposable,
     Pick<Watcher, "ready" | "cancel"> {}
 
+/** @internal */
+export interface TypedKeysDependencies {
+  readonly client: KeyAccess;
+  readonly caller: Caller;
+  /** The namespace that contains the view's prefix. */
+  readonly namespace: string;
+  readonly partialKeys: Set<string>;
+}
+
 const rules = clientOptionRules<TypedOptions>(
   "typed",
   { onInvalid: Kind.function },
   { ttl: { text: "pass ttlMs to each put", isFatal: () => true } },
 );
 
-/** A view that has seen hidden data in this many keys assumes that every key has some. */
+/** A client that has seen hidden data in this many keys assumes that every key has some. */
 const maxPartialKeys = 10_000;
 
 /**
@@ -88,8 +97,10 @@ export class TypedKeys<Value, Input = Value> {
   #unsent: Promise<void> | undefined;
   /** For each key, the last of those calls. `allKeys` stands for any other selector. */
   readonly #unsentByKey = new Map<unknown, Promise<void>>();
-  /** The keys whose last read hid stored data, and the objects that such reads returned. */
-  readonly #partialKeys = new Set<string>();
+  /** The full names of the keys in which any view of this client has seen hidden data. */
+  readonly #partialKeys: Set<string>;
+  readonly #fullPrefix: string;
+  /** The objects that this view returned without some of their stored data. */
   readonly #origins = new WeakMap() as Origins;
   #hasWarned = false;
 
@@ -98,8 +109,10 @@ export class TypedKeys<Value, Input = Value> {
     prefix: string,
     schema: StandardSchemaV1<Input, Value>,
     options: TypedOptions,
-    dependencies: { readonly client: KeyAccess; readonly caller: Caller },
+    dependencies: TypedKeysDependencies,
   ) {
+    this.#partialKeys = dependencies.partialKeys;
+    this.#fullPrefix = dependencies.namespace + prefix;
     this.#client = dependencies.client;
     checkSchema(`The schema of "${prefix}"`, schema ?? null);
     this.#prefix = prefix;
@@ -121,7 +134,8 @@ export class TypedKeys<Value, Input = Value> {
   async put(key: string, value: Input, options?: PutOptions): Promise<PutResult> {
     const origin = this.#origins.get(value);
     const encoded = run(this.#encodePut(key, value, origin));
-    const isPartial = this.#partialKeys.has(key) || this.#partialKeys.size >= maxPartialKeys;
+    const isPartial =
+      this.#partialKeys.has(this.#fullPrefix + key) || this.#partialKeys.size >= maxPartialKeys;
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
     const given = withoutIndex(options, arguments[3]);
     return this.#inOrder([key], encoded, given, (call, fresh) => {
@@ -335,7 +349,8 @@ export class TypedKeys<Value, Input = Value> {
       advice,
     );
     if (base) trace(this.#origins, value, base);
-    if (this.#partialKeys.size < maxPartialKeys) this.#partialKeys[base ? "add" : "delete"](key);
+    if (base && this.#partialKeys.size < maxPartialKeys)
+      this.#partialKeys.add(this.#fullPrefix + key);
     return value;
   }
 
