@@ -94,6 +94,10 @@ describe.each(Object.entries(writes))("%s", (name, write) => {
 describe.each(Object.entries(puts))("%s", (_, put) => {
   const storedLease = async () => (await client.getAll(allKeys)).kvs[0]?.lease;
 
+  test("refuses the initialTtlMs of an update", async () => {
+    await expect(put(js({ initialTtlMs: 2_000 }))).rejects.toMatchObject(refused);
+  });
+
   test.each([0, ""])("refuses a ttlMs of %j", async (ttlMs) => {
     await expect(put(js({ ttlMs }))).rejects.toMatchObject(refused);
   });

@@ -34,7 +34,7 @@ export function asksForExpiry(value: unknown): boolean {
 
 /** `grantedTtlMs` identifies a `Lease` that was passed in place of `{ lease }`. */
 const expiryName =
-  /^(leaseid|((keep|granted|lease)?ttl|timetolive|[ep]x|exp|p?expir(es?|y|ation)|life(time|span)|maxage|valid(for|until))(in|at|after|on|time|date|ttl)?(ms|milli(second)?s|s|secs?|seconds|minutes|hours|days)?)$/i;
+  /^(leaseid|((keep|granted|lease|initial)?ttl|timetolive|[ep]x|exp|p?expir(es?|y|ation)|life(time|span)|maxage|valid(for|until))(in|at|after|on|time|date|ttl)?(ms|milli(second)?s|s|secs?|seconds|minutes|hours|days)?)$/i;
 
 /**
  * Drops the index that `values.map(put.bind(client, key))` passes as options, so that it is not
