@@ -34,12 +34,15 @@ const groupSize = 1_000;
 export class ExpiringKeys {
   readonly #client: KeyspaceClient;
   readonly #batcher: KeyBatcher;
+  readonly #graceMs: number;
 
-  constructor(client: KeyspaceClient, prefix: string) {
+  /** For `graceMs` after its expiry, a value is still stored, and `update` still receives it. */
+  constructor(client: KeyspaceClient, prefix: string, graceMs = 0) {
     if (typeof client?.namespace !== "function")
       throw invalidArgument("Cannot create the adapter: pass a Client, or a Portal's client");
     this.#client = client.namespace(prefix);
     this.#batcher = new KeyBatcher(this.#client);
+    this.#graceMs = graceMs;
   }
 
   async get(key: string): Promise<Item | undefined> {
@@ -50,7 +53,7 @@ export class ExpiringKeys {
   async set(key: string, value: Bytes, ttlMs: number): Promise<void> {
     if (ttlMs <= 0) return void (await this.delete(key));
     const stored = pack({ value, expiresAtMs: Date.now() + ttlMs });
-    const options = { ...orderedWrite, ttlMs: leaseMsOf(ttlMs), sharesLease: true };
+    const options = { ...orderedWrite, ttlMs: leaseMsOf(ttlMs + this.#graceMs), sharesLease: true };
     await this.#flushed().put(key, stored, options);
   }
 
@@ -70,10 +73,10 @@ export class ExpiringKeys {
     attempts = maxAttempts,
   ): Promise<Item | undefined> {
     const updater = (kv: KeyValue | undefined) => {
-      const item = change(unpack(kv));
+      const item = change(unpack(kv, Date.now() - this.#graceMs));
       return item && pack(item);
     };
-    const update = { change: updater, ttlMs: leaseMsOf(ttlMs), guess: guess?.pair };
+    const update = { change: updater, ttlMs: leaseMsOf(ttlMs + this.#graceMs), guess: guess?.pair };
     try {
       return unpack(await this.#batcher.call(key, update), 0);
     } catch (error) {

@@ -1,9 +1,10 @@
 // The entry point `portal-kv/express-session`, a store for express-session.
 //
-// Invariant: a session that was destroyed or has expired never comes back. A slow request may hold
+// Invariant: a session that was destroyed never comes back. A slow request may hold
 // it while another request logs out, and express-session then saves it with the same `set` that
 // creates a session. The store therefore remembers which session objects it has loaded or saved,
-// and writes those only if their key still exists.
+// and writes those only if their key still exists. The key outlasts the session's expiry by a grace
+// period, so that a request which loaded the session in time can still save it.
 //
 // express-session touches a session on every request that does not save it. Each write would sync the
 // disk and add the whole session to the store's history, only to move its expiry by a few seconds. A
@@ -34,6 +35,7 @@ export interface BaseSessionStore<Session> {
 type Stored = { cookie?: { expires?: Date | string | null; originalMaxAge?: number | null } };
 
 const dayMs = 86_400_000;
+const graceMs = 600_000;
 
 /**
  * Returns a store that keeps sessions under `express-session/`. It never closes the client. The
@@ -50,7 +52,7 @@ export function createSessionStore<Store, Session>(
 ): SessionStoreMethods<Session> & Store {
   if (typeof module?.Store !== "function")
     throw new TypeError("Cannot create the store: pass express-session and then the client");
-  const keys = new ExpiringKeys(client, "express-session/");
+  const keys = new ExpiringKeys(client, "express-session/", graceMs);
   const defaultMs = ttlRules.read(options)?.ttlMs ?? dayMs;
   const store = new (module.Store as new () => Store & BaseSessionStore<Stored>)();
   const { createSession } = store;
@@ -68,7 +70,9 @@ export function createSessionStore<Store, Session>(
     if (isTouch && spareMs >= 0 && spareMs <= slackMs) return;
     const json = isTouch ? undefined : JSON.stringify(session);
     const change = (old?: Item) =>
-      old && { value: json ?? JSON.stringify({ ...parse(old.value), cookie }), expiresAtMs };
+      old && (origin || old.expiresAtMs > nowMs)
+        ? { value: json ?? JSON.stringify({ ...parse(old.value), cookie }), expiresAtMs }
+        : undefined;
     let item: Item | undefined;
     if (expiresAtMs <= nowMs) await keys.delete(id);
     else if (json && !origin) await keys.set(id, json, expiresAtMs - nowMs);

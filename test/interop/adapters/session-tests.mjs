@@ -125,6 +125,20 @@ function expiryTests(store) {
     expect([await read(), await version()]).toEqual([{ user: "ann" }, 3]);
   });
 
+  test("a session that expires during one of its requests goes on", async () => {
+    skipTime(0);
+    const options = { cookie: { maxAge: hourMs } };
+    const { app, logIn } = await startSessionApp(store.client, options);
+    const { send, read } = await logIn();
+    skipTime(hourMs - 1_000);
+    const slow = send("/slow");
+    const [finish] = await once(app, "slow");
+    skipTime(120_000);
+    finish();
+    await slow;
+    expect(await read()).toEqual({ user: "ann" });
+  });
+
   test("a changed maxAge lasts, and one in the past deletes the session", async () => {
     const options = { cookie: { maxAge: hourMs } };
     const { send, read } = await (await startSessionApp(store.client, options)).logIn();
