@@ -3,8 +3,10 @@
 
 import { type Logger, silentLogger } from "./base/log/logger.ts";
 import { hint, Kind, OptionRules } from "./base/options/option-rules.ts";
+import { StatusError } from "./base/status.ts";
 import { hostOf, splitScheme } from "./base/text/address.ts";
 import { Client } from "./client/client.ts";
+import { toPortalError } from "./client/errors.ts";
 import { keepNodeRunning } from "./io/time/real-timers.ts";
 import { ConfigError } from "./store/config/config-error.ts";
 import type { FlagName } from "./store/config/flags/flag-table.ts";
@@ -131,7 +133,9 @@ export class Portal implements AsyncDisposable {
     const { config } = buildServerConfig("portal", texts);
     const memory = options.memory === true;
     const start = () =>
-      startServer(config, options.log ?? silentLogger, { memory, embedded: true });
+      startServer(config, options.log ?? silentLogger, { memory, embedded: true }).catch(
+        (error: unknown) => Promise.reject(withReason(error)),
+      );
     if (memory) return new Portal(await start());
     let portal: Portal | undefined;
     const onSuperseded = () => portal?.client.dropWatches();
@@ -167,4 +171,9 @@ function refuseWebPages(texts: Map<FlagName, string>): void {
   const advertised = texts.get("advertise-client-urls")?.split(",") ?? [];
   const names = advertised.map((url) => hostOf(splitScheme(url.trim()).rest));
   texts.set("host-whitelist", ["localhost", "127.0.0.1", ...names].join());
+}
+
+/** Gives a failed start a `reason`, unless its class already identifies it. */
+function withReason(error: unknown): unknown {
+  return (error as Error | undefined)?.constructor === StatusError ? toPortalError(error) : error;
 }

@@ -93,6 +93,9 @@ describe.runIf(process.geteuid?.() === 0 && process.platform === "linux")("the l
   test("keeps a start out if the directory's owner holds it, as release 0.1.0 does", async () => {
     const { dataDir } = newDirectory();
     await bindName(dataDir, 0);
-    await expect(Portal.start({ dataDir })).rejects.toThrow("another process is using it");
+    await expect(Portal.start({ dataDir })).rejects.toMatchObject({
+      reason: "failedPrecondition",
+      message: expect.stringContaining("another process is using it"),
+    });
   });
 });

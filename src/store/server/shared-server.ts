@@ -100,7 +100,7 @@ function addHolder(entry: Entry, holder: Holder): void {
   oldest.onSuperseded();
   if (!entry.hasWarned)
     process.emitWarning(
-      `Portal.start: ${folder} was started more than ${maxRecentHolders} times without close(), so the watches and live copies of older starts have stopped. This is harmless after reloads. Otherwise, start it once and share the result.`,
+      `Portal.start: ${folder} was started more than ${maxRecentHolders} times without close(), so the watches and live copies of older starts have stopped. Start it once and share the result, or close the previous start when the module is reloaded.`,
     );
   entry.hasWarned = true;
 }
