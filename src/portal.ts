@@ -38,6 +38,7 @@ export interface PortalOptions {
 
 /** A reload abandons a client without closing it, so the clients of later starts disconnect when idle. */
 const reusedIdleTimeoutMs = 5000;
+const maxWriteWaitMs = 2000;
 
 const rules = new OptionRules<PortalOptions>(
   "Portal.start",
@@ -144,11 +145,12 @@ export class Portal implements AsyncDisposable {
   }
 
   /**
-   * Closes the client, drains the calls in flight, flushes all data to disk and unlocks the data
-   * directory. A member that several starts share keeps running until all of them are closed.
+   * Gives the client's unfinished writes up to 2 s and closes it. It then drains the calls in flight,
+   * flushes all data to disk and unlocks the data directory. A member that several starts share keeps
+   * running until all of them are closed.
    */
   close(): Promise<void> {
-    this.#closing ??= this.client.close().then(() => this.#server.close());
+    this.#closing ??= this.client.closeAfterWrites(maxWriteWaitMs).then(() => this.#server.close());
     return this.#closing;
   }
 

@@ -5,6 +5,7 @@ import { hint, Kind } from "../base/options/option-rules.ts";
 import { findStrayAddress } from "../base/options/stray-address.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
+import { waitAtMost } from "../io/time/delay.ts";
 import { patienceFor } from "../io/time/failover-timing.ts";
 import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
@@ -18,6 +19,7 @@ import { splitEndpoints } from "./connection/endpoint.ts";
 import { connectTransport, type TlsOptions, type Transport } from "./connection/grpc-transport.ts";
 import { invalidArgument, toPortalError } from "./errors.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
+import { allKeys, toWireRange } from "./kv/key-range.ts";
 import { Keyspace } from "./kv/keyspace.ts";
 import { KeepAlive } from "./lease/keep-alive.ts";
 import { Leases } from "./lease/leases.ts";
@@ -193,6 +195,16 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
     caller.close();
     await Promise.all([multiplexer.close(), keepAlive.close()]);
     await transport.close();
+  }
+
+  /** @internal Like `close`, but first gives the unfinished writes up to `limitMs`. */
+  async closeAfterWrites(limitMs: number): Promise<void> {
+    const { order, clock } = this.#connections.caller;
+    // A read of all keys is due when all earlier writes have finished.
+    const turn = order.enter({ reads: [toWireRange(allKeys)] });
+    turn.finish();
+    if (turn.due) await waitAtMost(clock, limitMs, turn.due);
+    await this.close();
   }
 
   /** @internal Silences the current watches and live copies. Their readers get no error. */

@@ -115,3 +115,15 @@ test("reloads keep a bounded number of watches, and every client stays usable", 
   const { revision = 0 } = (await modules[1]?.client.put("config/a", "1")) ?? {};
   for (const at of [0, 39]) expect(await modules[at]?.config.reaches(revision)).toBe(true);
 });
+
+test("close finishes the writes that were called before it", async () => {
+  const { start } = setUp();
+  const first = await start();
+  const writes = [
+    first.client.put("a", "1", { ttlMs: 50_000 }),
+    first.client.put("a", "2"),
+    first.client.update("a", (kv) => `${kv?.text}!`),
+  ];
+  await Promise.all([...writes, first.close()]);
+  expect((await (await start()).client.get("a"))?.text).toBe("2!");
+});
