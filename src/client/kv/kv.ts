@@ -44,7 +44,7 @@ import {
   putRules,
 } from "./write-requests.ts";
 
-/** @internal The state that all namespaces of a client share. */
+/** The state that all namespaces of a client share. */
 export interface KvDependencies {
   readonly caller: Caller;
   readonly ttlLeases: TtlLeases;
