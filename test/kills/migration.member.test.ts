@@ -7,7 +7,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { SerialQueue } from "../../src/base/async/serial-queue.ts";
 import { runCommandLine } from "../../src/cli/cli.ts";
 import { testIo } from "../../src/cli/testing/test-io.ts";
-import type { Client } from "../../src/client/client.ts";
+import { Client } from "../../src/client/client.ts";
 import { Caller } from "../../src/client/connection/caller.ts";
 import { mirror } from "../../src/operations/mirror/mirror.ts";
 import { markerLease } from "../../src/operations/mirror/resume.ts";
@@ -37,7 +37,7 @@ async function startMember({ pairs, leases }: State = { pairs: [], leases: [] })
   return member;
 }
 
-async function stateOf({ client }: Portal): Promise<State> {
+async function stateOf({ client }: { client: Client }): Promise<State> {
   const [{ kvs }, { ids }] = await Promise.all([
     client.getAll({ all: true }),
     client.leases.list(),
@@ -49,6 +49,8 @@ async function stateOf({ client }: Portal): Promise<State> {
 async function recordStates(run: (destination: Portal) => Promise<unknown>): Promise<State[]> {
   const destination = await startMember();
   const states = [await stateOf(destination)];
+  // A read of the writing client would wait for the write that is being recorded.
+  await using client = new Client(destination.endpoints);
   const queue = new SerialQueue();
   const { unary } = Caller.prototype;
   using spy = vi.spyOn(Caller.prototype, "unary");
@@ -56,7 +58,7 @@ async function recordStates(run: (destination: Portal) => Promise<unknown>): Pro
     if (args[1] === "read") return unary.apply(this, args);
     return queue.run(async () => {
       const response = await unary.apply(this, args);
-      const state = await stateOf(destination);
+      const state = await stateOf({ client });
       if (!isDeepStrictEqual(state, states.at(-1))) states.push(state);
       return response;
     });
