@@ -137,7 +137,8 @@ export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
 /** Returns `bytes` as a string with one character per byte, for use as a Map key. */
 export function latin1(bytes: Uint8Array): string {
   // V8 keeps arrays of up to 64 bytes on its heap, and would move one out in order to wrap it.
-  if (bytes.length <= 64) return String.fromCharCode.apply(null, bytes as unknown as number[]);
+  if (bytes.length <= 64 && !Buffer.isBuffer(bytes))
+    return String.fromCharCode.apply(null, bytes as unknown as number[]);
   return asBuffer(bytes).toString("latin1");
 }
 
