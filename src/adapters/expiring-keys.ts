@@ -36,7 +36,7 @@ export class ExpiringKeys {
   readonly #batcher: KeyBatcher;
   readonly #graceMs: number;
 
-  /** For `graceMs` after its expiry, a value is still stored, and `update` still receives it. */
+  /** A value stays stored for `graceMs` after its expiry, and `update` still receives it then. */
   constructor(client: KeyspaceClient, prefix: string, graceMs = 0) {
     if (typeof client?.namespace !== "function")
       throw invalidArgument("Cannot create the adapter: pass a Client, or a Portal's client");

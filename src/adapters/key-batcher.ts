@@ -7,7 +7,8 @@
 // which combines its updates, and does not make the batches wait for each other.
 //
 // A batch succeeds or fails as a whole. If one call may be the cause, because its key is contended, its
-// value is large or its function throws, each call is repeated alone.
+// value is large or its function throws, each call is repeated alone. Such a repetition is the one
+// exception to the invariant, because it follows the calls that were made in the meantime.
 
 import { withResolvers } from "../base/async/with-resolvers.ts";
 import type { Bytes } from "../client/bytes.ts";

@@ -30,7 +30,7 @@ type Write = Parameters<Replica["propose"]>;
 
 /** Background compactions begin at this share of the quota, or of the space that the disk allows. */
 const nearlyFullShare = 0.8;
-/** For a member without a disk, they begin at this size or this share of the heap limit. */
+/** A member without a disk begins to compact at this size, or at this share of the heap limit. */
 const maxMemoryBytes = 128 * 1024 * 1024;
 const maxHeapShare = 1 / 8;
 /**
