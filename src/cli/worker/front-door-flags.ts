@@ -21,9 +21,6 @@ export function frontDoorFlags(): Option[] {
     new Option("--acme-email <address>", "contact address for the ACME account").argParser(
       matching("acme-email", /^[^\s{}@]+@[^\s{}@]+$/, "an email address"),
     ),
-    new Option("--machine-cert-file <file>", "certificate that encrypts traffic between agents"),
-    new Option("--machine-key-file <file>", "key of that certificate"),
-    new Option("--machine-ca-file <file>", "certificates that verify the other agents"),
   ];
 }
 
