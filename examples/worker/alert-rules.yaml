@@ -70,6 +70,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.agent }} is more than 90% full."
 
+      - alert: PortalServerBackupFailing
+        expr: max by (agent) (portal_agent_backup_failing) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.agent }} has failed or is overdue. Run: portal status --all"
+
       - alert: PortalWebhookFailing
         expr: max(portal_webhook_pending_alerts) > 0 or max(increase(portal_webhook_dropped_total[1h])) > 0
         for: 10m

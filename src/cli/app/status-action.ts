@@ -4,6 +4,7 @@ import { escapeLine } from "../../base/text/escape-controls.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import type { WorkerView } from "../../scheduler/transfer/api.ts";
 import type { AppView, DomainView } from "../../scheduler/transfer/app-api.ts";
+import { backupProblems } from "../../scheduler/view/agent-view.ts";
 import { appViews, readApp } from "../../scheduler/view/app-view.ts";
 import { readSpaceProblems } from "../../scheduler/view/space-problems.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -39,6 +40,7 @@ export async function status(run: CommandRun, words: string[], flags: StatusFlag
     const apps = appViews(cluster, Date.now());
     const workers = apps.flatMap(({ processes }) => processes);
     for (const text of await readSpaceProblems(store, cluster, workers)) run.cli.note(text);
+    for (const text of backupProblems(cluster, Date.now())) run.cli.note(text);
     if (run.isJson) return run.printJson({ apps });
     if (apps.length > 0) return run.cli.print(appTable(apps, run.screen));
     run.cli.note(
@@ -69,6 +71,7 @@ export function appText(app: AppView, screen: Screen): string {
     ...app.domains.map((domain): [string, string] => ["domain", domainText(domain, now)]),
     ["visitors", processes[0]?.isInMaintenance ? "get the maintenance page" : undefined],
     ["data", data ? dataText(data) : keep?.join(", ")],
+    ["backup", app.backedUpAt ? `${age(app.backedUpAt, now)} ago` : undefined],
     ["secrets", secrets.join(", ") || undefined],
     ["build", buildCommand && `output in \`portal logs --app ${name} --build\``],
     ["on release", releaseCommand && `output in \`portal logs --app ${name} --release\``],

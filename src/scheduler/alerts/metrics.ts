@@ -154,6 +154,11 @@ const agentFamilies: readonly Family<AgentView>[] = [
     "Space in use on that disk.",
     ({ diskUsedBytes }) => diskUsedBytes,
   ],
+  [
+    "portal_agent_backup_failing",
+    "1 if its server's last backup has failed, or the next one is overdue.",
+    ({ backedUpAt, backupProblem }) => (backupProblem ? true : backedUpAt && false),
+  ],
 ];
 
 const schedulerFamilies: readonly Family<Scheduler>[] = [
@@ -206,7 +211,7 @@ export async function readMetrics(store: Store, now: number): Promise<string> {
   return [
     format(workerFamilies, workers, ({ name }) => ({ worker: name })),
     format(jobFamilies, jobs, ({ view }) => ({ worker: view.name })),
-    format(agentFamilies, agentViews(cluster), ({ name }) => ({ agent: name })),
+    format(agentFamilies, agentViews(cluster, now), ({ name }) => ({ agent: name })),
     format(schedulerFamilies, [scheduler], () => ({})),
   ].join("");
 }

@@ -40,6 +40,8 @@ export type AlertKind =
   | "rolled-back"
   | "schedule-missed"
   | "agent-lost"
+  | "backup-failed"
+  | "backup-overdue"
   | "test";
 
 export type WebhookRecord = z.output<typeof webhookRecordSchema>;

@@ -13,6 +13,7 @@ export const prefixes = {
   accesses: `${root}accesses/`,
   drains: `${root}drains/`,
   data: `${root}data/`,
+  backups: `${root}backups/`,
   claims: `${root}claims/`,
   orders: `${root}orders/`,
   states: `${root}states/`,
@@ -66,6 +67,7 @@ export const keys = {
   access: (agent: string) => `${prefixes.accesses}${agent}`,
   drain: (agent: string) => `${prefixes.drains}${agent}`,
   data: (worker: string) => `${prefixes.data}${worker}`,
+  backup: (agent: string) => `${prefixes.backups}${agent}`,
   claim: (worker: string, slot: string) => `${prefixes.claims}${worker}/${slot}`,
   order: (agent: string, worker: string, slot: string) =>
     `${prefixes.orders}${agent}/${worker}/${slot}`,

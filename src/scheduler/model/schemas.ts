@@ -4,6 +4,7 @@
 import { z } from "zod";
 import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
+import { backupRecordSchema } from "./backups.ts";
 import { consoleRequestSchema } from "./console.ts";
 import { endpointRecordSchema, listenerRecordSchema } from "./endpoint-records.ts";
 import { dataRecordSchema } from "./kept-data.ts";
@@ -40,6 +41,7 @@ export const recordSchemas = {
   accesses: accessRecordSchema,
   drains: drainRecordSchema,
   data: dataRecordSchema,
+  backups: backupRecordSchema,
   claims: claimRecordSchema,
   orders: orderRecordSchema,
   states: stateRecordSchema,

@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
+import { type BackupRecord, backupRecordSchema } from "../model/backups.ts";
 import { type ListenerRecord, listenerRecordSchema } from "../model/endpoint-records.ts";
 import { type DataRecord, dataRecordSchema } from "../model/kept-data.ts";
 import { keys, prefixes } from "../model/keys.ts";
@@ -44,6 +45,7 @@ export const clusterStatePrefixes = [
   prefixes.accesses,
   prefixes.drains,
   prefixes.data,
+  prefixes.backups,
   prefixes.claims,
   prefixes.orders,
   prefixes.states,
@@ -125,6 +127,8 @@ export class ClusterState {
   readonly drains = new Map<string, DrainRecord>();
   /** The location of kept data by worker, including deleted workers. */
   readonly data = new Map<string, DataRecord>();
+  /** Backup records by agent. It is empty if the servers have no backups. */
+  readonly backups = new Map<string, Observed<BackupRecord>>();
   /** Listener records by worker and agent. `seenMs` is when their addresses last changed. */
   readonly listeners = new Map<string, Map<string, Observed<ListenerRecord>>>();
   /** The results of `dependenciesOf` by worker. A change of any worker's record clears them. */
@@ -283,6 +287,13 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.data,
     (cluster, entry, { names: [name = ""] }) => {
       setOrDelete(cluster.data, name, entry && parseRecord(dataRecordSchema, entry));
+      return true;
+    },
+  ],
+  [
+    prefixes.backups,
+    (cluster, entry, { names: [name = ""], nowMs }) => {
+      setOrDelete(cluster.backups, name, observe(backupRecordSchema, entry, nowMs));
       return true;
     },
   ],

@@ -7,6 +7,7 @@ import { instanceId } from "../model/names.ts";
 import { isApp } from "../model/processes.ts";
 import { untriedAddress } from "./addresses.ts";
 import { deleteOrphan, hasActiveProcess, waitsForApp } from "./app-processes.ts";
+import { alertBackupProblems } from "./backup-alerts.ts";
 import type { Allocation, ClusterState, WorkerState } from "./cluster-state.ts";
 import { pinData } from "./data-pins.ts";
 import { waitsForDependency } from "./dependencies.ts";
@@ -81,6 +82,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
     reviewDeployment(builder, { ...main, spec: { ...main.spec, count: 0 }, fresh: [], stale: [] });
   }
   pruneAccessRecords(builder);
+  alertBackupProblems(builder);
   const { actions, reasons, slotReasons, replanAtMs, needs, needsAuthStatus } = builder;
   return { actions, reasons, slotReasons, replanAtMs, needs: [...needs], needsAuthStatus };
 }

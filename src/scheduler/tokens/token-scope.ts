@@ -8,8 +8,9 @@ import { parseRecord } from "../store/record.ts";
 import type { Entry } from "../store/store.ts";
 
 const { workers, revisions, deployments, data, claims, listeners, results, schedules } = prefixes;
-/** These records describe machines and name no worker. */
-const common = [prefixes.agents, prefixes.accesses, prefixes.drains, `${plannerElection}/`];
+const { agents, backups } = prefixes;
+/** These records describe machines. Only a failed backup can name a worker. */
+const common = [agents, prefixes.accesses, prefixes.drains, backups, `${plannerElection}/`];
 const workerOnly = [workers, deployments, data, schedules];
 const workerFirst = [revisions, claims, listeners, results, prefixes.setbacks, prefixes.tails];
 const agentFirst = [prefixes.orders, prefixes.states, prefixes.endpoints];

@@ -408,6 +408,10 @@ export const agentViewSchema = agentRecordSchema
     drain: drainRecordSchema.optional(),
     /** Remedy for a lost agent that may be alive but rejected by the store. */
     advice: z.string().optional(),
+    /** The start of its server's last complete backup. */
+    backedUpAt: z.number().optional(),
+    /** Present if that server's last backup has failed, or the next one is overdue. */
+    backupProblem: z.string().optional(),
     instances: z.array(instanceViewSchema),
     /** Total CPU that the agent's instances have reserved, in cores. */
     reservedCpu: z.number(),

@@ -25,6 +25,8 @@ export const appViewSchema = z
     name: nameSchema,
     /** `status` is that of the process that needs attention most. The others are the main worker's. */
     ...workerViewSchema.pick({ status: true, deployment: true, data: true }).shape,
+    /** The start of the last complete backup of the server that has the kept data. */
+    backedUpAt: z.number().optional(),
     /** The code that runs or is being rolled out. A list of apps has only its `id`. */
     release: z
       .object({

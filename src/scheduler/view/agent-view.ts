@@ -1,11 +1,12 @@
 // Builds the API view of an agent: its capacity, usage, instances and drain state.
 
+import { describeBackupProblem } from "../model/backups.ts";
 import { agentOf, type ClusterState } from "../planner/cluster-state.ts";
 import type { AgentView } from "../transfer/api.ts";
 import { adviceForLost, bySlot, instanceView } from "./instance-view.ts";
 
 /** Returns the registered agents and the lost agents that still have instances, sorted by name. */
-export function agentViews(cluster: ClusterState): AgentView[] {
+export function agentViews(cluster: ClusterState, now = Date.now()): AgentView[] {
   const parts = new Map<
     string,
     Pick<AgentView, "instances" | "reservedCpu" | "reservedMemoryBytes">
@@ -26,6 +27,7 @@ export function agentViews(cluster: ClusterState): AgentView[] {
       const record = cluster.agents.get(name)?.record;
       const advice = record ? undefined : adviceForLost(cluster, name);
       const drain = cluster.drains.get(name);
+      const backup = cluster.backups.get(name)?.value;
       const { instances } = part;
       instances.sort((a, b) => (a.worker < b.worker ? -1 : a.worker > b.worker ? 1 : bySlot(a, b)));
       const drained = instances.length > 0 ? "draining" : "drained";
@@ -36,9 +38,18 @@ export function agentViews(cluster: ClusterState): AgentView[] {
         state,
         ...(drain && { drain }),
         ...(advice && { advice }),
+        ...(backup && {
+          backedUpAt: backup.succeededAt,
+          backupProblem: describeBackupProblem(name, backup, now),
+        }),
         ...part,
       };
     });
+}
+
+/** Lists the servers' failed and overdue backups. They concern every app, because of the store. */
+export function backupProblems(cluster: ClusterState, now: number): string[] {
+  return agentViews(cluster, now).flatMap(({ backupProblem }) => backupProblem ?? []);
 }
 
 export function agentView(cluster: ClusterState, name: string): AgentView | undefined {

@@ -16,6 +16,7 @@ import { recordsUnder } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import type { WorkerStatus, WorkerView } from "../transfer/api.ts";
 import type { AppView, DomainView } from "../transfer/app-api.ts";
+import { backupProblems } from "./agent-view.ts";
 import { readSpaceProblems } from "./space-problems.ts";
 import { workerViews } from "./worker-view.ts";
 
@@ -34,10 +35,10 @@ export async function readApp(store: Store, name: string, now: number): Promise<
   const [main, ...others] = workerViews(cluster, now, workersOfApp(cluster, name));
   if (!main) throw noSuchApp(name);
   main.problems.unshift(...(await readSpaceProblems(store, cluster, [main, ...others])));
-  return appView(
-    [main, ...others],
-    recordsUnder(entries, prefixes.revisions, revisionRecordSchema),
-  );
+  main.problems.push(...backupProblems(cluster, now));
+  const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
+  const backedUpAt = main.data && cluster.backups.get(main.data.agent)?.value.succeededAt;
+  return { ...appView([main, ...others], revisions), backedUpAt };
 }
 
 export function appViews(cluster: ClusterState, now: number): AppView[] {

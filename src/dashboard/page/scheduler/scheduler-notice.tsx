@@ -1,6 +1,6 @@
-// Explains why the scheduler's state is unavailable or may be stale.
+// Explains why the scheduler's state is unavailable or may be stale, and warns of failing backups.
 
-import { Empty, Loading, Notice } from "../components/notice.tsx";
+import { Empty, Loading, Notice, Sentence } from "../components/notice.tsx";
 import type { ConnectionState } from "../lib/use-events.ts";
 import type { SchedulerState } from "./live-scheduler.ts";
 
@@ -30,7 +30,14 @@ export function SchedulerNotice({ state, connection }: SchedulerNoticeProps) {
     );
   }
   if (!state) return <Loading />;
-  if (state.storeProblem === undefined) return null;
+  if (state.storeProblem === undefined) {
+    const text = [...state.agents.values()].flatMap((agent) => agent.backupProblem ?? []).join(" ");
+    return text === "" ? null : (
+      <Notice tone="warn">
+        <Sentence text={text} />
+      </Notice>
+    );
+  }
   return (
     <Notice tone="warn">
       The store is unavailable: {state.storeProblem} The data shown may be out of date.

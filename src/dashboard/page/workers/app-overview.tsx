@@ -36,6 +36,7 @@ export function AppOverview({ worker: { name, spec } }: { readonly worker: Worke
     "Last deploy": deployment && `${deployment.state} ${formatAgo(deployment.progressAt)}`,
     Domains: domains.length > 0 && domains.map((it) => <Domain key={it.url} domain={it} />),
     "Kept data": data?.paths?.length && `${data.paths.join(", ")} on ${data.agent}`,
+    "Last backup": app.backedUpAt && formatAgo(app.backedUpAt),
     Secrets: secrets.join(", "),
     Output: (
       <>

@@ -1,0 +1,62 @@
+import { beforeEach, expect, test } from "vitest";
+import { alertRecordSchema } from "../model/alerts.ts";
+import { keys, prefixes } from "../model/keys.ts";
+import { recordsUnder } from "../store/record.ts";
+import { backupProblems } from "../view/agent-view.ts";
+import { PlanWorld } from "./testing/plan-world.ts";
+
+const hourMs = 3_600_000;
+let world: PlanWorld;
+
+beforeEach(() => {
+  world = new PlanWorld();
+  world.alertsSince = 1;
+  world.agent("one");
+});
+
+/** Lets the time pass, and returns all alerts so far. */
+function alertsAfter(hours: number): string[] {
+  world.wallMs += hours * hourMs;
+  world.settle();
+  const { entries } = world.store.read([prefixes.alerts]);
+  const alerts = recordsUnder(entries, prefixes.alerts, alertRecordSchema);
+  return alerts.map(({ kind, agent }) => `${kind} ${agent}`);
+}
+
+function succeed(agent: string): void {
+  world.put(keys.backup(agent), { startedAt: world.wallMs, succeededAt: world.wallMs });
+}
+
+test("a backup that stops running is reported once, and again after a later success", () => {
+  succeed("one");
+  expect(alertsAfter(2.9)).toEqual([]);
+  expect(backupProblems(world.cluster, world.wallMs)).toEqual([]);
+  expect(alertsAfter(0.2)).toEqual(["backup-overdue one"]);
+  expect(backupProblems(world.cluster, world.wallMs).join()).toContain("of one is overdue");
+  expect(alertsAfter(24)).toHaveLength(1);
+  succeed("one");
+  expect(alertsAfter(4)).toHaveLength(2);
+});
+
+test("a failed backup is reported at once, with its cause", () => {
+  world.put(keys.backup("one"), { startedAt: world.wallMs, error: "Access Denied" });
+  expect(alertsAfter(0)).toEqual(["backup-failed one"]);
+  expect(backupProblems(world.cluster, world.wallMs).join()).toContain("failed: Access Denied.");
+});
+
+test("kept data on a server that never backs up is overdue once another server has backups", () => {
+  for (const agent of ["two", "three"]) world.agent(agent);
+  world.put(keys.data("shop"), { agent: "two", identity: "two" });
+  expect(alertsAfter(24)).toEqual([]);
+  for (let hours = 0; hours < 4; hours++) {
+    succeed("one");
+    alertsAfter(1);
+  }
+  expect(alertsAfter(0)).toEqual(["backup-overdue two"]);
+});
+
+test("a server that has left is not reported", () => {
+  succeed("gone");
+  expect(alertsAfter(24)).toEqual([]);
+  expect(backupProblems(world.cluster, world.wallMs)).toEqual([]);
+});
