@@ -254,6 +254,7 @@ export function settingsOfFlags(
     buildTimeoutMs: noFlag,
     releaseCommand: flags.release,
     releaseTimeoutMs: noFlag,
+    backupCommand: noFlag,
     user: flags.runAs,
     keep: flags.keep,
     discard: flags.discard,

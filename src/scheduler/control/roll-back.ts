@@ -37,6 +37,7 @@ const codeFields = [
   "directory",
   "buildCommand",
   "releaseCommand",
+  "backupCommand",
   "checks",
   "processes",
 ];

@@ -118,6 +118,8 @@ function checkConsistency(spec: RequestedSpec): void {
   if (spec.releaseCommand && kind === "job" && !isApp(spec)) {
     throw invalidField("releaseCommand", "applies only to services");
   }
+  if (spec.backupCommand && !spec.keep?.length && !spec.dataOf)
+    throw invalidField("backupCommand", "needs a directory in `keep` to write its dump to");
   if (dependsOn.includes(name)) throw invalidField("dependsOn", "a worker cannot depend on itself");
   if (spec.timeLimitMs !== undefined && kind !== "job") {
     throw invalidField("timeLimitMs", "applies only to jobs and schedules");

@@ -71,10 +71,16 @@ export async function describeWorkers(store: Store, record: WorkerRecord): Promi
     const name = other.name.slice(main.name.length + 1);
     processes[name] = processOf(spec, other, (it) => it in processSchema.shape);
   }
-  const { keep, discard, buildCommand: build, releaseCommand: release } = main;
+  const {
+    keep,
+    discard,
+    buildCommand: build,
+    releaseCommand: release,
+    backupCommand: backup,
+  } = main;
   const exclude = record.exclude?.filter((pattern) => !/^\/?\.env$/.test(pattern));
-  const shared = { domains, keep, discard, exclude, build, release, environment: visible(main) };
-  return { settings: { ...shared, secrets, processes }, notes };
+  const shared = { domains, keep, discard, exclude, build, release, backup };
+  return { settings: { ...shared, environment: visible(main), secrets, processes }, notes };
 }
 
 /**
@@ -139,6 +145,7 @@ function findObstacle(other: WorkerSpec, main: WorkerSpec): string | undefined {
     return `${main.name} depends on it, so it must start first`;
   if (hasOwnData(other, main.dataOf ?? main.name)) return "it has its own kept data";
   if (other.releaseCommand) return "it has its own release command";
+  if (other.backupCommand) return "it has its own backup command";
   if (!other.artifact && main.artifact) return "it has no deployed code";
   const fields = [
     "directory",

@@ -14,6 +14,7 @@ keep: [uploads]
 exclude: [.venv]
 build: make
 release: ./migrate
+backup: ./dump
 environment: { VERSION: 1.10 }
 secrets: [KEY]
 processes:
@@ -28,6 +29,7 @@ processes:
     site: { domains: ["shop.example.com"] },
     keep: ["uploads"],
     buildCommand: "make",
+    backupCommand: "./dump",
     releaseCommand: "./migrate",
     environment: { VERSION: "1.10", A: "b" },
     checks: { ready: { probe: { http: "/health" } } },
@@ -80,6 +82,7 @@ test.each([
   ],
   [`${web}  release: ./migrate`, "3: processes.release: would run in a loop"],
   [`${web}  build: make`, "3: processes.build: would run in a loop"],
+  [`${web}backup: ./dump`, "3: backup: needs a directory in `keep`"],
   [`${web}  job:`, "3: processes.job.run: is missing"],
   [
     "processes:\n  web:\n    run: a\n    stop: { timeout: 1 }",

@@ -34,6 +34,7 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   buildTimeoutMs: "restart",
   releaseCommand: "restart",
   releaseTimeoutMs: "restart",
+  backupCommand: "restart",
   user: "restart",
   isolated: "restart",
   ports: "restart",

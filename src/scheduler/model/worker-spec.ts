@@ -242,6 +242,8 @@ const plainSpecSchema = z.strictObject({
   /** A shell line that runs once in the cluster with a service's new code, before that code starts. */
   releaseCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
   releaseTimeoutMs: milliseconds.min(1).optional(),
+  /** A shell line that dumps a database into the kept data before each backup of the server. */
+  backupCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
   /** Runs the worker only on agents with --isolate-apps. A deploy token always sets it. */

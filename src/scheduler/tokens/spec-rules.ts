@@ -42,6 +42,7 @@ const rules: Readonly<Record<keyof WorkerSpec, Rule>> = {
   buildTimeoutMs: free,
   releaseCommand: free,
   releaseTimeoutMs: free,
+  backupCommand: free,
   user: unlessGranted(() => false, "is always the app's own user"),
   isolated: ({ spec }) => spec.isolated || "must be true",
   ports: free,
