@@ -41,7 +41,9 @@ const own = (name) => readFileSync(join(root, "deploy/debian", name));
 const executable = packaged("bin/portal");
 const conffile = "etc/default/portal";
 const needrestart = "etc/needrestart/conf.d/portal.conf";
-const units = readdirSync(join(root, "deploy/debian")).filter((name) => name.endsWith(".service"));
+const units = readdirSync(join(root, "deploy/debian")).filter((name) =>
+  /\.(service|timer)$/.test(name),
+);
 const files = {
   "usr/bin/portal": executable,
   ...Object.fromEntries(units.map((name) => [`usr/lib/systemd/system/${name}`, own(name)])),
@@ -145,7 +147,7 @@ Architecture: ${architecture}
 Maintainer: ${DEBFULLNAME} <${DEBEMAIL}>
 Installed-Size: ${Math.ceil(bytes / 1024)}
 Depends: ${["init-system-helpers (>= 1.54~)", "passwd", ...libraries()].join(", ")}
-Suggests: caddy
+Suggests: caddy, restic, sqlite3
 Section: database
 Priority: optional
 Description: replicated key-value store that speaks the etcd v3 API

@@ -29,6 +29,7 @@ const commands: Readonly<Record<string, () => Promise<AddCommand>>> = {
     (await import("./commands/scheduler/app-commands.ts")).maintenanceCommand,
   secrets: async () => (await import("./commands/scheduler/app-commands.ts")).secretsCommand,
   destroy: async () => (await import("./commands/scheduler/app-commands.ts")).destroyCommand,
+  data: async () => (await import("./commands/scheduler/data-command.ts")).dataCommand,
   run: async () => (await import("./commands/scheduler/run-command.ts")).runCommand,
   agent: async () => (await import("./commands/scheduler/agent-command.ts")).agentCommand,
   transfer: async () => (await import("./commands/scheduler/transfer-command.ts")).transferCommand,

@@ -24,7 +24,8 @@ const capabilities =
 const clientTimeouts = ["ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s"];
 const targets = {
   "sysinit.target": "Wants=systemd-journald.service",
-  "basic.target": "Requires=sysinit.target\nAfter=sysinit.target",
+  "basic.target": "Requires=sysinit.target\nAfter=sysinit.target\nWants=timers.target",
+  "timers.target": "",
   "multi-user.target": "Requires=basic.target\nAfter=basic.target\nAllowIsolate=yes",
   "network-online.target": "",
   "shutdown.target": "",

@@ -73,6 +73,13 @@ export const layers = {
     "io",
   ],
   "operations/setup": ["client", "scheduler", "scheduler/import", "store/config", "io"],
+  "operations/server-backup": [
+    "operations/setup",
+    "operations/backup",
+    "scheduler/import",
+    "scheduler",
+    "io",
+  ],
   "operations/check": ["client", "io"],
   "operations/mirror": ["client", "io"],
   "operations/statefulset": [
@@ -161,6 +168,7 @@ export const nodeModuleOwners = [
       "store/config",
       "launch",
       "operations/backup",
+      "operations/server-backup",
       "operations/statefulset",
       "operations/key-files",
       "scheduler/import",

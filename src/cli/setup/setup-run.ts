@@ -25,14 +25,10 @@ import { nameSchema } from "../../scheduler/model/names.ts";
 import { askPassword } from "../ask-password.ts";
 import { readAll } from "../cli-io.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
+import { type BackupFlags, planBackups, restoreFirst } from "./setup-backups.ts";
 
-interface SetupFlags {
-  readonly dryRun?: boolean;
-  readonly yes?: boolean;
+interface SetupFlags extends BackupFlags {
   readonly publicAddress?: string;
-  readonly privateAddress?: string;
-  readonly join?: string;
-  readonly name?: string;
   readonly acmeEmail?: string;
   readonly acmeDirectory?: string;
   readonly acmeCaFile?: string;
@@ -57,20 +53,28 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   const acmeCa = flags.acmeCaFile && (await readInput(run, "--acme-ca-file", flags.acmeCaFile));
   const connect = (own: ClientOptions) =>
     new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });
+  const source = await restoreFirst(run, flags, connect);
+  const backups = await planBackups(run, flags.backup, source);
+  // The plan depends on the restored settings.
+  if (source && flags.dryRun) return;
   const caddy = new CaddyAdmin(frontDoorSocket);
   const plan = await planSetup(
     { ...options, login, join, acmeCa },
     { host, clock, caddy, connect },
   );
 
-  const lines = plan.steps.map((step) => `  - ${step.text}\n`).join("");
+  const lines = [...plan.steps, ...(backups ? [backups] : [])]
+    .map((step) => `  - ${step.text}\n`)
+    .join("");
   await cli.print(lines ? `Plan:\n${lines}\n` : "Nothing needs to change.\n");
   for (const warning of plan.warnings) cli.note(`Warning: ${warning}`);
   if (flags.dryRun) return;
-  if (lines && !flags.yes) await confirm(cli);
+  if (lines && !flags.yes && !source) await confirm(cli);
   if (lines) await cli.print("Applying the plan ...\n");
   await plan.apply();
-  await cli.print(nextSteps(plan.settings));
+  await using client = plan.connect();
+  const result = await backups?.apply(client);
+  await cli.print(nextSteps(plan.settings) + (result ?? ""));
 }
 
 function checkFlags(flags: SetupFlags) {
@@ -163,7 +167,7 @@ Open the dashboard at http://127.0.0.1:2377, and sign in as ${files.admin.get("P
 Add a machine that has Portal installed and reaches port ${storePort} over a private network.
 ${invite}  laptop$ ssh root@SERVER cat ${settingsPath("join")} | ssh root@OTHER portal setup --join -
 
-Backups stay on this machine and do not include apps' kept directories.
-Regularly copy /etc/portal, /var/lib/portal-backup and /var/lib/portal-agent/{kept,agent.json}.
+Back up the apps, their data and their certificates to another place.
+  server$ sudo portal setup --backup s3://BUCKET/PREFIX
 `;
 }

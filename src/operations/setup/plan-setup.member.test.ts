@@ -78,7 +78,7 @@ test("a second run completes one that was interrupted at any change", async () =
     host.changesLeft = Number.POSITIVE_INFINITY;
     await setUp();
     expect((await plan()).steps).toEqual([]);
-    expect(host.running.size).toBe(6);
+    expect(host.running.size).toBe(7);
     expect(host.running.get("portal")?.has(settingsPath("member"))).toBe(true);
     const certificate = new X509Certificate(text(certificatePath));
     expect(certificate.checkPrivateKey(createPrivateKey(text(keyPath)))).toBe(true);
@@ -198,6 +198,7 @@ test("another machine joins with the join file and a free name", async () => {
     "portal-front-door",
     "portal-apps",
     "portal-agent",
+    "portal-data-backup.timer",
   ]);
   expect((await plan()).steps).toEqual([]);
 });

@@ -73,6 +73,8 @@ export interface SetupPlan {
   readonly warnings: readonly string[];
   /** Applies the steps, and waits until the agent has registered and the front door answers. */
   apply(): Promise<void>;
+  /** Connects as the administrator, which works once the plan has been applied. */
+  connect(): Client;
 }
 
 type Context = SetupOptions & SetupDependencies & MachineSettings;
@@ -80,6 +82,7 @@ type Context = SetupOptions & SetupDependencies & MachineSettings;
 const markerPath = `${setupFolder}/incomplete`;
 const frontDoor = "portal-front-door";
 const apps = "portal-apps";
+const backupTimer = "portal-data-backup.timer";
 const startup = { timeoutMs: 60_000, pollMs: 250 };
 
 /** The services, in the order in which they start. */
@@ -90,6 +93,7 @@ const purposes: Readonly<Record<string, string>> = {
   "portal-agent": "runs each app as its own user",
   "portal-transfer": "accepts deploys from other machines, and serves the dashboard on loopback",
   "portal-backup": "backs up the store",
+  [backupTimer]: "backs up this server every hour, if --backup has named a location",
 };
 
 /** Rejects with an OperationError if the machine cannot be set up safely. */
@@ -104,7 +108,7 @@ export async function planSetup(
   const hasCaddy = (await findProgram(host, "caddy")) !== undefined;
   // Without this flag, the agent would start a Caddy of its own as root, once one is installed.
   agent.setFlags({ "front-door-socket": frontDoorSocket });
-  const names = member ? Object.keys(purposes) : [frontDoor, apps, "portal-agent"];
+  const names = member ? Object.keys(purposes) : [frontDoor, apps, "portal-agent", backupTimer];
   const units = await Promise.all(
     names.filter((name) => hasCaddy || name !== frontDoor).map((name) => readUnit(host, name)),
   );
@@ -147,7 +151,8 @@ export async function planSetup(
     );
     await host.remove(markerPath);
   };
-  return { settings, steps, warnings, apply };
+  const connect = () => connectAs(context, loginOf(settings.files.admin));
+  return { settings, steps, warnings, apply, connect };
 }
 
 async function chooseSettings(options: SetupOptions, host: Host): Promise<MachineSettings> {
@@ -247,7 +252,10 @@ async function userSteps(context: Context, mayBeIncomplete: boolean): Promise<St
 }
 
 /** Returns true if the member that the package has started was never written to. */
-async function hasUnusedMember({ host, connect }: Context): Promise<boolean> {
+export async function hasUnusedMember({
+  host,
+  connect,
+}: Pick<Context, "host" | "connect">): Promise<boolean> {
   if (!(await readUnit(host, "portal")).isActive) return false;
   await using client = connect({ endpoints: localEndpoint });
   return await Promise.all([client.kv.count(allKeys), client.cluster.memberList()]).then(

@@ -34,6 +34,11 @@ export async function readUnit(host: Host, name: string) {
   };
 }
 
+/** As in systemctl, a name without a suffix is that of a service. */
+function fileOf(name: string): string {
+  return name.includes(".") ? name : `${name}.service`;
+}
+
 /** Returns the path at which a service finds `program`, or undefined. */
 export function findProgram(host: Host, program: string): Promise<string | undefined> {
   return host.run("sh", "-c", `command -v ${program}`).catch(() => undefined);
@@ -52,11 +57,13 @@ export async function writeSteps(
 }
 
 /** Plans the unit's file, unless the package supplies it, and the user that it names. */
-export async function installSteps(host: Host, { name }: Unit): Promise<Step[]> {
-  const template = String(installation.read(`deploy/debian/${name}.service`));
-  const path = `${localUnits}/${name}.service`;
+export async function installSteps(host: Host, { name }: Pick<Unit, "name">): Promise<Step[]> {
+  const template = String(installation.read(`deploy/debian/${fileOf(name)}`));
+  const path = `${localUnits}/${fileOf(name)}`;
   const steps: Step[] = [];
-  if (!(await host.read(`/usr/lib/systemd/system/${name}.service`))) {
+  if (name.endsWith(".timer"))
+    steps.push(...(await installSteps(host, { name: name.slice(0, -6) })));
+  if (!(await host.read(`/usr/lib/systemd/system/${fileOf(name)}`))) {
     const text = template.replaceAll("/usr/bin/portal ", "portal ");
     steps.push(...(await writeSteps(host, path, text, "public")));
   } else if (await host.read(path)) {
@@ -100,7 +107,7 @@ export function startSteps(host: Host, unit: Unit, purpose: string, needsRestart
       throw await unitFailure(host, unit.name, "did not start");
     });
   };
-  return [{ text: `${verb} ${unit.name}.service: ${purpose}`, apply }];
+  return [{ text: `${verb} ${fileOf(unit.name)}: ${purpose}`, apply }];
 }
 
 export function disableStep(host: Host, name: string, reason: string): Step {

@@ -157,6 +157,22 @@ test("deletes data on request, once no release uses it", async () => {
   expect((await store.readKeys([keys.data("web")])).entries).toEqual([]);
 });
 
+test("sets data aside that a restore elsewhere has replaced, once no release uses it", async () => {
+  await install("v1", { keep: ["data"] });
+  const moved = { agent: "other", identity: "other" };
+  await pin(moved);
+  await kept.sync(async () => true);
+  await pin({ ...moved, replaces: "1" });
+  await kept.sync(async () => false);
+  expect(await kept.list("web")).toEqual(["data"]);
+  await kept.sync(async () => true);
+  expect(await kept.list("web")).toEqual([]);
+  const [, rescued = ""] = /was restored on other .* stay in (\S+)/.exec(warnings.join()) ?? [];
+  expect(fs.readdirSync(join(rescued, "kept/data"))).toEqual(["seed"]);
+  const { entries } = await store.readKeys([keys.data("web")]);
+  expect(JSON.parse(Buffer.from(entries[0]?.value ?? []).toString())).toEqual(moved);
+});
+
 test("merges the files of several releases, unless their names collide", async () => {
   const first = await install("v1");
   writeTree(first.path, { "uploads/2025/a": "old", "data/app.db": "old", "data/app.db-wal": "" });

@@ -236,8 +236,9 @@ export class KeptDirectories {
   }
 
   /**
-   * Reports this agent's data in the store, and carries out requested deletions. `removeReleases`
-   * removes the releases that link to the data, and returns false if one is still in use.
+   * Reports this agent's data in the store, carries out requested deletions, and sets aside data that
+   * a restore elsewhere has replaced. `removeReleases` removes the releases that link to the data, and
+   * returns false if one is still in use.
    */
   async sync(removeReleases: (worker: string) => Promise<boolean>): Promise<void> {
     const { store } = this.#dependencies;
@@ -245,8 +246,21 @@ export class KeptDirectories {
     for (const entry of (await store.read([prefixes.data])).entries) {
       const worker = entry.key.slice(prefixes.data.length);
       const record = recordOf(dataRecordSchema, entry);
-      if (record?.identity !== identity || record.agent !== agent || !isName(worker)) continue;
+      if (!record || !isName(worker)) continue;
       const directory = this.#folder("kept", worker);
+      if (record.replaces === identity && (await removeReleases(worker))) {
+        const notice = `was restored on ${record.agent} while this agent was away. Its files here, which may be newer than that backup, stay`;
+        if (await disk.exists(directory))
+          await disk.rename(
+            directory,
+            join(await this.#startRescue(worker, ["kept"], notice), "kept"),
+          );
+        await store.commit(
+          [unchangedEntry(entry)],
+          [putJson(entry.key, { ...record, replaces: undefined })],
+        );
+      }
+      if (record.identity !== identity || record.agent !== agent) continue;
       if (record.isDeleting && (await removeReleases(worker))) {
         await removeTree(directory);
         await store.commit([unchangedEntry(entry)], [{ delete: entry.key }]);

@@ -64,10 +64,16 @@ function applyChange(
   return [{ agent, identity }, `pinned to agent ${agent}; no files were copied or deleted`];
 }
 
-/** Returns the conditions under which the users of the data stay stopped. */
-function requireUnused({ workers, agents }: ClusterState, owner: string): Condition[] {
+/** Lists the owner of kept data and the workers that share it. */
+export function usersOfData({ workers }: ClusterState, owner: string): string[] {
   const sharing = [...workers.values()].filter((it) => it.written?.value.spec.dataOf === owner);
-  return [owner, ...sharing.map(({ name }) => name)].map((name) => {
+  return [owner, ...sharing.map(({ name }) => name)];
+}
+
+/** Returns the conditions under which the users of the data stay stopped. */
+export function requireUnused(cluster: ClusterState, owner: string): Condition[] {
+  const { workers, agents } = cluster;
+  return usersOfData(cluster, owner).map((name) => {
     const { written, slots } = workers.get(name) ?? {};
     const isRunning = [...(slots?.values() ?? [])].some((slot) => agents.has(agentOf(slot)));
     if (!isRunning && written?.value.stopped !== false)

@@ -44,6 +44,8 @@ export const dataRecordSchema = z.object({
   /** Where the data is on that machine, and the paths that are kept. The agent writes both. */
   directory: z.string().optional(),
   paths: z.array(z.string()).optional(),
+  /** The identity of a lost machine whose data was restored here. Its agent removes this field. */
+  replaces: z.string().optional(),
   /** Asks the agent to delete the data and then this record. */
   isDeleting: z.boolean().optional(),
 });
@@ -55,5 +57,5 @@ export const unkeptEventKind = "unkept-files";
 
 /** Explains why a worker cannot run on an agent other than that of its record. */
 export function describeMissingData(worker: string, { agent }: DataRecord, state: string): string {
-  return `its data is on agent ${agent}, which ${state}; \`portal worker data move ${worker} AGENT\` lets it run with a copy or without the data`;
+  return `its data is on agent ${agent}, which ${state}; if that machine is lost, \`sudo portal data restore ${worker}\` on another starts it from its last backup, or \`portal worker data move ${worker} AGENT\` lets it run with a copy or without the data`;
 }

@@ -15,6 +15,7 @@ export function setupCommand(cli: Cli, program: Command): Command {
     examples: [
       "portal setup",
       "portal setup --public-address server.example.com --acme-email ops@example.com",
+      "portal setup --backup s3://bucket/prefix",
       "portal setup --join join.env",
     ],
     load: async () => (await import("../../setup/setup-run.ts")).runSetup,
@@ -30,6 +31,12 @@ export function setupCommand(cli: Cli, program: Command): Command {
       "--join <file>",
       "add this machine to the server that wrote this file; - reads standard input",
     )
+    .option(
+      "--backup <location>",
+      "back up every hour to s3://bucket/prefix or a directory, or off",
+    )
+    .option("--restore <location>", "turn this empty server into the one that was backed up there")
+    .option("--to <time|id>", "with --restore, use the last backup up to this time, or this backup")
     .option("--name <name>", "name of this machine's agent (default: the host name)")
     .option("--acme-email <address>", "contact address for the certificate authority")
     .option("--acme-directory <url>", "ACME directory of another certificate authority")

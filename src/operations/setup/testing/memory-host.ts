@@ -3,11 +3,12 @@
 import { createHash } from "node:crypto";
 import type { Host } from "../../../io/process/system-host.ts";
 
-const suffixes = ["", "-apps", "-agent", "-transfer", "-backup", "-front-door"];
+const suffixes = ["", "-apps", "-agent", "-transfer", "-backup", "-front-door", "-data-backup"];
 
 export class MemoryHost implements Host {
   readonly files = new Map<string, string>([
     ["/etc/caddy/Caddyfile", "welcome"],
+    ["/usr/lib/systemd/system/portal-data-backup.timer", "[Unit]"],
     ...suffixes.map(
       (suffix) => [`/usr/lib/systemd/system/portal${suffix}.service`, "[Unit]"] as const,
     ),

@@ -1,0 +1,135 @@
+// Backs up and restores with the real restic and sqlite3. test/deploy/restore.mjs covers whole servers.
+
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { systemHost } from "../../io/process/system-host.ts";
+import { systemClock } from "../../io/time/clock.ts";
+import { stopWorker } from "../../scheduler/control/worker-changes.ts";
+import type { BackupRecord } from "../../scheduler/model/backups.ts";
+import { keys } from "../../scheduler/model/keys.ts";
+import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
+import { backUpServer, type Server } from "./back-up-server.ts";
+import { destinationOf, enableBackups, openRepository } from "./backup-settings.ts";
+import { type Repository, workersIn } from "./repository.ts";
+import { restoreData } from "./restore-data.ts";
+import { serverFiles } from "./server-files.ts";
+
+const hasPrograms = ["restic", "sqlite3", "setpriv"].every(
+  (name) => !spawnSync(name, ["--help"]).error,
+);
+const databases = { "wal [1]*.db": "WAL", "deep/$plain": "DELETE" };
+const sql = (path: string, text: string) => String(execFileSync("sqlite3", [path, text])).trim();
+
+// Each test builds on the repository of the earlier ones, because every call of restic derives a key.
+describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => {
+  const world = new PlanWorld(systemClock);
+  const store = world.store.client();
+  const author = { store, by: "test", now: Date.now, events: { write: async () => {} } };
+  let folder: string;
+  let repository: Repository;
+  const server = (agent: string): Server => ({
+    agent,
+    identity: agent,
+    files: serverFiles(join(folder, "agent")),
+  });
+  const data = () => join(folder, "agent/kept/shop/data");
+  const record = () => world.json<BackupRecord>(keys.backup("one"));
+
+  function backUp(dumpExitCode = 0): Promise<void> {
+    const runInWorker = async () => ({ exitCode: dumpExitCode, output: "", errors: "a password" });
+    const none = { settingsPaths: [], saveStore: undefined, warn: () => {} };
+    return backUpServer(server("one"), { store, repository, runInWorker, ...none });
+  }
+
+  function restoreOnTwo(whenStopped = () => {}): Promise<void> {
+    const setStopped = async (names: string[], isStopped: boolean) => {
+      for (const name of names) await stopWorker(author, name, isStopped);
+      if (isStopped) whenStopped();
+    };
+    const none = { giveToApp: async () => {}, confirm: async () => {} };
+    const dependencies = { author, repository, host: systemHost, setStopped, ...none };
+    return restoreData({ ...server("two"), worker: "shop" }, dependencies);
+  }
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "portal-server-backup-"));
+    const destination = await destinationOf(join(folder, "repository"), {}, async () => "");
+    await enableBackups(store, destination, join(folder, "cache"));
+    repository = (await openRepository(store, join(folder, "cache"))) as Repository;
+    for (const name of ["one", "two"]) world.agent(name);
+    world.worker({ name: "shop", keep: ["data"], backupCommand: "dump" });
+    world.worker({ name: "shop.mailer", dataOf: "shop" }, { stopped: true });
+    world.put(keys.data("shop"), { agent: "one", identity: "one" });
+    mkdirSync(join(data(), "deep"), { recursive: true });
+  }, 120_000);
+
+  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+  test("succeed while databases are written and files come and go", async () => {
+    writeFileSync(join(data(), "upload"), "SQLite format 3\0".padEnd(1024, "x"));
+    const writers = Object.entries(databases).map(([name, mode]) => {
+      const path = join(data(), name);
+      sql(
+        path,
+        `PRAGMA journal_mode = ${mode};
+        CREATE TABLE t AS SELECT 0 AS n, randomblob(3000) FROM generate_series(1, 1000)`,
+      );
+      const move = "UPDATE t SET n = n + iif(rowid = 1, 1, -1) WHERE rowid IN (1, 1000);";
+      const loop = `while echo "${move}"; do mkdir "$0.$$"; sleep 0.01; rmdir "$0.$$"; done`;
+      const script = `${loop} | sqlite3 -cmd ".timeout 30000" "$0"`;
+      return spawn("sh", ["-c", script, path], { detached: true, stdio: "ignore" });
+    });
+    try {
+      await backUp();
+    } finally {
+      for (const writer of writers) process.kill(-(writer.pid as number), "SIGKILL");
+      await Promise.all(writers.map((writer) => once(writer, "exit")));
+    }
+    expect(record()).toEqual({ startedAt: record()?.succeededAt, succeededAt: expect.any(Number) });
+  });
+
+  test("restore elsewhere only once the server is lost, and start what a killed run stopped", async () => {
+    await expect(restoreOnTwo()).rejects.toThrow("its data is on one, which is online");
+    world.loseAgent("one");
+    rmSync(join(folder, "agent"), { recursive: true });
+    const kill = () => expect.unreachable("killed");
+    await expect(restoreOnTwo(kill)).rejects.toThrow("killed");
+    await restoreOnTwo();
+    expect(["shop", "shop.mailer"].map((name) => world.record(name)?.stopped)).toEqual([
+      false,
+      true,
+    ]);
+    expect(world.json(keys.data("shop"))).toEqual({
+      agent: "two",
+      identity: "two",
+      replaces: "one",
+    });
+    const names = readdirSync(data(), { recursive: true }).map(String);
+    expect(names.filter((name) => !/\.\d+$/.test(name)).sort()).toEqual(
+      ["deep", "upload", ...Object.keys(databases)].sort(),
+    );
+    for (const name of Object.keys(databases))
+      expect(sql(join(data(), name), "PRAGMA integrity_check; SELECT sum(n) FROM t")).toBe("ok\n0");
+  });
+
+  test("of the returned server do not offer its stale data, and are pruned once a day", async () => {
+    world.put(keys.backup("one"), { startedAt: 0, error: "earlier", isReported: true });
+    await backUp();
+    expect((await repository.list()).map((it) => workersIn(it).data)).toEqual([["shop"], []]);
+    expect(Object.keys(record() ?? {})).toEqual(["startedAt", "succeededAt"]);
+  });
+
+  test("record a failed dump without its output, and a missing repository", async () => {
+    const succeededAt = record()?.succeededAt;
+    world.put(keys.data("shop"), { agent: "one", identity: "one" });
+    await expect(backUp(1)).rejects.toThrow("The backup has failed");
+    expect(record()).toMatchObject({ succeededAt, error: "the backup command of shop failed" });
+    renameSync(join(folder, "repository"), join(folder, "unmounted"));
+    await expect(backUp()).rejects.toThrow(/cannot write to .*unable to open config file/);
+    expect(record()).toMatchObject({ succeededAt, error: expect.stringContaining("cannot write") });
+  });
+});

@@ -1,0 +1,149 @@
+// Puts the files of a lost server on an empty one. The ordinary plan of `portal setup` then starts it.
+//
+// A marker records the progress. While it says "started", the machine holds nothing but parts of a
+// backup, so a repeated command may begin again, and a plain `portal setup` must not start it. Once
+// it says "done", the apps may have written new data, and a repeated command restores nothing.
+
+import { networkInterfaces } from "node:os";
+import { join } from "node:path";
+import { OperationError } from "../../base/operation-error.ts";
+import { formatAddress } from "../../base/text/address.ts";
+import type { Client, ClientOptions } from "../../client/client.ts";
+import { systemDisk } from "../../io/disk/disk.ts";
+import { withoutCaseTag } from "../../io/disk/letter-case.ts";
+import { runProgram } from "../../io/process/run-program.ts";
+import type { Host } from "../../io/process/system-host.ts";
+import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
+import { accounts, localEndpoint, settingsPath, storePort } from "../setup/layout.ts";
+import { hasUnusedMember } from "../setup/plan-setup.ts";
+import { checkUnits } from "../setup/preflight.ts";
+import { SettingsFile } from "../setup/settings-file.ts";
+import { canLogIn } from "../setup/store-users.ts";
+import { installSteps, readUnit } from "../setup/units.ts";
+import { chooseSnapshot, type Repository, type Snapshot } from "./repository.ts";
+import { giveToApp, placeKeptData, type ServerFiles, temporaryFolder } from "./server-files.ts";
+
+export interface ServerRestoreOptions {
+  /** Chooses among the backups of several servers. */
+  readonly name?: string;
+  readonly to?: string;
+  readonly privateAddress?: string;
+}
+
+export interface ServerRestoreDependencies {
+  readonly host: Host;
+  readonly repository: Repository;
+  connect(options: ClientOptions): Client;
+}
+
+const markerPath = "/etc/portal-restore";
+const memberDefaults = "/etc/default/portal";
+
+/** Lists the settings, identities and certificates that a backup saves beside the data. */
+export async function listSettingsPaths(): Promise<string[]> {
+  const units = "/etc/systemd/system";
+  const dropIns = (await systemDisk.list(units)).filter((name) => /^portal.*\.d$/.test(name));
+  const fixed = ["/etc/portal", memberDefaults, "/var/lib/portal-front-door"];
+  return [...fixed, ...dropIns.map((it) => join(units, it))];
+}
+
+export async function readRestoreState(host: Host) {
+  return (await host.read(markerPath)) as "started" | "done" | undefined;
+}
+
+/** Returns the backup to restore, and changes nothing. Rejects unless this machine is empty. */
+export async function planServerRestore(
+  { name, to, privateAddress }: ServerRestoreOptions,
+  dependencies: ServerRestoreDependencies,
+): Promise<Snapshot> {
+  const { host, repository } = dependencies;
+  const member = await readUnit(host, "portal");
+  if ((await readRestoreState(host)) === undefined) {
+    const isSetUp = (await host.read(settingsPath("agent"))) !== undefined;
+    if (isSetUp || (member.isActive && !(await hasUnusedMember(dependencies))))
+      throw new OperationError(
+        "Cannot restore: this server has been set up, or its store has data",
+        "use an empty server. `portal data restore APP` restores one app's data here",
+      );
+    await checkUnits(host, [member]);
+  }
+  const all = (await repository.list()).filter(({ tags }) => tags?.includes("store"));
+  const servers = [...new Set(all.map(({ hostname }) => hostname))];
+  if (servers.length > 0 && (name === undefined ? servers.length > 1 : !servers.includes(name))) {
+    const problem = `Cannot restore: the backups are those of ${servers.join(", ")}`;
+    throw new OperationError(problem, "choose the server with --name");
+  }
+  const own = all.filter(({ hostname }) => hostname === (name ?? hostname));
+  const snapshot = chooseSnapshot(own, "a server", to);
+  await checkAddresses(snapshot, privateAddress, dependencies);
+  return snapshot;
+}
+
+export async function restoreServer(
+  snapshot: Snapshot,
+  files: ServerFiles,
+  dependencies: ServerRestoreDependencies,
+): Promise<void> {
+  const { host, repository } = dependencies;
+  await using _ = await temporaryFolder(files.download);
+  await repository.download(snapshot, files.download);
+  await host.write(markerPath, "started");
+  for (const step of await installSteps(host, { name: "portal" })) await step.apply();
+  await host.run("systemctl", "daemon-reload");
+  await host.run("systemctl", "disable", "--now", "portal");
+  for (const name of await systemDisk.list(join(files.download, files.kept)))
+    await placeKeptData(files, withoutCaseTag(name), giveToApp);
+  // The users have other numbers here. systemd gives Caddy its directory if root owns it.
+  const copy = ["--archive", "--no-preserve=ownership", "--no-target-directory"];
+  for (const path of snapshot.paths.filter((it) => it !== files.kept && it !== files.saved))
+    await host.run("cp", ...copy, join(files.download, path), path);
+  // The restored store has one member, and no other may be mistaken for its peer.
+  for (const account of accounts) {
+    const file = await SettingsFile.open(host, settingsPath(account), {});
+    file.set("PORTAL_ENDPOINTS", localEndpoint);
+    await host.write(file.path, file.text);
+  }
+  await restoreStore(host, join(files.download, files.store));
+  await host.run("systemctl", "enable", "portal");
+  await host.run("sync");
+  await host.write(markerPath, "done");
+}
+
+/** Checks that the backup's server can start here, and that its cluster no longer works. */
+async function checkAddresses(
+  snapshot: Snapshot,
+  privateAddress: string | undefined,
+  { repository, connect }: ServerRestoreDependencies,
+): Promise<void> {
+  const read = (path = "") => repository.readFile(snapshot, path);
+  const { PRIVATE_ADDRESS: address } = parseSystemdEnvFile(await read(settingsPath("member")));
+  if (!address) return;
+  const admin = parseSystemdEnvFile(await read(settingsPath("admin")));
+  const tls = { ca: await read(admin.PORTAL_CACERT) };
+  const login = { name: admin.PORTAL_USER ?? "", password: admin.PORTAL_PASSWORD ?? "" };
+  const endpoints = `${formatAddress(address, storePort)},${admin.PORTAL_ENDPOINTS}`.split(",");
+  const checks = endpoints.map(async (endpoint) => {
+    await using client = connect({ endpoints: endpoint, tls });
+    if (endpoint.endsWith(localEndpoint) || !(await canLogIn(client, login))) return;
+    const hint = "join it with `portal setup --join`, and then run `portal data restore APP`";
+    throw new OperationError(`Cannot restore: the site's store still works at ${endpoint}`, hint);
+  });
+  await Promise.all(checks);
+  const own = Object.values(networkInterfaces()).flat();
+  if (privateAddress || own.some((it) => it?.address === address)) return;
+  const problem = `Cannot restore: this machine lacks the old server's private address ${address}`;
+  throw new OperationError(problem, "pass its own in --private-address");
+}
+
+/** The revision is raised, so that fencing tokens and the store's own backups never go back. */
+async function restoreStore(host: Host, path: string): Promise<void> {
+  const defaults = parseSystemdEnvFile((await host.read(memberDefaults)) ?? "");
+  const folder = defaults.ETCD_DATA_DIR ?? "/var/lib/portal/data";
+  // A stopped member was not checked for data.
+  if (await systemDisk.exists(folder)) await host.run("mv", folder, `${folder}.${Date.now()}`);
+  const flags = [`--data-dir=${folder}`, "--bump-revision=1000000000", "--mark-compacted"];
+  const { exitCode, errors } = await runProgram(["portal", "snapshot", "restore", path, ...flags]);
+  if (exitCode !== 0) throw new OperationError(`Cannot restore the store:\n${errors}`);
+  const member = await SettingsFile.open(host, settingsPath("member"), {});
+  await host.run("chown", "-R", "portal:", folder, member.get("ETCD_KEY_FILE"));
+}
