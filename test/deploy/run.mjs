@@ -12,6 +12,7 @@ await runParts("deploy", {
   "control-planes": () => import("./control-planes.mjs"),
   debian: () => import("./debian.mjs"),
   site: () => import("./site.mjs"),
+  restore: () => import("./restore.mjs"),
   released: () => import("./released.mjs"),
   "outages-2.6": async () => (await import("./outages.mjs")).withCaddy(),
   "outages-2.11": async () => (await import("./outages.mjs")).withCaddy("2.11.2"),
