@@ -32,6 +32,7 @@ import { buildRelease } from "./build-release.ts";
 import { findPreviousOrder, hasExitedBefore } from "./earlier-runs.ts";
 import { EnvironmentError, EnvironmentWait, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
+import { FirstStart } from "./first-start.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { LogTails } from "./log-tails.ts";
 import { SlotChannel } from "./slot-channel.ts";
@@ -86,6 +87,7 @@ export class Assignment {
   readonly #traffic: InstanceTraffic;
   readonly #channel: SlotChannel;
   readonly #wait = new EnvironmentWait();
+  readonly #firstStart = new FirstStart();
   readonly #detached = new AbortController();
   /** Detaches the latest instance, when the agent detaches or the next instance is created. */
   #handedOver = new AbortController();
@@ -324,6 +326,8 @@ export class Assignment {
       // Release the order. The planner's record of the exit keeps the slot empty.
       return this.follow({ ...this.order, stop: true });
     }
+    if (!isAdopted && !this.#isDetached)
+      failure ??= await this.#firstStart.admit(order, this.createRevision, store);
     if (this.#isDetached) return;
     if (failure !== undefined && !isAdopted) {
       this.#apply({ type: "emptied" });

@@ -69,9 +69,9 @@
 // Workers that must be safe even then use the fencing token, which is the claim's create revision.
 //
 // The invariant excludes concurrent runs, not repeated ones: a job whose agent is lost before it
-// stores the result runs again. `whenCutOff: run-on` opts out, and a `start-first` update runs the
-// old and new instance in different slots. A service with kept data needs no deadline, because the
-// planner never places it on another machine.
+// stores the result runs again, unless it is a scheduled run (first-start.ts). `whenCutOff: run-on`
+// opts out, and a `start-first` update runs the old and new instance in different slots. A service
+// with kept data needs no deadline, because the planner never places it on another machine.
 
 import type { NetworkAddress } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";

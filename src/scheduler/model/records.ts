@@ -255,9 +255,9 @@ export const drainRecordSchema = z.object({
 /**
  * Records which agent owns a slot. The planner creates it together with the order, and only if no
  * claim exists. Its create revision is the instance's fencing token. It exists as long as the slot
- * may have a process anywhere.
+ * may have a process anywhere. agent/first-start.ts explains `isStarted`.
  */
-export const claimRecordSchema = z.object({ agent: nameSchema });
+export const claimRecordSchema = z.object({ agent: nameSchema, isStarted: z.boolean().optional() });
 
 /**
  * Instructs one agent to run an instance. The planner writes it, and sets `stop` to end the

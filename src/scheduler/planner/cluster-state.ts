@@ -67,7 +67,9 @@ export interface Observed<Value> {
 export interface Allocation {
   readonly worker: string;
   readonly slot: string;
-  claim?: Observed<{ readonly agent: string }> | undefined;
+  claim?:
+    | Observed<{ readonly agent: string; readonly isStarted?: boolean | undefined }>
+    | undefined;
   order?: (Observed<OrderFacts> & { readonly agent: string }) | undefined;
   /** The entry under the order's key, if it cannot be parsed. */
   corruptOrder?: Entry | undefined;

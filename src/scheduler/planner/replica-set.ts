@@ -185,12 +185,25 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
     builder.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);
     return;
   }
-  const { key, createRevision } = kept.entry;
+  const { key, modRevision } = kept.entry;
   const isWanted = of.record?.value.stopped === false && !order?.value.stop;
+  // A scheduled run that has begun must not start again. See agent/first-start.ts.
+  const generation = isWanted && claim?.value.isStarted ? order?.value.generation : undefined;
+  const message = "was lost with its agent, and is not started again";
+  const result = {
+    worker,
+    slot,
+    generation,
+    agent,
+    succeeded: false,
+    message,
+    endedAt: Math.round(builder.now.wallMs),
+  };
   builder.addAction({
-    conditions: [{ missing: keys.agent(agent) }, { key, createRevision }],
+    conditions: [{ missing: keys.agent(agent) }, { key, modRevision }],
     changes: [
       { delete: key },
+      ...(generation ? [putJson(keys.result(worker, slot, generation), result)] : []),
       ...(claim && order?.agent === agent ? [{ delete: order.entry.key }] : []),
     ],
     event: {
@@ -198,7 +211,7 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
       worker,
       agent,
       slot,
-      message: `${instanceId(worker, slot)} was lost with agent ${agent}${isWanted ? " and will be rescheduled" : ""}`,
+      message: `${instanceId(worker, slot)} was lost with agent ${agent}${isWanted && !generation ? " and will be rescheduled" : ""}`,
     },
   });
   builder.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);

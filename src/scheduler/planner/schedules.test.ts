@@ -220,3 +220,18 @@ test("counts a run only once if its dependency is met too late", () => {
   made.settle();
   expect(made.explain("tick")).toContain("The last run was missed");
 });
+
+test.each([
+  { isStarted: true, placed: [], results: [600] },
+  { isStarted: undefined, placed: [`tick/at-${noon + 600}@b:1`], results: [] },
+])("a run on a lost agent moves only if it has not begun: %j", ({ isStarted, placed, results }) => {
+  const made = world();
+  pass(made, 10);
+  made.put(keys.claim("tick", `at-${noon + 600}`), { agent: "a", isStarted });
+  made.agent("b");
+  made.loseAgent("a");
+  pass(made, 1);
+  expect([made.placed, runs(made)]).toEqual([placed, results]);
+  pass(made, 9);
+  expect(made.placed).toHaveLength(1);
+});
