@@ -25,6 +25,7 @@ import { freePorts } from "../support/free-ports.mjs";
 import { waitFor } from "../support/scheduler.mjs";
 import { spawnServer } from "../support/servers.mjs";
 import { ensurePackages } from "./packages.mjs";
+import { checkSharing } from "./shared-doors.mjs";
 import { checkSettings } from "./support/site-settings.mjs";
 
 ensurePackages(["front-door"]);
@@ -55,6 +56,8 @@ class Machine {
   #table;
   #door;
   reloads = 0;
+  /** The store and the lease, if the machine is one of several. */
+  cluster;
 
   constructor(folder, flags) {
     mkdirSync(folder);
@@ -79,7 +82,14 @@ class Machine {
       if (line.startsWith("configured")) this.reloads++;
     };
     this.#door = new FrontDoor(this.options, {
-      ...{ network, clock, disk, processes: systemProcesses(), log: { info, warn() {} } },
+      ...{
+        network,
+        clock,
+        disk,
+        processes: systemProcesses(),
+        log: { ...silentLogger, info, warn() {}, named: () => silentLogger },
+      },
+      store: this.cluster?.store.client(),
       ensureFolder: async () => {},
       onReport: (worker, report) => this.#reports.set(worker, report),
       openForwarder: (onReport) => {
@@ -87,6 +97,8 @@ class Machine {
         return { update: (routes) => this.#table.update(routes), close() {} };
       },
     });
+    const { http } = this.options;
+    if (this.cluster) this.#door.joinDoors(http.host, http, this.cluster.lease);
     this.#door.update([...this.#routes.values()]);
   }
 
@@ -149,17 +161,19 @@ async function startPebble(folder, httpPort, tlsPort, cleanups) {
     config,
     JSON.stringify({ pebble: { ...pebble, domainBlocklist: ["blocked.example"] } }),
   );
+  let server;
   for (const command of [
     `pebble-challtestsrv -dns01=${dns} -management=${control} -http01= -https01= -tlsalpn01= -defaultIPv6=`.split(
       " ",
     ),
     ["pebble", "-config", config, "-dnsserver", dns],
   ]) {
-    const server = spawnServer({
+    const started = spawnServer({
       command,
       env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "0" },
     });
-    cleanups.push(() => server.kill());
+    cleanups.push(() => started.kill());
+    server = started;
   }
   const ca = readFileSync(certificate);
   const ask = () =>
@@ -173,7 +187,13 @@ async function startPebble(folder, httpPort, tlsPort, cleanups) {
     () => "Pebble did not start",
   );
   const [{ body: root }] = await ask();
-  return { root, acmeDirectory: `https://${listenAddress}/dir`, acmeCaFile: certificate };
+  return {
+    root,
+    acme: { acmeDirectory: `https://${listenAddress}/dir`, acmeCaFile: certificate },
+    orders: () => server.output.split("Added order").length - 1,
+    resolveTo: (ip) =>
+      fetch(`http://${control}/set-default-ipv4`, { method: "POST", body: JSON.stringify({ ip }) }),
+  };
 }
 
 async function checkServing(machine, secure, plain) {
@@ -318,7 +338,7 @@ async function checkCaddy(caddy, cleanups) {
   const folder = mkdtempSync(join(tmpdir(), "portal-door-"));
   cleanups.push(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
   const [httpPort, httpsPort] = (await freePorts(2)).map((port) => ({ host, port }));
-  const { root, ...acme } = await startPebble(folder, httpPort.port, httpsPort.port, cleanups);
+  const { root, acme } = await startPebble(folder, httpPort.port, httpsPort.port, cleanups);
   const open = (name, flags) => {
     const machine = new Machine(join(folder, name), {
       caddy,
@@ -362,6 +382,20 @@ async function checkCaddy(caddy, cleanups) {
   }
 }
 
+async function checkSeveral(caddy, cleanups) {
+  const folder = mkdtempSync(join(tmpdir(), "portal-doors-"));
+  cleanups.push(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
+  const ports = await freePorts(2);
+  const pebble = await startPebble(folder, ...ports, cleanups);
+  const open = (host) => {
+    const [httpPort, httpsPort] = ports.map((port) => ({ host, port }));
+    const machine = new Machine(join(folder, host), { caddy, httpPort, httpsPort, ...pebble.acme });
+    cleanups.push(() => machine.close());
+    return machine;
+  };
+  await checkSharing(check, { open, pebble });
+}
+
 const programs = ["caddy"];
 if (process.argv.includes("--latest"))
   programs.push(join(condaPrograms({ caddy: "2.11.2" }), "caddy"));
@@ -369,6 +403,7 @@ for (const caddy of programs) {
   const cleanups = [];
   try {
     await checkCaddy(caddy, cleanups);
+    await checkSeveral(caddy, cleanups);
   } finally {
     for (const cleanup of cleanups.reverse()) await cleanup();
   }

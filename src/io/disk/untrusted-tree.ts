@@ -15,10 +15,11 @@ import {
   rename,
   rm,
   rmdir,
+  stat,
   unlink,
   writeFile,
 } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 export interface Owner {
   readonly uid: number;
@@ -129,17 +130,28 @@ export async function copyEntry(
   if (process.getuid?.() === 0) await lchown(to, owner.uid, owner.gid);
 }
 
-/** Whether the entry is a file whose first bytes are `text`. It neither follows a link nor blocks. */
+/** Returns the first `maxBytes` of a file as text. It neither follows a link nor blocks. */
+export async function readEntry(path: string, maxBytes: number): Promise<string> {
+  const file = await open(path, constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  const reading = file.read(Buffer.alloc(maxBytes), 0, maxBytes, 0).finally(() => file.close());
+  const { buffer, bytesRead } = await reading;
+  return buffer.toString("utf8", 0, bytesRead);
+}
+
+/** Whether the entry is a file that begins with `text`. */
 export async function startsWith(path: string, text: string): Promise<boolean> {
-  const file = await open(path, constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => undefined);
-  if (!file) return false;
-  return file
-    .read(Buffer.alloc(text.length), 0, text.length, 0)
-    .then(
-      ({ buffer }) => buffer.toString("latin1") === text,
-      () => false,
-    )
-    .finally(() => file.close());
+  return (await readEntry(path, Buffer.byteLength(text)).catch(() => undefined)) === text;
+}
+
+/** Atomically replaces the entry with a private file of the directory's owner, or removes it. */
+export async function replaceEntry(path: string, text: string | undefined): Promise<void> {
+  const part = `${path}.part`;
+  await unlink(text === undefined ? path : part).catch(ignoreMissing);
+  if (text === undefined) return;
+  await writeFile(part, text, { flag: "wx", mode: 0o600, flush: true });
+  const { uid, gid } = await stat(dirname(path));
+  if (process.getuid?.() === 0) await lchown(part, uid, gid);
+  await rename(part, path);
 }
 
 /** Lets only its owner enter the directory. Rejects if it is a link. */

@@ -1,6 +1,7 @@
 // Classifies IP addresses that are given as text.
 
 import { BlockList, isIP } from "node:net";
+import { nodeOs } from "../node-modules.ts";
 
 const localAddresses = new BlockList();
 localAddresses.addSubnet("127.0.0.0", 8, "ipv4");
@@ -12,6 +13,12 @@ localAddresses.addAddress("::", "ipv6");
 export function isExternalAddress(text: string): boolean {
   const family = isIP(text);
   return family !== 0 && !localAddresses.check(text, family === 4 ? "ipv4" : "ipv6");
+}
+
+/** Returns true if `text` is an external address of one of this machine's interfaces. */
+export function isInterfaceAddress(text: string): boolean {
+  const own = Object.values(nodeOs().networkInterfaces()).flat();
+  return isExternalAddress(text) && own.some((it) => it?.address === text);
 }
 
 /** Returns true if `host` is a localhost name, a loopback address or a wildcard address. */

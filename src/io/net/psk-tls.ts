@@ -6,9 +6,8 @@ import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { connect, createServer, type TLSSocket } from "node:tls";
 import type { HostPort } from "../../base/text/address.ts";
+import { pskSettings as settings } from "./tunnel.ts";
 
-/** OpenSSL ties the key from a callback to SHA-256, and ignores it with any other cipher suite. */
-const settings = { minVersion: "TLSv1.3", ciphers: "TLS_AES_128_GCM_SHA256" } as const;
 const handshakeTimeout = 15_000;
 const maxConnections = 64;
 

@@ -228,9 +228,14 @@ function openTraffic(
   };
   const openForwarder = (onReport: OnReport) =>
     new ForwarderSupervisor(forwarder, { ...system, onReport });
-  return new Traffic(place, {
-    ...common,
-    findHost: () => findHost(options),
-    openAddresses: (onReport) => new FrontDoor(door, { ...system, onReport, openForwarder }),
-  });
+  // On Windows, a forwarder that knows no tunnels may keep serving after an upgrade.
+  const secret = siteSocket && folder.secret;
+  return new Traffic(
+    { ...place, secret, http: door.http },
+    {
+      ...common,
+      findHost: () => findHost(options),
+      openAddresses: (onReport) => new FrontDoor(door, { ...system, onReport, openForwarder }),
+    },
+  );
 }

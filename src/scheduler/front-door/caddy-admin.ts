@@ -49,7 +49,8 @@ export class CaddyAdmin {
   }
 
   async #call(method: string, path: string, body?: string, type = "application/json") {
-    const headers = { Host: "localhost", "Content-Type": type };
+    // Without Cache-Control, Caddy would skip the load of an unchanged configuration.
+    const headers = { Host: "localhost", "Content-Type": type, "Cache-Control": "must-revalidate" };
     const socketPath = this.#socketPath;
     const sent = request({ socketPath, method, path, headers, agent: false, timeout: timeoutMs });
     sent.on("timeout", () => sent.destroy(new Error("Caddy does not respond; restart it")));

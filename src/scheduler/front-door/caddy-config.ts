@@ -5,6 +5,7 @@
 // certificate, and sends all requests to the forwarder. It has no site's settings either.
 
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
+import { challengePattern, relayHeader } from "../model/site.ts";
 import { ruleRoutes } from "./rule-routes.ts";
 
 export interface CaddySettings {
@@ -34,17 +35,22 @@ export interface CaddyConfig {
   readonly apps?: { readonly http?: { readonly servers?: Readonly<Record<string, Server>> } };
 }
 
-/** Without `hasRules`, the result is the configuration of version 0.3.0. */
+/**
+ * Each level adds to the one before it. `basic` is the configuration of version 0.3.0, `rules` applies
+ * the settings of sites, and `shared` lets a challenge of the authority arrive at any machine.
+ */
+export const levels = ["basic", "rules", "shared"] as const;
+export type Level = (typeof levels)[number];
+
 export function caddyConfig(
   settings: CaddySettings,
   tlsHosts: readonly string[],
   canDelayClose: boolean,
-  hasRules = true,
+  level: Level = "rules",
 ): CaddyConfig {
   const { http, https } = settings;
-  const rules = hasRules
-    ? ruleRoutes(`${literal(settings.dataFolder)}/public`, http.port)
-    : undefined;
+  const rules =
+    level !== "basic" ? ruleRoutes(`${literal(settings.dataFolder)}/public`) : undefined;
   const proxy = {
     handler: "reverse_proxy",
     upstreams: [{ dial: `unix/${literal(settings.siteSocket)}` }],
@@ -64,6 +70,12 @@ export function caddyConfig(
     `https://{http.request.host}${portSuffix(settings, "https")}{http.request.uri}`,
   ];
   const redirect = { handler: "static_response", status_code: 308, headers: { Location } };
+  // Caddy answers its own challenges before it looks at the routes.
+  const isChallenge = {
+    protocol: "http",
+    vars_regexp: { "{http.request.uri}": { pattern: challengePattern.source } },
+    header: { [relayHeader]: null },
+  };
   const server = ({ host, port }: HostPort, names: readonly string[], forNames: object) => ({
     listen: [formatAddress(host, port)],
     protocols: ["h1", "h2"],
@@ -71,6 +83,7 @@ export function caddyConfig(
     automatic_https: { disable_redirects: true },
     routes: [
       ...(rules?.requests ?? []),
+      ...(level === "shared" ? [{ match: [isChallenge], handle: [proxy] }] : []),
       ...(names.length > 0 ? [{ match: [{ host: names }], handle: [forNames] }] : []),
       { handle: [proxy] },
     ],
@@ -97,7 +110,7 @@ export function caddyConfig(
     logging: { logs },
     apps: {
       http: { http_port: http.port, https_port: https.port, servers },
-      tls: { automation: { policies: policies(settings, tlsHosts) } },
+      tls: { automation: { policies: policies(settings, tlsHosts, level) } },
       pki: { certificate_authorities: { local: { install_trust: false } } },
     },
   };
@@ -114,13 +127,18 @@ export function tlsHostsOf(config: CaddyConfig): readonly string[] {
   return config.apps?.http?.servers?.https?.routes?.at(-2)?.match?.[0]?.host ?? [];
 }
 
+/** Whether Caddy's own authority serves the name, because no public one would. */
+export function isLocalName(host: string, { acmeDirectory }: CaddySettings): boolean {
+  return !acmeDirectory && /^[^.]+$|\.(?:localhost|local|internal|test|home\.arpa)$/.test(host);
+}
+
 /** Returns the port as it appears in a URL. */
 export function portSuffix(settings: CaddySettings, scheme: "http" | "https"): string {
   const { port } = settings[scheme];
   return port === (scheme === "http" ? 80 : 443) ? "" : `:${port}`;
 }
 
-function policies(settings: CaddySettings, hosts: readonly string[]): object[] {
+function policies(settings: CaddySettings, hosts: readonly string[], level: Level): object[] {
   const { acmeDirectory, acmeCaFile, acmeEmail, http, https } = settings;
   const acme = {
     module: "acme",
@@ -131,13 +149,12 @@ function policies(settings: CaddySettings, hosts: readonly string[]): object[] {
     trusted_roots_pem_files: acmeCaFile && [acmeCaFile],
     challenges: {
       http: { alternate_port: http.port },
-      "tls-alpn": { alternate_port: https.port },
+      // Another machine cannot relay this challenge.
+      "tls-alpn": level === "shared" ? { disabled: true } : { alternate_port: https.port },
       bind_host: http.host,
     },
   };
-  // No public authority issues certificates for these names.
-  const isLocal = (host: string) =>
-    !acmeDirectory && /^[^.]+$|\.(?:localhost|local|internal|test|home\.arpa)$/.test(host);
+  const isLocal = (host: string) => isLocalName(host, settings);
   return [
     { subjects: hosts.filter(isLocal), issuers: [{ module: "internal" }] },
     { subjects: hosts.filter((host) => !isLocal(host)), issuers: [acme] },

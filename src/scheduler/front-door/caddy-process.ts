@@ -1,6 +1,6 @@
 // Starts the Caddy of an agent that has no --front-door-socket. Under a root agent, Caddy runs with
 // an ID of its own. It owns its state directory and the directory of its admin socket, so the agent
-// never writes to either.
+// writes to them only through caddy-storage.ts.
 
 import { dirname, join } from "node:path";
 import { errorText } from "../../base/error-text.ts";

@@ -17,7 +17,7 @@ interface CertificateState {
 
 const handshakeTimeoutMs = 5_000;
 const maxCauseLength = 400;
-const remedy = "its DNS records must point to this machine, and ports 80 and 443 must be reachable";
+const remedy = "its DNS records must point to your servers, and ports 80 and 443 must be reachable";
 
 /** Returns the states by host. A certificate that is missing or overdue has a warning. */
 export async function checkCertificates(

@@ -9,6 +9,7 @@ export interface FrontDoorFlags
   extends Pick<CaddySettings, "acmeDirectory" | "acmeCaFile" | "acmeEmail"> {
   readonly caddy?: string;
   readonly frontDoorSocket?: string;
+  readonly frontDoorStorage?: string;
   readonly httpPort?: HostPort;
   readonly httpsPort?: HostPort;
 }
@@ -18,6 +19,8 @@ export interface FrontDoorOptions extends CaddySettings {
   readonly program: string | undefined;
   /** Holds the certificates and logs of a Caddy that the agent starts. */
   readonly folder: string;
+  /** The root of Caddy's file storage, if the agent knows it. */
+  readonly storage: string | undefined;
   /** Whether an agent that runs as root starts Caddy. See caddy-process.ts. */
   readonly isUnderRoot: boolean;
 }
@@ -34,6 +37,9 @@ export function frontDoorOptions(
     isUnderRoot,
     dataFolder,
     folder,
+    storage: external
+      ? flags.frontDoorStorage && resolve(flags.frontDoorStorage)
+      : join(folder, "caddy"),
     program: external
       ? undefined
       : flags.caddy?.includes("/")

@@ -9,11 +9,13 @@ import { dirname } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
+import type { HostPort } from "../../base/text/address.ts";
 import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { Companion, type CompanionDependencies } from "../agent/companion.ts";
 import type { OwnedDomain } from "../model/domain-owners.ts";
-import type { ListenerRecord } from "../model/endpoint-records.ts";
-import { hasRules } from "../model/site.ts";
+import { type ListenerRecord, placeholderRecord } from "../model/endpoint-records.ts";
+import { hasRules, issuerWorker } from "../model/site.ts";
+import type { StoreDependencies } from "../store/store.ts";
 import type {
   Addresses,
   AddressTableDependencies,
@@ -22,12 +24,26 @@ import type {
 } from "../traffic/address-table.ts";
 import { ServedDomains } from "../traffic/served-domains.ts";
 import { CaddyAdmin } from "./caddy-admin.ts";
-import { type CaddyConfig, caddyConfig, portSuffix, tlsHostsOf } from "./caddy-config.ts";
+import {
+  bootstrapConfig,
+  type CaddyConfig,
+  caddyConfig,
+  isLocalName,
+  type Level,
+  levels,
+  portSuffix,
+  tlsHostsOf,
+} from "./caddy-config.ts";
 import { NoCaddyError, prepareCaddy, shareCaFile } from "./caddy-process.ts";
+import { CaddyStorage } from "./caddy-storage.ts";
 import { checkCertificates } from "./check-certificates.ts";
+import { DoorGroup } from "./door-group.ts";
 import { asSeenByCaddy, type FrontDoorOptions } from "./front-door-options.ts";
 
-export interface FrontDoorDependencies extends AddressTableDependencies, CompanionDependencies {
+export interface FrontDoorDependencies
+  extends AddressTableDependencies,
+    CompanionDependencies,
+    StoreDependencies {
   /** Creates the directory of the agent's sockets if it is missing. */
   readonly ensureFolder: () => Promise<void>;
   readonly openForwarder: (onReport: OnReport) => Addresses;
@@ -40,6 +56,7 @@ const retryMs = 3_000;
 const certificatePollMs = 60_000;
 /** The agent stops its own Caddy after this long without a domain. */
 const maxUnusedMs = 60_000;
+const issuerRecord = { ...placeholderRecord, state: "ready" as const, site: { sticky: false } };
 
 export class FrontDoor implements Addresses {
   readonly #options: FrontDoorOptions;
@@ -55,6 +72,11 @@ export class FrontDoor implements Addresses {
   #recheckAtMs = 0;
   #loadedAtMs = 0;
   #needsRules = false;
+  /** The message of the last attempt's failure, or "". */
+  #failure = "";
+  /** Exists if other machines can reach this one. */
+  #group: DoorGroup | undefined;
+  #issuer: HostPort | undefined;
   readonly #closed = new AbortController();
   readonly #wakeup: AutoResetEvent;
   #running: Promise<void> | undefined;
@@ -70,6 +92,7 @@ export class FrontDoor implements Addresses {
     this.#caddy = new Companion({ ...names, probe, prepare }, dependencies);
     this.#wakeup = new AutoResetEvent(dependencies.clock, this.#closed.signal);
     this.#forwarder = dependencies.openForwarder((worker, report) => {
+      if (worker === issuerWorker) return;
       if (report) this.#reports.set(worker, report);
       else this.#reports.delete(worker);
       this.#report(worker);
@@ -84,9 +107,20 @@ export class FrontDoor implements Addresses {
     if (this.#domains.claims.some(({ address }) => !this.#states.has(address))) this.#wakeup.set();
   }
 
+  joinDoors(agent: string, address: HostPort, lease: bigint): void {
+    const { storage: path, acmeDirectory } = this.#options;
+    if (!path || this.#closed.signal.aborted) return;
+    const own = {
+      storage: new CaddyStorage(path, acmeDirectory),
+      onChange: () => this.#wakeup.set(),
+    };
+    this.#group ??= new DoorGroup(agent, address, { ...this.#dependencies, ...own });
+    this.#group.lease = lease;
+  }
+
   async close(keepsServing: boolean): Promise<void> {
     this.#closed.abort();
-    await Promise.all([this.#running, this.#forwarder.close(keepsServing)]);
+    await Promise.all([this.#running, this.#group?.close(), this.#forwarder.close(keepsServing)]);
     if (!keepsServing || (this.#running && this.#domains.byHost.size === 0)) await this.#stop();
   }
 
@@ -96,19 +130,19 @@ export class FrontDoor implements Addresses {
 
   async #run(): Promise<void> {
     const { clock, log } = this.#dependencies;
-    let lastMessage = "";
     while (!this.#closed.signal.aborted) {
       const domains = [...this.#domains.byHost.values()];
       if (domains.length === 0) {
         this.#states.clear();
+        this.#routeChallenges(undefined);
         const timer = clock.setTimer(maxUnusedMs, () => void this.#stop());
         await this.#wakeup.wait();
         timer.cancel();
         continue;
       }
       const message = await this.#reconcile(domains);
-      if (message && message !== lastMessage) log.warn(`cannot open the front door: ${message}`);
-      lastMessage = message;
+      if (message && message !== this.#failure) log.warn(`cannot open the front door: ${message}`);
+      this.#failure = message;
       for (const worker of new Set(this.#domains.claims.map((one) => one.worker)))
         this.#report(worker);
       await this.#wakeup.wait(message ? retryMs : pollMs);
@@ -120,6 +154,7 @@ export class FrontDoor implements Addresses {
     let affected = domains;
     try {
       const running = await this.#caddy.ensure();
+      if (this.#group) await this.#followGroup(this.#group, domains, running);
       const loaded = new Set(tlsHostsOf(running));
       const isServed = ({ host, scheme }: OwnedDomain) =>
         running.apps !== undefined && loaded.has(host) === (scheme === "https");
@@ -135,8 +170,33 @@ export class FrontDoor implements Addresses {
       const code = cause instanceof NoCaddyError ? "NO_CADDY" : "";
       const message = errorText(cause);
       for (const { address } of affected) this.#states.set(address, { error: { code, message } });
+      await this.#group?.announce(false);
       return message;
     }
+  }
+
+  /** Rejects if the door must stay closed. A failure to share certificates does not close it. */
+  async #followGroup(
+    group: DoorGroup,
+    domains: readonly OwnedDomain[],
+    running: CaddyConfig,
+  ): Promise<void> {
+    if (group.isCutOff) {
+      if (running.apps)
+        await this.#admin.load(bootstrapConfig(asSeenByCaddy(this.#options).adminSocket));
+      throw new Error("neither the store nor another machine answers, so visitors must use those");
+    }
+    if (!this.#failure) await group.announce(true);
+    this.#routeChallenges(group.issuer?.address);
+    const names = tlsHosts(domains).filter((host) => !isLocalName(host, this.#options));
+    await group.certificates.sync(names, !group.isFollower);
+  }
+
+  #routeChallenges(issuer: HostPort | undefined): void {
+    if (isDeepStrictEqual(issuer, this.#issuer)) return;
+    this.#issuer = issuer;
+    const route = { id: issuerWorker, agent: "", worker: issuerWorker, modRevision: 0 };
+    this.#forwarder.update([{ ...route, record: issuer && { ...issuerRecord, ...issuer } }]);
   }
 
   async #configure(
@@ -148,21 +208,27 @@ export class FrontDoor implements Addresses {
     // Under a service manager, Caddy runs as another user.
     if (!options.program)
       await Promise.all([options.dataFolder, dirname(options.siteSocket)].map(allowTraversal));
-    const isLoaded = (rules: boolean) => (canDelay: boolean) =>
-      isDeepStrictEqual(running, caddyConfig(options, tlsHostsOf(running), canDelay, rules));
-    // An upgrade of Portal alone does not cause a reload.
-    const isEnough = [true, this.#needsRules].some((rules) => [true, false].some(isLoaded(rules)));
-    if (hasNames && isEnough) return;
+    const group = this.#group;
+    const isLoaded = (level: Level) =>
+      [true, false].some((canDelay) =>
+        isDeepStrictEqual(running, caddyConfig(options, tlsHostsOf(running), canDelay, level)),
+      );
+    // An upgrade of Portal alone does not cause a reload, and the issuer needs none to be joined.
+    const needed = group?.isFollower ? "shared" : this.#needsRules ? "rules" : "basic";
+    const isEnough = levels.slice(levels.indexOf(needed)).some(isLoaded);
+    if (hasNames && isEnough && !group?.certificates.needsReload) return;
     const hosts = tlsHosts(domains);
     const mayBind = await this.#requireFreePort("http", running);
     if (hosts.length > 0) await this.#requireFreePort("https", running);
-    const config = caddyConfig(options, hosts, await this.#admin.canDelayClose());
+    const level = group ? "shared" : "rules";
+    const config = caddyConfig(options, hosts, await this.#admin.canDelayClose(), level);
     await shareCaFile(this.#options, this.#dependencies);
     await this.#admin.load(config).catch((error) => {
       const remedy =
         "give Caddy CAP_NET_BIND_SERVICE, or set the agent's --http-port and --https-port";
       throw mayBind ? error : new Error(`${errorText(error)}; ${remedy}`);
     });
+    if (group) group.certificates.needsReload = false;
     this.#loadedAtMs = this.#dependencies.clock.now();
     this.#dependencies.log.info("configured the front door");
   }

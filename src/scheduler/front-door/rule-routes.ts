@@ -5,7 +5,8 @@
 //     Portal-Compress: 1       Compress this response. It is not a stream, which 2.6 would delay.
 //     Portal-Early: 1          The app responds while it is still reading the request.
 //     Portal-Files: NAME       Answer from this copy of static files (artifacts/public-files.ts).
-//     Portal-Files-At: HOST    The copy is on that machine, whose Caddy serves it as NAME.invalid.
+//
+// A machine that lacks a copy asks the Caddy of another one for the host NAME.invalid.
 
 import { fallbackPath } from "../model/site.ts";
 
@@ -14,14 +15,9 @@ const textTypes = ["text/*", "*javascript*", "*json*", "*/xml*", "*+xml*", "*/wa
 const copyPattern = "^([0-9a-f]{40})";
 const copyName = "{http.regexp.copy.1}";
 
-/** `copies` is the directory of the static files, and `httpPort` is the same on all machines. */
-export function ruleRoutes(copies: string, httpPort: number) {
+/** `copies` is the directory of the static files. */
+export function ruleRoutes(copies: string) {
   const serve = { handler: "subroute", routes: fileRoutes(`${copies}/${copyName}`) };
-  const fetch = {
-    handler: "reverse_proxy",
-    upstreams: [{ dial: `tcp/[{http.reverse_proxy.header.Portal-Files-At}]:${httpPort}` }],
-    headers: { request: { set: { Host: [`${copyName}.invalid`] } } },
-  };
   const isFetch = {
     header_regexp: { Host: { pattern: `${copyPattern}\\.invalid$`, name: "copy" } },
   };
@@ -30,7 +26,6 @@ export function ruleRoutes(copies: string, httpPort: number) {
   return {
     requests: [{ match: [isFetch], handle: [serve] }, claimsRoute()],
     responses: [
-      onHeader("Portal-Files-At", { match: [isCopy], handle: [fetch] }),
       onHeader("Portal-Files", { match: [isCopy], handle: [serve] }),
       onHeader("Portal-Compress", { handle: [unmark, { handler: "copy_response" }] }),
     ],

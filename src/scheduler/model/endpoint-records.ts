@@ -20,11 +20,27 @@ export const endpointRecordSchema = z.object({
   site: z.object(siteSchema.shape).optional(),
   /** The name of the copy of the site's static files, which Caddy on that machine serves. */
   files: z.string().optional(),
+  /** The address of that Caddy. */
+  filesAt: z.object({ host: z.string(), port }).optional(),
+  /**
+   * The port at `host` on which the machine's forwarder accepts TLS connections for the instance and
+   * its files, and their pre-shared key in Base64. Without it, other machines connect without TLS.
+   */
+  tunnel: z.object({ port, key: z.string() }).optional(),
   /** The port that the stable address forwards to. Absent while the instance has no process. */
   port: port.optional(),
   /** The discovery keys that list the instance. */
   keys: z.array(z.string()).max(16),
 });
+
+/** Fields for a route that stands for no instance, and ranks below every real one. */
+export const placeholderRecord = {
+  generation: 0,
+  fencingToken: Number.MAX_SAFE_INTEGER,
+  machine: "",
+  host: "",
+  keys: [],
+};
 
 /** The state of one agent's listener for the stable address of one worker. */
 export const listenerRecordSchema = z.object({

@@ -40,6 +40,9 @@ export const prefixes = {
   artifacts: "scheduler-artifacts/records/",
   artifactChunks: "scheduler-artifacts/chunks/",
   chunkIndex: "scheduler-artifacts/index/",
+  doors: "scheduler-doors/agents/",
+  /** These hold private keys, so readers of `root` must not see them. */
+  certificates: "scheduler-doors/certificates/",
 } as const;
 
 /**
@@ -76,6 +79,8 @@ export const keys = {
   endpoint: (agent: string, worker: string, slot: string) =>
     `${prefixes.endpoints}${agent}/${worker}/${slot}`,
   listener: (worker: string, agent: string) => `${prefixes.listeners}${worker}/${agent}`,
+  door: (agent: string) => `${prefixes.doors}${agent}`,
+  certificate: (authority: string, name: string) => `${prefixes.certificates}${authority}/${name}`,
   /** Each generation has its own key, so that running a job again keeps its earlier results. */
   result: (worker: string, slot: string, generation: number) =>
     `${prefixes.results}${worker}/${slot}/${padded(generation)}`,

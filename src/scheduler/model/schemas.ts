@@ -6,6 +6,7 @@ import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
 import { backupRecordSchema } from "./backups.ts";
 import { consoleRequestSchema } from "./console.ts";
+import { certificateSchema, doorRecordSchema } from "./door-records.ts";
 import { endpointRecordSchema, listenerRecordSchema } from "./endpoint-records.ts";
 import { dataRecordSchema } from "./kept-data.ts";
 import type { prefixes } from "./keys.ts";
@@ -60,6 +61,8 @@ export const recordSchemas = {
   consoleRequests: consoleRequestSchema,
   tails: tailRecordSchema,
   artifacts: artifactRecordSchema,
+  doors: doorRecordSchema,
+  certificates: certificateSchema,
 } as const satisfies Record<Kind, z.ZodType>;
 
 /**

@@ -42,6 +42,13 @@ export const siteSchema = z.strictObject({
   trustedProxies: z.array(proxySchema).max(1000).optional(),
 });
 
+/** The path of an ACME HTTP challenge. See front-door/shared-certificates.ts. */
+export const challengePattern = /^\/\.well-known\/acme-challenge\/[\w-]+$/;
+/** Marks a challenge that a forwarder has relayed, so that it is not relayed again. */
+export const relayHeader = "portal-relayed";
+/** The forwarder knows the issuer's Caddy as the only instance of this worker, whose name is invalid. */
+export const issuerWorker = "(issuer)";
+
 /** Where the copy of a site's static files has its fallback. No other hidden file is copied. */
 export const fallbackPath = "/.fallback.html";
 

@@ -70,7 +70,9 @@ export function addressProblems(cluster: ClusterState, worker: WorkerState): str
   const closed = states.find(({ state }) => state === "failed");
   const problems = closed ? [`The stable address is closed: ${closed.message}`] : [];
   const open = states.filter(({ state }) => state === "listening");
-  // Only the machines to which a domain resolves can get its certificate.
+  // Only the machine that orders a certificate knows why that fails, and says so at greater length.
+  open.sort((a, b) => b.message.length - a.message.length);
+  // Machines that do not share certificates get one only if the domain resolves to them.
   const settled = new Set(open.filter(({ message }) => !message).map(({ address }) => address));
   for (const { address, agent, message } of open) {
     if (!settled.has(address)) problems.push(`${address} on agent ${agent}: ${message}`);

@@ -1,7 +1,10 @@
 // The stable addresses of all workers on one machine, derived from the endpoint records.
 
+import type { HostPort } from "../../base/text/address.ts";
+import { TunnelClient } from "../../io/net/tunnel.ts";
 import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
 import { DomainListener } from "./domain-listener.ts";
+import { MachineProbe } from "./machine-probe.ts";
 import { ServedDomains } from "./served-domains.ts";
 import { SpoolSpace } from "./spool.ts";
 import { closeTimeoutMs, StableAddress, type StableAddressDependencies } from "./stable-address.ts";
@@ -20,6 +23,8 @@ export interface Route {
 export interface Addresses {
   /** Applies changes. The first call must pass all routes, even if there are none. */
   update(routes: readonly Route[]): void;
+  /** Called for each registration of an agent that other machines can reach, with its Caddy's address. */
+  joinDoors?(agent: string, address: HostPort, lease: bigint): void;
   /** With `keepsServing`, the addresses stay open for the next agent if that is possible. */
   close(keepsServing: boolean): Promise<void>;
 }
@@ -27,7 +32,7 @@ export interface Addresses {
 export type OnReport = (worker: string, report: ListenerRecord | undefined) => void;
 
 export interface AddressTableDependencies
-  extends Omit<StableAddressDependencies, "onChange" | "space"> {
+  extends Omit<StableAddressDependencies, "onChange" | "space" | "tunnels" | "probe"> {
   readonly onReport: OnReport;
   /** The path for the `DomainListener`. Without one, domains are not served. */
   readonly siteSocket?: string | undefined;
@@ -35,14 +40,16 @@ export interface AddressTableDependencies
 
 export class AddressTable implements Addresses {
   readonly #machine: string;
-  readonly #dependencies: AddressTableDependencies & { readonly space: SpoolSpace };
+  readonly #dependencies: AddressTableDependencies & Omit<StableAddressDependencies, "onChange">;
   readonly #addresses = new Map<string, StableAddress>();
   readonly #domains = new ServedDomains();
   #domainListener: DomainListener | undefined;
 
   constructor(machine: string, dependencies: AddressTableDependencies) {
     this.#machine = machine;
-    this.#dependencies = { ...dependencies, space: new SpoolSpace() };
+    const probe = new MachineProbe(dependencies);
+    const shared = { space: new SpoolSpace(), tunnels: new TunnelClient(), probe };
+    this.#dependencies = { ...dependencies, ...shared };
   }
 
   get isUnused(): boolean {
@@ -61,9 +68,11 @@ export class AddressTable implements Addresses {
   async listenForDomains(): Promise<void> {
     const { siteSocket } = this.#dependencies;
     if (siteSocket === undefined) return;
-    const ownerOf = (host: string) =>
-      this.#addresses.get(this.#domains.byHost.get(host)?.worker ?? "");
-    this.#domainListener = new DomainListener(siteSocket, { ...this.#dependencies, ownerOf });
+    this.#domainListener = new DomainListener(siteSocket, {
+      ...this.#dependencies,
+      domainOf: (host) => this.#domains.byHost.get(host),
+      siteOf: (worker) => this.#addresses.get(worker)?.site,
+    });
     await this.#domainListener.listener;
   }
 

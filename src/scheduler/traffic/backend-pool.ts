@@ -5,13 +5,16 @@
 // Invariant: a connection counts from before its dial until it closes, and a withdrawn instance has
 // no idle connections. One that is missing from `busy` therefore gets no further data from this agent.
 
+import { isDeepStrictEqual } from "node:util";
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import type { Connection, Network } from "../../io/net/network.ts";
+import type { TunnelClient } from "../../io/net/tunnel.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { MachineProbe } from "./machine-probe.ts";
 import type { SpoolSpace } from "./spool.ts";
 
 export interface BackendPoolDependencies {
@@ -19,8 +22,18 @@ export interface BackendPoolDependencies {
   readonly clock: Clock;
   readonly log: Logger;
   readonly space: SpoolSpace;
+  readonly tunnels: TunnelClient;
+  readonly probe: MachineProbe;
   /** Called when a withdrawn instance has lost its last connection. */
   readonly onDrained: () => void;
+}
+
+/** Where and how the pool connects to an instance. */
+export interface Target extends HostPort {
+  /** Set if the address is a tunnel. See `EndpointRecord.tunnel`. */
+  readonly tunnel?: { readonly key: string; readonly service: string };
+  /** Whether the address serves a site on another machine. */
+  readonly isRemoteSite?: boolean;
 }
 
 export interface InstanceRef {
@@ -55,7 +68,7 @@ export interface ConnectOptions {
   readonly only?: InstanceRef | undefined;
   /** Called if the instance is withdrawn while it has this connection. */
   readonly onWithdrawn: () => void;
-  /** Called after `onWithdrawn` if the instance no longer exists. */
+  /** Called if the instance no longer exists, or its machine does not answer. */
   readonly onLost: () => void;
 }
 
@@ -67,7 +80,7 @@ interface Link {
 }
 
 interface Backend extends InstanceRef {
-  readonly address: HostPort;
+  readonly address: Target;
   /** Requests must not change this set. The garbage of a busy Set survives minor collections. */
   readonly links: Set<Link>;
   /** The links without a user, oldest first. */
@@ -79,6 +92,9 @@ interface Backend extends InstanceRef {
   isWithdrawn: boolean;
   /** Whether the instance is withdrawn, but still serves files that other generations lack. */
   isLingering?: boolean;
+  isWatched?: boolean;
+  /** Whether the instance's machine has missed its last probe. It is then tried last. */
+  isUnreachable?: boolean;
   failures: number;
   /** Until this time, the instance is tried last. */
   suspectUntilMs: number;
@@ -125,10 +141,10 @@ export class BackendPool {
   }
 
   /** Sets the address of a ready instance, or withdraws the instance if `address` is undefined. */
-  set(instance: InstanceRef, address: HostPort | undefined, lingers = false): void {
+  set(instance: InstanceRef, address: Target | undefined, lingers = false): void {
     const { id } = instance;
     const before = this.#ready.get(id);
-    if (before?.address.host === address?.host && before?.address.port === address?.port) return;
+    if (isDeepStrictEqual(before?.address, address)) return;
     this.#ready.delete(id);
     if (address) {
       const unused = { isWithdrawn: false, failures: 0, suspectUntilMs: 0, lastTurn: 0 };
@@ -207,8 +223,8 @@ export class BackendPool {
   }
 
   #pick({ avoid, rank }: ConnectOptions, tried?: ReadonlySet<Backend>): Backend | undefined {
-    const isSuspect = ({ id, suspectUntilMs }: Backend) =>
-      id === avoid?.id || suspectUntilMs > this.#dependencies.clock.now();
+    const isSuspect = ({ id, suspectUntilMs, isUnreachable = false }: Backend) =>
+      id === avoid?.id || isUnreachable || suspectUntilMs > this.#dependencies.clock.now();
     const isSibling = ({ agent }: Backend) => agent === avoid?.agent;
     const compare = (a: Backend, b: Backend) =>
       Number(isSuspect(a)) - Number(isSuspect(b)) ||
@@ -224,15 +240,18 @@ export class BackendPool {
   }
 
   async #dial(backend: Backend, user: ConnectOptions): Promise<Upstream | undefined> {
-    const { network, clock, space } = this.#dependencies;
+    const { clock } = this.#dependencies;
     const link: Link = { user, upstream: undefined, idleSinceMs: 0 };
     backend.links.add(link);
     backend.lastTurn = ++this.#turn;
+    // Some other servers, such as MySQL, would ban the source of a probe's empty connections.
+    const mayProbe = backend.address.tunnel || backend.address.isRemoteSite;
+    if (mayProbe && !backend.isWatched) void this.#watch(backend);
     const abort = new AbortController();
     const timer = clock.setTimer(dialTimeoutMs, () => abort.abort(new Error("timed out")));
-    const connection = await network
-      .connect({ ...backend.address, signal: abort.signal, proxyBuffer: space.readBuffer })
-      .catch((error: unknown) => this.#noteFailure(backend, error));
+    const connection = await this.#open(backend.address, abort.signal).catch((error: unknown) =>
+      this.#noteFailure(backend, error),
+    );
     timer.cancel();
     const close = () => {
       connection?.destroy();
@@ -256,6 +275,37 @@ export class BackendPool {
     };
     link.upstream = { connection, instance: backend, release };
     return link.upstream;
+  }
+
+  async #open({ host, port, tunnel }: Target, signal: AbortSignal): Promise<Connection> {
+    const { network, space, tunnels } = this.#dependencies;
+    if (!tunnel) return network.connect({ host, port, signal, proxyBuffer: space.readBuffer });
+    const plain = await network.connect({ host, port, signal });
+    return tunnels.open(plain, tunnel.key, tunnel.service, signal);
+  }
+
+  /**
+   * Probes an instance's machine while the instance has connections, and then until the machine
+   * answers again. HTTP connections to a silent machine are closed, so that their requests are
+   * repeated or fail. Other protocols keep theirs, which survive a short partition.
+   */
+  async #watch(backend: Backend): Promise<void> {
+    const { probe, log } = this.#dependencies;
+    const { address, links } = backend;
+    backend.isWatched = true;
+    while (links.size > 0 || (backend.isUnreachable && !backend.isWithdrawn)) {
+      const wasUnreachable = backend.isUnreachable;
+      backend.isUnreachable = !(await probe.isReachable(address));
+      if (!backend.isUnreachable) continue;
+      const error = new Error(`the machine at ${address.host} does not answer`);
+      if (!wasUnreachable) log.warn(`avoiding an instance of ${this.#worker}: ${error.message}`);
+      for (const { user, upstream } of [...links]) {
+        if (address.isRemoteSite || backend.keepsAlive !== undefined)
+          upstream?.connection.destroy(error);
+        else user?.onLost();
+      }
+    }
+    backend.isWatched = false;
   }
 
   #closeIdle(backend: Backend): void {

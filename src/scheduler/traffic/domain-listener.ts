@@ -7,13 +7,16 @@
 
 import type { Connection, NetworkListener } from "../../io/net/network.ts";
 import { delay } from "../../io/time/delay.ts";
+import type { OwnedDomain } from "../model/domain-owners.ts";
+import { challengePattern, issuerWorker, relayHeader } from "../model/site.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
-import { type Head, headerOf } from "./message-reader.ts";
-import { routeRequest } from "./site-request.ts";
-import type { StableAddress, StableAddressDependencies } from "./stable-address.ts";
+import { type Head, headerOf, withHeader } from "./message-reader.ts";
+import { routeRequest, type ServedSite } from "./site-request.ts";
+import type { StableAddressDependencies } from "./stable-address.ts";
 
 export interface DomainListenerDependencies extends Omit<StableAddressDependencies, "onChange"> {
-  readonly ownerOf: (host: string) => StableAddress | undefined;
+  readonly domainOf: (host: string) => OwnedDomain | undefined;
+  readonly siteOf: (worker: string) => ServedSite | undefined;
 }
 
 /** Further connections are closed immediately. */
@@ -48,12 +51,20 @@ export class DomainListener {
 
   #accept(client: Connection): void {
     if (this.#connections.size >= maxConnections) return client.destroy();
-    const { clock, space, ownerOf } = this.#dependencies;
+    const { clock, space, domainOf, siteOf } = this.#dependencies;
     const onClose = (connection: ForwardedConnection) => this.#connections.delete(connection);
     const route = (request: Head) => {
       const host = headerOf(request, "host").replace(/\.?(?::\d+)?$/, "");
-      return routeRequest(request, ownerOf(host.toLowerCase())?.site);
+      const { worker = "", scheme } = domainOf(host.toLowerCase()) ?? {};
+      if (scheme !== "https" || !isChallenge(request)) return routeRequest(request, siteOf(worker));
+      return routeRequest(withHeader(request, relayHeader, "1"), siteOf(issuerWorker));
     };
     this.#connections.add(new ForwardedConnection(client, { route, clock, space, onClose }));
   }
+}
+
+/** The issuer redirects a request for an unknown token to HTTPS, where the site's app gets it. */
+function isChallenge(request: Head): boolean {
+  const isPlain = () => headerOf(request, "x-forwarded-proto") === "http";
+  return challengePattern.test(request.target) && isPlain() && !headerOf(request, relayHeader);
 }

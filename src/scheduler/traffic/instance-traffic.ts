@@ -8,8 +8,9 @@
 // load balancers, which report nothing. `stop.drainMs` bounds the whole drain, because a dead
 // agent's report stays until its lease expires, and some connections never end.
 
+import { createHmac } from "node:crypto";
 import { Backoff } from "../../base/async/backoff.ts";
-import { formatAddress } from "../../base/text/address.ts";
+import { formatAddress, type HostPort } from "../../base/text/address.ts";
 import { delay } from "../../io/time/delay.ts";
 import { publicNameOf } from "../artifacts/public-files.ts";
 import { describeMs } from "../instance/describe.ts";
@@ -31,9 +32,17 @@ export interface InstanceTrafficOptions {
   readonly machine: string;
 }
 
+/** How other machines reach this one. */
+export interface MachinePlace {
+  readonly host: string;
+  /** The HTTP address of its Caddy. */
+  readonly door?: HostPort | undefined;
+  /** The source of its tunnels' keys. Without it, the machine has no tunnels. */
+  readonly secret?: string | undefined;
+}
+
 export interface InstanceTrafficDependencies extends StoreDependencies<"read"> {
-  /** Returns the host at which other machines reach this agent's instances. */
-  readonly host: () => string;
+  readonly place: () => MachinePlace;
   /** Returns the endpoint record as the agent's view has it. */
   readonly stored: () => Entry | undefined;
   /** Called when `publication` may have changed. */
@@ -72,17 +81,23 @@ export class InstanceTraffic {
     const { expose, site, publish } = order.spec;
     if (!expose && !site && !publish) return undefined;
     const { fencingToken, machine } = this.#options;
-    const host = this.#dependencies.host();
+    const { host, door, secret } = this.#dependencies.place();
     const portOf = (name = portNames(order.spec)[0] ?? "") => this.#facts?.ports?.[name];
     const state = this.#drains.size > 0 ? "draining" : this.#facts?.ready ? "ready" : "unready";
     const published = state === "ready" ? portOf(publish?.port) : undefined;
     const address = published && formatAddress(host, published);
+    const port = portOf(expose?.to);
+    const key =
+      secret &&
+      createHmac("sha256", secret).update(`${this.#options.key} ${fencingToken}`).digest("base64");
     const exposed = (expose || site) && {
       expose: expose && { host: expose.host ?? loopback, port: expose.port },
       site,
       files: this.#facts && publicNameOf(order),
+      filesAt: site?.static && door,
+      tunnel: port && key ? { port: port + 1, key } : undefined,
       // Nothing listens on the port of a static site, so another program could.
-      port: site?.static?.["/"] ? undefined : portOf(expose?.to),
+      port: site?.static?.["/"] ? undefined : port,
     };
     return {
       record: { generation: order.generation, fencingToken, state, machine, host, ...exposed },
@@ -103,7 +118,7 @@ export class InstanceTraffic {
   /** Adds the host and the progress of a drain to an instance's facts. */
   describe(facts: InstanceFacts): InstanceFacts {
     if (facts.ports === undefined) return facts;
-    const host = this.#dependencies.host();
+    const { host } = this.#dependencies.place();
     if (this.#drains.size === 0 || facts.phase === "stopping") {
       const isDenied = facts.ready && this.#problem !== "";
       return { ...facts, host, ...(isDenied && { message: this.#problem, isBlocked: true }) };

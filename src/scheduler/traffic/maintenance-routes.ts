@@ -4,14 +4,12 @@
 // Each site of the app gets the endpoint record of an instance that never becomes ready. It is not
 // stored. It keeps the domains open while the app is stopped, and ranks below every real instance.
 
-import type { EndpointRecord } from "../model/endpoint-records.ts";
+import { type EndpointRecord, placeholderRecord } from "../model/endpoint-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { processSpecs } from "../model/processes.ts";
 import { workerRecordSchema } from "../model/records.ts";
 import { recordOf, textOf } from "../store/record.ts";
 import type { KeyChange } from "../store/store.ts";
-
-const nowhere = { generation: 0, fencingToken: Number.MAX_SAFE_INTEGER, machine: "", host: "" };
 
 /** Applies the change of a worker's record to `records`, and returns the keys that it affects. */
 export function applyMaintenance(records: Map<string, EndpointRecord>, { type, entry }: KeyChange) {
@@ -25,7 +23,7 @@ export function applyMaintenance(records: Map<string, EndpointRecord>, { type, e
   const { spec, maintenance } = (isCandidate && recordOf(workerRecordSchema, entry)) || {};
   if (!spec || maintenance === undefined) return before;
   for (const { name, site } of [spec, ...processSpecs(spec)]) {
-    const record = { ...nowhere, state: "unready" as const, keys: [], site, maintenance };
+    const record = { ...placeholderRecord, state: "unready" as const, site, maintenance };
     if (site) records.set(keys.endpoint("", name, app), record);
   }
   return [...before, ...ownKeys()];

@@ -161,6 +161,12 @@ export function headerOf({ fields }: Head, wanted: string): string {
   return values;
 }
 
+/** Returns a copy of `head` in which the header `name`, which is in lower case, has only `value`. */
+export function withHeader(head: Head, name: string, value: string): Head {
+  const others = head.fields.filter((field) => field.name !== name);
+  return { ...head, fields: [...others, { name, line: `${name}: ${value}\r\n` }] };
+}
+
 /** Whether the sender keeps the connection open after this exchange. */
 export function isPersistent({ isHttp11, options }: Head): boolean {
   return !options?.has("close") && (isHttp11 || options?.has("keep-alive") === true);

@@ -4,13 +4,15 @@
 // from what `MessageReader` understood, so the next hop cannot understand something else.
 
 import type { BackendPool, InstanceRef } from "./backend-pool.ts";
-import { type Head, headerOf, safeMethods } from "./message-reader.ts";
+import { type Head, headerOf, safeMethods, withHeader } from "./message-reader.ts";
 import type { Answer, SiteRules, Visitor } from "./site-rules.ts";
 import type { Spool } from "./spool.ts";
 import type { Session, StickySessions } from "./sticky-sessions.ts";
 
 export interface ServedSite {
   readonly pool: BackendPool;
+  /** The Caddys that have `rules.remoteCopy`. Each serves its copy NAME as the host NAME.invalid. */
+  readonly copies: BackendPool;
   readonly sessions: StickySessions | undefined;
   readonly rules: SiteRules | undefined;
 }
@@ -56,7 +58,16 @@ export function routeRequest(
     headerOf(request, `${isFromCaddy ? "portal" : "x"}-forwarded-${name}`);
   const visitor = site.rules?.visitor(peer, claim("for"), claim("proto")) ?? peer;
   const answer = site.rules?.answer(headerOf(request, "host"), target, visitor.scheme);
-  return answer ?? new SiteRequest(request, site, visitor, isFromCaddy);
+  const copy = answer?.headers["Portal-Files"];
+  if (!copy || !site.rules?.remoteCopy)
+    return answer ?? new SiteRequest(request, site, visitor, isFromCaddy);
+  const copies = { ...site, pool: site.copies, sessions: undefined };
+  return new SiteRequest(
+    withHeader(request, "host", `${copy}.invalid`),
+    copies,
+    visitor,
+    isFromCaddy,
+  );
 }
 
 export class SiteRequest {

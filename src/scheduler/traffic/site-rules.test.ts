@@ -49,7 +49,9 @@ test("files come from the newest ready generation, and from this machine if it h
   const headers = (...records: EndpointRecord[]) =>
     rulesOf(...records)?.answer("a.test", "/static/a", "http")?.headers;
   expect(headers(old, { ...here, state: "unready" })).toEqual({ "Portal-Files": "old" });
-  expect(headers(old, there)).toEqual({ "Portal-Files": "new", "Portal-Files-At": "10.0.0.1" });
+  expect(headers(old, there)).toEqual({ "Portal-Files": "new" });
+  expect(rulesOf(old, there)?.remoteCopy).toBe(there);
+  expect(rulesOf(there, here)?.remoteCopy).toBeUndefined();
   expect(headers(there, here, old)).toEqual({ "Portal-Files": "new" });
   expect(headers({ ...here, state: "unready" })).toEqual({ "Portal-Files": "new" });
   expect(rulesOf(old)?.answer("a.test", "/statics", "http")).toBeUndefined();

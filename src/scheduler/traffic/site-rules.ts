@@ -34,7 +34,6 @@ export function siteRules(records: readonly EndpointRecord[], machine: string) {
   const prefixes = Object.keys(site.static ?? {}).map((path) => path.replace(/\/?$/, "/"));
   const fileHeaders = {
     "Portal-Files": files ?? "",
-    ...(serving && serving.machine !== machine && { "Portal-Files-At": serving.host }),
     ...(site.compress && { "Portal-Compress": "1" }),
   };
   /**
@@ -55,7 +54,9 @@ export function siteRules(records: readonly EndpointRecord[], machine: string) {
     const isFile = files && prefixes.some((prefix) => target.startsWith(prefix));
     return isFile ? { status: 503, headers: fileHeaders } : undefined;
   };
-  return { compresses: !!site.compress, visitor: visitorBehind(site.trustedProxies), answer };
+  const remoteCopy = files && serving?.machine !== machine ? serving : undefined;
+  const visitor = visitorBehind(site.trustedProxies);
+  return { compresses: !!site.compress, visitor, answer, remoteCopy };
 }
 
 /**

@@ -5,23 +5,31 @@
 // If the address is in use, the bind is retried. That is also how the agents on one machine share
 // an address: one listens, and another takes over when it exits. SO_REUSEPORT is not an
 // alternative. Node 20 lacks it, and it would silently share the port with unrelated programs.
+//
+// It also listens on the tunnels of the instances on this machine, through which other machines
+// reach them. A tunnel has the port number of its instance's lock (instance/port-allocator.ts), but
+// on the advertised address instead of on loopback. It is therefore free, and inside the range that
+// firewalls already admit. Only that instance's key opens it, and it leads only to that instance.
 
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { Logger } from "../../base/log/logger.ts";
 import { formatAddress, type HostPort, hostOf } from "../../base/text/address.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
-import type { Clock } from "../../io/time/clock.ts";
+import { TunnelServer } from "../../io/net/tunnel.ts";
 import type { EndpointRecord, ListenerRecord } from "../model/endpoint-records.ts";
 import { loopback } from "../model/ports.ts";
 import type { Site } from "../model/site.ts";
-import { BackendPool, type InstanceRef } from "./backend-pool.ts";
+import {
+  BackendPool,
+  type BackendPoolDependencies,
+  type InstanceRef,
+  type Target,
+} from "./backend-pool.ts";
 import { ForwardedConnection } from "./forwarded-connection.ts";
 import type { Head } from "./message-reader.ts";
 import { byPrecedence } from "./served-domains.ts";
 import { routeRequest, type ServedSite } from "./site-request.ts";
 import { type SiteRules, siteRules } from "./site-rules.ts";
-import type { SpoolSpace } from "./spool.ts";
 import { StickySessions } from "./sticky-sessions.ts";
 
 export interface StableAddressOptions {
@@ -30,16 +38,17 @@ export interface StableAddressOptions {
   readonly machine: string;
 }
 
-export interface StableAddressDependencies {
+export interface StableAddressDependencies extends Omit<BackendPoolDependencies, "onDrained"> {
   readonly network: Network;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly space: SpoolSpace;
   /** Called when `report` may have changed. */
   readonly onChange: () => void;
 }
 
+type OpenConnection = Pick<ForwardedConnection, "isSite" | "endWhenIdle" | "destroy">;
+type WantedAddress = HostPort & { readonly isTunnel?: boolean };
+
 interface Binding {
+  readonly isTunnel?: boolean | undefined;
   readonly listener?: NetworkListener;
   readonly error?: { readonly code: string; readonly message: string };
 }
@@ -56,15 +65,18 @@ export class StableAddress {
   readonly #options: StableAddressOptions;
   readonly #dependencies: StableAddressDependencies;
   readonly #pool: BackendPool;
+  /** The Caddys of the other machines that have the static files of the serving generation. */
+  readonly #copies: BackendPool;
   readonly #endpoints = new Map<string, EndpointRecord>();
   readonly #bindings = new Map<string, Binding>();
-  readonly #connections = new Set<ForwardedConnection>();
+  readonly #connections = new Set<OpenConnection>();
   readonly #wakeup: AutoResetEvent;
   #binding: Promise<void> | undefined;
   /** The setting of the newest ready generation. */
   #site: Site | undefined;
   #rules: SiteRules | undefined;
   #sessions: StickySessions | undefined;
+  #tunnels: TunnelServer | undefined;
   #revision = 0;
   #isClosed = false;
 
@@ -74,6 +86,7 @@ export class StableAddress {
     this.#wakeup = new AutoResetEvent(dependencies.clock);
     const onDrained = dependencies.onChange;
     this.#pool = new BackendPool(options.worker, { ...dependencies, onDrained });
+    this.#copies = new BackendPool(options.worker, { ...dependencies, onDrained });
   }
 
   /** Whether there are no instances, listeners or connections left. */
@@ -84,7 +97,9 @@ export class StableAddress {
   /** The record for this agent's listener key, or undefined if there should be none. */
   get report(): ListenerRecord | undefined {
     if (this.#endpoints.size === 0 || this.#isClosed) return undefined;
-    const addresses = [...this.#bindings].map(([address, { error }]) => ({ address, error }));
+    const addresses = [...this.#bindings]
+      .filter(([, { isTunnel }]) => !isTunnel)
+      .map(([address, { error }]) => ({ address, error }));
     const { machine } = this.#options;
     return { machine, addresses, revision: this.#revision, busy: this.#pool.busy };
   }
@@ -100,8 +115,10 @@ export class StableAddress {
     if (record) {
       const { generation, state } = record;
       const lingers = this.#site && state === "draining";
-      this.#pool.set({ ...instance, generation }, this.#targetOf(record), lingers);
+      const target = state === "ready" ? this.#targetOf(record, "port") : undefined;
+      this.#pool.set({ ...instance, generation }, target, lingers);
     } else this.#pool.delete(instance);
+    this.#updateCopies(instance.id);
     this.#wakeup.set();
     if (!this.#isClosed) this.#binding ??= this.#keepBound();
     this.#dependencies.onChange();
@@ -111,7 +128,7 @@ export class StableAddress {
   get site(): ServedSite {
     this.#sessions ??= new StickySessions(this.#options.worker, this.#dependencies.clock);
     const sessions = this.#site?.sticky === false ? undefined : this.#sessions;
-    return { pool: this.#pool, sessions, rules: this.#rules };
+    return { pool: this.#pool, copies: this.#copies, sessions, rules: this.#rules };
   }
 
   /** Ends the connections of a site after their next response. Returns how many of any kind are open. */
@@ -138,10 +155,29 @@ export class StableAddress {
     return [...this.#endpoints.values()].sort(byPrecedence);
   }
 
-  #targetOf({ state, port, host, machine }: EndpointRecord): HostPort | undefined {
-    if (state !== "ready" || port === undefined) return undefined;
-    if (machine === this.#options.machine) return { host: loopback, port };
-    return host === loopback ? undefined : { host, port };
+  #updateCopies(changedId: string): void {
+    const wanted = this.#rules?.remoteCopy;
+    for (const id of [changedId, ...this.#endpoints.keys()]) {
+      const record = this.#endpoints.get(id);
+      const hasCopy = wanted && record?.files === wanted.files && record?.state === wanted.state;
+      this.#copies.set({ id, agent: id }, hasCopy ? this.#targetOf(record, "files") : undefined);
+    }
+  }
+
+  /** `service` is "port" for the instance itself, or "files" for the Caddy that has its static files. */
+  #targetOf(record: EndpointRecord, service: string): Target | undefined {
+    const { port, tunnel, machine, filesAt } = record;
+    const host = machine === this.#options.machine ? loopback : record.host;
+    const address = service === "files" ? filesAt : port ? { host, port } : undefined;
+    if (!address || machine === this.#options.machine) return address;
+    const way = tunnel ? { host, port: tunnel.port, tunnel: { ...tunnel, service } } : address;
+    return host === loopback ? undefined : { ...way, isRemoteSite: record.site !== undefined };
+  }
+
+  /** The records of the instances whose tunnels are on this machine. */
+  #tunnelled(): EndpointRecord[] {
+    const { machine } = this.#options;
+    return [...this.#endpoints.values()].filter((it) => it.tunnel && it.machine === machine);
   }
 
   async #keepBound(): Promise<void> {
@@ -171,13 +207,15 @@ export class StableAddress {
    * During an update that changes the port, both ports are open. If it changes only the host, the
    * newest ready generation decides, because a wildcard address conflicts with every other one.
    */
-  #wantedAddresses(): Map<string, HostPort> {
-    const byPort = new Map<number, HostPort>();
+  #wantedAddresses(): Map<string, WantedAddress> {
+    const byPort = new Map<number, WantedAddress>();
+    for (const { host, tunnel: { port = 0 } = {} } of this.#tunnelled())
+      byPort.set(port, { host, port, isTunnel: true });
     for (const { expose } of this.#byGeneration()) if (expose) byPort.set(expose.port, expose);
     return new Map([...byPort.values()].map((one) => [formatAddress(one.host, one.port), one]));
   }
 
-  async #bind(wanted: ReadonlyMap<string, HostPort>): Promise<void> {
+  async #bind(wanted: ReadonlyMap<string, WantedAddress>): Promise<void> {
     const { network, log, space, onChange } = this.#dependencies;
     for (const [text, { listener }] of this.#bindings) {
       if (wanted.has(text)) continue;
@@ -185,38 +223,59 @@ export class StableAddress {
       await listener?.close();
       onChange();
     }
-    for (const [text, address] of wanted) {
+    for (const [text, { isTunnel, ...address }] of wanted) {
       const before = this.#bindings.get(text);
       if (before?.listener) continue;
-      const options = { ...address, exclusive: true, proxyBuffer: space.readBuffer };
+      const proxyBuffer = isTunnel ? undefined : space.readBuffer;
+      const options = { ...address, exclusive: true, proxyBuffer };
       const binding = await network
-        .listen(options, (client) => this.#accept(client))
+        .listen(options, (client) => this.#accept(client, isTunnel))
         .then(
           (listener): Binding => ({ listener }),
           (error: NodeJS.ErrnoException): Binding => ({
             error: { code: error.code ?? "", message: errorText(error) },
           }),
         );
-      this.#bindings.set(text, binding);
+      this.#bindings.set(text, { ...binding, isTunnel });
       if (binding.error && binding.error.message === before?.error?.message) continue;
       const what = `${text} for ${this.#options.worker}`;
       if (binding.error) log.info(`waiting to listen on ${what}: ${binding.error.message}`);
-      else log.info(`listening on ${what}`);
+      else if (!isTunnel) log.info(`listening on ${what}`);
       onChange();
     }
   }
 
-  #accept(client: Connection): void {
+  #accept(client: Connection, isTunnel = false): void {
     if (this.#connections.size >= maxConnections) return client.destroy();
     const { clock, space, onChange } = this.#dependencies;
-    const onClose = (connection: ForwardedConnection) => {
+    const onClose = (connection: OpenConnection) => {
       this.#connections.delete(connection);
       if (this.#isClosed) this.#wakeup.set();
       if (this.isUnused) onChange();
     };
+    if (isTunnel) return this.#acceptTunnel(client, onClose);
     const address = hostOf(client.remoteAddress).replace(/^::ffff:/, "");
     const route = (request: Head) => routeRequest(request, this.site, address);
     const target = this.#site ? { route } : { pool: this.#pool };
     this.#connections.add(new ForwardedConnection(client, { ...target, clock, space, onClose }));
+  }
+
+  /** The forwarder at the other end knows when the connection is idle, and closes it then. */
+  #acceptTunnel(client: Connection, onClose: (connection: OpenConnection) => void): void {
+    const { network, clock, space } = this.#dependencies;
+    const recordAt = (port: number) => this.#tunnelled().find((it) => it.tunnel?.port === port);
+    this.#tunnels ??= new TunnelServer({
+      clock,
+      keyOf: (port) => recordAt(port)?.tunnel?.key,
+      connect: async (port, service) => {
+        const record = recordAt(port);
+        const target = record && this.#targetOf(record, service);
+        return target && network.connect({ ...target, proxyBuffer: space.readBuffer });
+      },
+    });
+    const stream = this.#tunnels.accept(client);
+    const connection = { isSite: false, endWhenIdle() {}, destroy: () => void stream.destroy() };
+    this.#connections.add(connection);
+    stream.once("close", () => onClose(connection));
   }
 }

@@ -5,9 +5,9 @@
 // one of them restarts. The agent derives those routes from the instances' state, and uses a stored
 // record only for an instance that it has not adopted yet.
 
-import { hostOf, splitScheme } from "../../base/text/address.ts";
+import { type HostPort, hostOf, splitScheme } from "../../base/text/address.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import { isExternalAddress, isLocalHost } from "../../io/net/ip-address.ts";
+import { isExternalAddress, isInterfaceAddress, isLocalHost } from "../../io/net/ip-address.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import {
   type EndpointRecord,
@@ -21,7 +21,7 @@ import { recordOf } from "../store/record.ts";
 import type { KeyChange, StoreDependencies } from "../store/store.ts";
 import type { Addresses, OnReport, Route } from "./address-table.ts";
 import { EndpointPublisher } from "./endpoint-publisher.ts";
-import { InstanceTraffic } from "./instance-traffic.ts";
+import { InstanceTraffic, type MachinePlace } from "./instance-traffic.ts";
 import { ListenerReports } from "./listener-reports.ts";
 import { applyMaintenance } from "./maintenance-routes.ts";
 
@@ -29,6 +29,10 @@ export interface TrafficOptions {
   readonly agent: string;
   /** Equal for agents that share a loopback interface, and different for all others. */
   readonly machine: string;
+  /** The keys of tunnels are derived from it, so that they survive a restart of the agent. */
+  readonly secret?: string | undefined;
+  /** Where Caddy serves HTTP. */
+  readonly http?: HostPort;
 }
 
 export interface TrafficDependencies extends StoreDependencies {
@@ -58,7 +62,7 @@ export class Traffic {
   readonly #maintenance = new Map<string, EndpointRecord>();
   #publisher: EndpointPublisher | undefined;
   #reports: ListenerReports | undefined;
-  #host = loopback;
+  #place: MachinePlace = { host: loopback };
   #areOrdersLoaded = false;
 
   constructor(options: TrafficOptions, dependencies: TrafficDependencies) {
@@ -77,7 +81,13 @@ export class Traffic {
     this.#publisher?.close();
     this.#reports?.close();
     void findHost().then((host) => {
-      this.#host = host;
+      const { agent, secret, http } = this.#options;
+      const door = http && (isExternalAddress(http.host) ? http : { ...http, host });
+      if (door && host !== loopback) this.#addresses.joinDoors?.(agent, door, lease);
+      // A tunnel must bind exactly this address, which is not possible behind NAT.
+      this.#place = { host, door, secret: isInterfaceAddress(host) ? secret : undefined };
+      if (secret && !this.#place.secret && !isLocalHost(host))
+        log.warn(`traffic to ${host} is not encrypted; set --advertise-host to a local IP address`);
       this.#refresh(this.#allKeys);
     });
     this.#view ??= new LiveView(
@@ -126,7 +136,7 @@ export class Traffic {
       { key, fencingToken, machine },
       {
         ...this.#dependencies,
-        host: () => this.#host,
+        place: () => this.#place,
         stored: () => this.#view?.get(key),
         publish,
         onChange,

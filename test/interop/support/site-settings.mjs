@@ -192,7 +192,12 @@ async function checkFiles(check, machine, other) {
   });
   await check("another machine serves the same static files", async () => {
     const remote = siteOn(other, "files");
-    await remote.set(spa, { ...(await publish(machine, spa, 2, {})), machine: "there" });
+    await remote.set(spa, {
+      ...(await publish(machine, spa, 2, {})),
+      machine: "there",
+      host: "192.0.2.1",
+      filesAt: machine.options.http,
+    });
     const { body, isCompressed, headers } = await remote.get("/orders/7", gzip);
     assert.deepEqual([body, isCompressed], [`2${page}`, true]);
     assert.equal((await remote.get("/orders/7", { "If-None-Match": headers.etag })).status, 304);
@@ -204,7 +209,7 @@ async function checkFiles(check, machine, other) {
     await set(site, record);
     assert.equal((await get("/static/app.css")).body, "style");
     for (const path of ["/static/", "/static/missing"]) assert.equal((await get(path)).status, 404);
-    for (const path of ["/statics", `/?Portal-Files=${record.files}`, "/?Portal-Files-At=a"])
+    for (const path of ["/statics", `/?Portal-Files=${record.files}`])
       assert.equal((await get(path)).body, page);
     await set(site, { ...record, files: "../release-3" });
     assert.notEqual((await get("/static/../collected/app.css")).body, "style");
@@ -243,12 +248,12 @@ async function checkAnswers(check, machine) {
   });
 }
 
-/** `other` is a second machine with the same HTTP port. `ca` verifies the certificates. */
+/** `other` is a second machine. `ca` verifies the certificates. */
 export async function checkSettings(check, { machine, other, ca }) {
   await check("Caddy keeps the configuration of 0.3.0 until a site needs more", async () => {
     const { set } = siteOn(machine, "old");
     await set({});
-    await machine.admin.load(caddyConfig(asSeenByCaddy(machine.options), [], false, false));
+    await machine.admin.load(caddyConfig(asSeenByCaddy(machine.options), [], false, "basic"));
     await machine.restartAgent();
     await machine.reports("old");
     assert.equal(machine.reloads, 1);

@@ -20,6 +20,7 @@ export interface KeyWrite {
 export const protectedPrefixes: readonly string[] = [
   "scheduler/",
   "scheduler-artifacts/",
+  "scheduler-doors/",
   "scheduler-logs/",
   "/micro/registry/",
   "/micro/auth/",
