@@ -64,6 +64,24 @@ test("separate workers form an app, with a note if their code differs", async ()
   expect((await read(world)).note).toContain("shop has 222222222222, shop.job has 111111111111");
 });
 
+test("a site that several machines serve has a warning while it runs on only one", async () => {
+  const world = new PlanWorld();
+  const site = { domains: ["a.test"] };
+  const report = { addresses: [{ address: "https://a.test" }], revision: 0, busy: [] };
+  const noteWith = async (agents: string[], count: number) => {
+    for (const agent of agents) {
+      world.agent(agent);
+      world.put(keys.listener("shop", agent), { ...report, machine: agent });
+    }
+    world.worker({ name: "shop", site, count });
+    world.run(12);
+    return (await read(world)).processes[0]?.problems.find((it) => it.includes("only on"));
+  };
+  expect(await noteWith(["a"], 1)).toBeUndefined();
+  expect(await noteWith(["b"], 1)).toMatch(/runs only on [ab].*count: 2/);
+  expect(await noteWith([], 2)).toBeUndefined();
+});
+
 test("each domain has the best state that an agent reports", async () => {
   const world = new PlanWorld();
   const domains = ["a.test", "b.test", "c.test", "http://d.test", "e.test"];
@@ -76,7 +94,11 @@ test("each domain has the best state that an agent reports", async () => {
     { address: "https://c.test", warning: "late", expiresAt: 5 },
     { address: "http://d.test" },
   ]);
-  report("two", [{ address: "https://a.test", expiresAt: 9 }]);
+  report("two", [
+    { address: "https://a.test", expiresAt: 9 },
+    { address: "https://b.test", warning: "none (refused)" },
+  ]);
+  expect((await read(world)).domains[1]?.message).toBe("none (refused)");
   expect((await read(world)).domains.map(({ state, expiresAt }) => [state, expiresAt])).toEqual([
     ["secure", 9],
     ["pending", undefined],

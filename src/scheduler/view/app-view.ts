@@ -35,7 +35,7 @@ export async function readApp(store: Store, name: string, now: number): Promise<
   const [main, ...others] = workerViews(cluster, now, workersOfApp(cluster, name));
   if (!main) throw noSuchApp(name);
   main.problems.unshift(...(await readSpaceProblems(store, cluster, [main, ...others])));
-  main.problems.push(...backupProblems(cluster, now));
+  main.problems.push(...backupProblems(cluster, now), ...singleMachineProblems(main));
   const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
   const backedUpAt = main.data && cluster.backups.get(main.data.agent)?.value.succeededAt;
   return { ...appView([main, ...others], revisions), backedUpAt };
@@ -87,17 +87,27 @@ function appView(
   };
 }
 
-/** Only the machines to which a domain resolves can get its certificate, so the best report counts. */
+/** The best report counts, as in `addressProblems`, and then the one with the authority's reason. */
 function domainViews({ spec, addresses = [] }: WorkerView): DomainView[] {
   return domainsOf(spec.site).map(({ address, scheme }) => {
     const reports = addresses.filter((it) => it.address === address);
     const open = reports.filter(({ state }) => state === "listening");
+    open.sort((a, b) => b.message.length - a.message.length);
     const best = open.find((it) => !it.message) ?? open.find((it) => it.expiresAt) ?? open[0];
     if (!best) return { url: address, state: "closed", message: reports[0]?.message ?? "" };
     const { url = address, message, expiresAt } = best;
     if (message) return { url, state: expiresAt ? "expiring" : "pending", expiresAt, message };
     return { url, state: scheme === "https" ? "secure" : "plain", expiresAt, message };
   });
+}
+
+/** A site with kept data cannot run on several machines, so it gets no such advice. */
+function singleMachineProblems({ spec, data, instances, addresses = [] }: WorkerView): string[] {
+  const [agent, ...others] = new Set(instances.map((it) => it.agent));
+  const hasOtherDoors = addresses.some((it) => it.state === "listening" && it.agent !== agent);
+  if (!spec.site || data || !agent || others.length > 0 || !hasOtherDoors) return [];
+  const remedy = spec.count > 1 ? "Run `portal agents rebalance`" : "Give it `count: 2`";
+  return [`It runs only on ${agent}, so it is down for a while if that machine fails. ${remedy}.`];
 }
 
 function describeMixedCode(processes: readonly WorkerView[]): string | undefined {
