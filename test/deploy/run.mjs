@@ -14,6 +14,7 @@ await runParts("deploy", {
   site: () => import("./site.mjs"),
   restore: () => import("./restore.mjs"),
   released: () => import("./released.mjs"),
+  traffic: () => import("./traffic.mjs"),
   "outages-2.6": async () => (await import("./outages.mjs")).withCaddy(),
   "outages-2.11": async () => (await import("./outages.mjs")).withCaddy("2.11.2"),
   shutdown: async () => (await import("./outages.mjs")).shutdown,
