@@ -12,7 +12,8 @@
 //    All other calls stay on the old connection, where a slow member can still answer them.
 //
 // A member that fails a call because its copy of the data is damaged would pass the probe. It is left for
-// any other member that answers.
+// any other member that answers. So is a learner. Its refusal becomes UNAVAILABLE, so that the caller
+// repeats the call on a voter.
 //
 // HTTP/2 pings cannot replace the probe. etcd disconnects clients that ping more often than every
 // 5 s, and a member that is cut off from its peers still acknowledges pings.
@@ -31,7 +32,7 @@ import {
 import type { Channel } from "../../rpc/grpc/client/channel.ts";
 import type { SubchannelStatistics } from "../../rpc/grpc/client/subchannels.ts";
 import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
-import { damagedDataPrefix, EtcdErrors } from "../../wire/errors.ts";
+import { damagedDataPrefix, EtcdErrors, isEtcdError } from "../../wire/errors.ts";
 
 export interface FailoverDependencies {
   readonly clock: Clock;
@@ -117,6 +118,12 @@ export class Failover {
     } catch (cause) {
       if (call.isAbandoned && cause instanceof StatusError && cause.code === Status.CANCELLED) {
         throw new StatusError(Status.UNAVAILABLE, "The member stopped responding", { cause });
+      }
+      if (isLearnerRefusal(cause)) {
+        this.check(options.patienceMs);
+        await delay(this.#dependencies.clock, options.patienceMs ?? 0, this.nextMove);
+        const { message } = EtcdErrors.notSupportedForLearner;
+        throw new StatusError(Status.UNAVAILABLE, message, { cause, notExecuted: true });
       }
       if (isNoAnswer(cause) && this.#calls.has(call))
         this.check(options.patienceMs, (cause as Error).message.startsWith(damagedDataPrefix));
@@ -209,7 +216,7 @@ export class Failover {
       return true;
     } catch (error) {
       if (!(error instanceof StatusError) || error.code === Status.CANCELLED) return false;
-      return !isNoAnswer(error) && error.message !== EtcdErrors.notSupportedForLearner.message;
+      return !isNoAnswer(error) && !isLearnerRefusal(error);
     }
   }
 
@@ -292,6 +299,10 @@ export class Failover {
   #connected(): SubchannelStatistics | undefined {
     return this.#channel.statistics().subchannels.find(({ state }) => state === "READY");
   }
+}
+
+function isLearnerRefusal(error: unknown): boolean {
+  return error instanceof StatusError && isEtcdError(error, EtcdErrors.notSupportedForLearner);
 }
 
 function isNoAnswer(error: unknown): boolean {
