@@ -11,10 +11,15 @@ export class PinnedHttps {
   readonly #agent = new Agent({ keepAlive: true });
   /** A server closes the connection after it has refused an upgrade, so these are never reused. */
   readonly #upgradeAgent = new Agent({ keepAlive: false });
+  /** A connection attempt to a dead server must not keep the process alive. */
+  readonly #closing = new AbortController();
 
   constructor(server: HostPort, pin: string) {
     const createConnection = (_: unknown, done: (error: unknown, socket?: TLSSocket) => void) =>
-      void connectPinned(server, pin).then((socket) => done(null, socket), done);
+      void connectPinned(server, pin, this.#closing.signal).then(
+        (socket) => done(null, socket),
+        done,
+      );
     for (const agent of [this.#agent, this.#upgradeAgent])
       Object.assign(agent, { createConnection });
   }
@@ -46,6 +51,7 @@ export class PinnedHttps {
   }
 
   close(): void {
+    this.#closing.abort();
     this.#agent.destroy();
     this.#upgradeAgent.destroy();
   }

@@ -3,6 +3,7 @@ import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
+import type { HostPort } from "../../base/text/address.ts";
 import { Client } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
@@ -35,12 +36,10 @@ test("a flood of connections displaces slow strangers, but not a token's calls",
     store.commit([], [{ put: keys.worker("shop"), value: "{}" }]).then(() => watch.next());
   await change();
 
-  const slowHandshake = connect(token.address).on("error", () => {});
+  const address = token.addresses[0] as HostPort;
+  const slowHandshake = connect(address).on("error", () => {});
   slowHandshake.write(Buffer.from([0x16, 3, 1]));
-  const slowBody = connectTls({ ...token.address, rejectUnauthorized: false }).on(
-    "error",
-    () => {},
-  );
+  const slowBody = connectTls({ ...address, rejectUnauthorized: false }).on("error", () => {});
   slowBody.write(
     "POST /other HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\ncontent-length: 9\r\n\r\n{",
   );
@@ -49,7 +48,7 @@ test("a flood of connections displaces slow strangers, but not a token's calls",
     (socket) => new Promise((done) => socket.resume().on("close", done)),
   );
   for (let count = 0; count < 10; count++) {
-    const idle = connect(token.address).on("error", () => {});
+    const idle = connect(address).on("error", () => {});
     onTestFinished(() => void idle.destroy());
     await once(idle, "connect");
   }

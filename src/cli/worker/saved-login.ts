@@ -1,7 +1,7 @@
 // Finds the deploy token that a command should use, in PORTAL_TOKEN or in the file of `portal login`.
 
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { UsageError } from "../../base/operation-error.ts";
 import type { TokenClient } from "../../scheduler/tokens/token-client.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -12,7 +12,7 @@ export async function findTokenClient(run: CommandRun): Promise<TokenClient | un
   const { PORTAL_TOKEN: variable } = run.cli.io.env;
   if (endpointsSource === "flag") return undefined;
   // An application may have its own PORTAL_TOKEN, which is not meant for Portal.
-  if (variable?.includes("portal:")) return tokenClientOf(variable, "PORTAL_TOKEN");
+  if (variable?.includes("portal:")) return tokenClientOf(variable, "PORTAL_TOKEN", loginPath(run));
   if (endpointsSource || endpointsError) return undefined;
   if (variable !== undefined) {
     run.cli.note("Warning: PORTAL_TOKEN is ignored, because it does not start with portal://");
@@ -26,19 +26,41 @@ export async function findTokenClient(run: CommandRun): Promise<TokenClient | un
     run.cli.note("The saved login is ignored, because the command has credentials for a store.");
     return undefined;
   }
-  const client = await tokenClientOf(saved, path);
+  const client = await tokenClientOf(saved, path, path);
   run.cli.note(`Using the login for ${client.address}.`);
   return client;
 }
 
-/** `source` names the text in the error, which must not quote a secret. */
-export async function tokenClientOf(text: string, source: string): Promise<TokenClient> {
-  const { parseToken } = await import("../../scheduler/tokens/deploy-tokens.ts");
+/**
+ * `source` names the text in the error, which must not quote a secret. The client also tries the
+ * servers that earlier commands have learned of, so that a token outlives those that it names. They
+ * are cached beside `login`, the path of the saved login.
+ */
+export async function tokenClientOf(
+  text: string,
+  source: string,
+  login?: string,
+): Promise<TokenClient> {
+  const { parseAddresses, parseToken } = await import("../../scheduler/tokens/deploy-tokens.ts");
   const { TokenClient } = await import("../../scheduler/tokens/token-client.ts");
   const token = parseToken(text);
-  if (token) return new TokenClient(token);
-  const hint = "copy the whole line that `portal token create` prints";
-  throw new UsageError(`${source} is not a deploy token`, hint);
+  if (!token) {
+    const hint = "copy the whole line that `portal token create` prints";
+    throw new UsageError(`${source} is not a deploy token`, hint);
+  }
+  if (!login) return new TokenClient(token);
+  // The file is only a cache. The pin keeps a wrong address in it from receiving the secret.
+  const path = join(dirname(login), `servers-${token.pin}`);
+  const known = await readFile(path, "utf8").catch(() => "");
+  const learned = parseAddresses(known, token.addresses[0]?.port) ?? [];
+  const client = new TokenClient({ ...token, addresses: [...token.addresses, ...learned] });
+  client.onServers = async (addresses) => {
+    if (addresses.length < 2 || addresses.join() === known) return;
+    await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+      .then(() => writeFile(path, addresses.join()))
+      .catch(() => undefined);
+  };
+  return client;
 }
 
 export function loginPath({ cli }: CommandRun): string | undefined {

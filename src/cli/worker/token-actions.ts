@@ -16,26 +16,37 @@ import { plainTable } from "../output/plain-table.ts";
 import { loginPath, tokenClientOf } from "./saved-login.ts";
 import { explainControlError, onlyName, withOperator } from "./scheduler-run.ts";
 
-export async function create(
-  run: CommandRun,
-  words: string[],
-  flags: { readonly allApps?: boolean; readonly address?: string },
-): Promise<void> {
-  if (words.length !== (flags.allApps ? 0 : 1))
-    throw new UsageError("specify either one app or --all-apps", "portal token create shop");
+interface CreateFlags {
+  readonly allApps?: boolean;
+  readonly join?: boolean;
+  readonly address?: string;
+  readonly expires?: number;
+}
+
+export async function create(run: CommandRun, words: string[], flags: CreateFlags): Promise<void> {
+  const { allApps, join: joins, address, expires: ttlMs } = flags;
+  if ([...words, allApps, joins].filter((choice) => choice !== undefined).length !== 1)
+    throw new UsageError(
+      "specify either one app or --all-apps or --join",
+      "portal token create shop",
+    );
   const [app = null] = words;
-  const { id, token } = await withOperator(run, async (author) => {
+  const { id, token, expiresAt } = await withOperator(run, async (author) => {
     if (await author.store.allowsAnonymous())
       run.cli.note(
         "Warning: until you enable authentication in the store, any app can bypass a token's limits.",
       );
-    const created = await createToken(author, app, flags.address);
+    const created = await createToken(author, app, { address, joins, ttlMs });
     if (app !== null) await withholdRemains(run, author.store, app);
     return created;
   });
-  if (run.isJson) return run.printJson({ id, app, token });
+  if (run.isJson) return run.printJson({ id, app, token, expiresAt });
+  const expiry = expiresAt ? `, and expires at ${new Date(expiresAt).toISOString()}` : "";
+  const use = joins
+    ? "Pass it to `portal setup --join -` on the new server. It gives access to every app and secret."
+    : "Pass it to `portal login`, or set PORTAL_TOKEN. Then run `portal init` and `portal deploy` in the project.";
   run.cli.note(
-    `Created token ${id} for ${app ?? "all apps"}. It is shown only once. Pass it to \`portal login\`, or set PORTAL_TOKEN. Then run \`portal init\` and \`portal deploy\` in the project.`,
+    `Created token ${id} for ${app ?? (joins ? "new servers" : "all apps")}. It is shown only once${expiry}. ${use}`,
   );
   await run.printText(token);
 }
@@ -66,10 +77,12 @@ async function withholdRemains({ cli }: CommandRun, store: Store, app: string): 
 export async function list(run: CommandRun): Promise<void> {
   const tokens = await withOperator(run, ({ store }) => listTokens(store));
   if (run.isJson) return run.printJson({ tokens });
-  const rows = tokens.map(({ id, app, createdAt, createdBy }) => {
-    return [id, app ?? "(all)", new Date(createdAt).toISOString(), createdBy];
+  const rows = tokens.map(({ id, app, createdAt, createdBy, expiresAt, joins }) => {
+    const expiry = expiresAt === undefined ? "never" : new Date(expiresAt).toISOString();
+    const scope = app ?? (joins ? "(join)" : "(all)");
+    return [id, scope, new Date(createdAt).toISOString(), createdBy, expiry];
   });
-  await run.cli.print(plainTable(["ID", "APP", "CREATED", "BY"], rows, run.screen));
+  await run.cli.print(plainTable(["ID", "APP", "CREATED", "BY", "EXPIRES"], rows, run.screen));
 }
 
 export async function revoke(run: CommandRun, words: string[]): Promise<void> {
@@ -85,7 +98,7 @@ export async function login(run: CommandRun, words: string[]): Promise<void> {
   let text = words.join(" ");
   if (!text && io.stdin.isTTY) text = await askSecret(io, "Token: ");
   else if (!text) for await (const line of readLines(io.stdin)) text += line;
-  using client = await tokenClientOf(text, "the input");
+  using client = await tokenClientOf(text, "the input", path);
   const { store } = await client.signIn().catch(explainControlError);
   await makeDurableFolder(systemDisk, dirname(path));
   await writeTextFile(systemDisk, path, `${text.trim()}\n`, { durable: true });

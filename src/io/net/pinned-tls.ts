@@ -14,8 +14,13 @@ export function pinOf(certificate: X509Certificate): string {
   return createHash("sha256").update(certificate.raw).digest("base64url");
 }
 
-export async function connectPinned({ host, port }: HostPort, pin: string): Promise<TLSSocket> {
-  const signal = AbortSignal.timeout(connectTimeoutMs);
+export async function connectPinned(
+  { host, port }: HostPort,
+  pin: string,
+  cancel?: AbortSignal,
+): Promise<TLSSocket> {
+  const timeout = AbortSignal.timeout(connectTimeoutMs);
+  const signal = cancel ? AbortSignal.any([timeout, cancel]) : timeout;
   let socket: TLSSocket | undefined;
   try {
     socket = connect({ socket: await dial({ host, port }, signal), rejectUnauthorized: false });
@@ -25,6 +30,6 @@ export async function connectPinned({ host, port }: HostPort, pin: string): Prom
     throw new PinMismatchError("the server has a different certificate");
   } catch (error) {
     socket?.destroy();
-    throw signal.aborted ? new Error(`no response for ${connectTimeoutMs / 1000} s`) : error;
+    throw timeout.aborted ? new Error(`no response for ${connectTimeoutMs / 1000} s`) : error;
   }
 }

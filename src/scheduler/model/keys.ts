@@ -58,6 +58,14 @@ export const tokenKeys = {
   identity: "secrets/.transfer/identity",
 } as const;
 
+export const serverKeys = {
+  records: `${root}servers/`,
+  /** The name of the lock that serializes changes of the servers and their members. */
+  lock: "scheduler-servers",
+  /** The passwords and the certificate authority that a joining server receives. */
+  credentials: "secrets/.cluster/credentials",
+} as const;
+
 /** Suffix of the key of a compressed chunk. */
 export const gzipSuffix = ".gz";
 

@@ -1,4 +1,5 @@
 // Creates, parses and verifies deploy tokens, which have the form portal://SECRET@HOST:PORT/PIN.
+// On a cluster, a token lists the HOST:PORT of every server, separated by commas.
 // The store holds only the hash of a secret. A secret has 256 random bits, so a fast hash suffices.
 
 import { createHash, randomBytes, X509Certificate } from "node:crypto";
@@ -10,6 +11,7 @@ import type { Author } from "../control/worker-changes.ts";
 import { tokenKeys } from "../model/keys.ts";
 import { appOf, isName } from "../model/names.ts";
 import { parseRecord, recordsUnder } from "../store/record.ts";
+import { readServers } from "../store/server-records.ts";
 import { putJson, type Store, unchangedKey } from "../store/store.ts";
 
 const tokenRecordSchema = z.object({
@@ -19,6 +21,9 @@ const tokenRecordSchema = z.object({
   app: z.string().nullable(),
   createdAt: z.number(),
   createdBy: z.string(),
+  expiresAt: z.number().optional(),
+  /** Such a token adds a server to the cluster, and can do nothing else. */
+  joins: z.boolean().optional(),
 });
 const identitySchema = z.object({
   certificate: z.string(),
@@ -31,19 +36,34 @@ type Identity = z.output<typeof identitySchema>;
 
 export interface DeployToken {
   readonly secret: string;
-  readonly address: HostPort;
+  readonly addresses: readonly HostPort[];
   readonly pin: string;
 }
 
 /** One-off jobs cut their worker's name to 50 characters, which must not change their app. */
 const maxAppLength = 49;
 
-/** `address` is "host" or "host:port", and replaces the address that Transfer has advertised. */
+const defaultJoinTtlMs = 3_600_000;
+/** Transfer 0.3.0 would ignore `expiresAt` and `joins`. It rejects a hash that has this prefix. */
+const expiringPrefix = "expiring:";
+
+export interface TokenOptions {
+  /** "host" or "host:port", or several with commas. They replace the addresses of the servers. */
+  readonly address?: string | undefined;
+  readonly ttlMs?: number | undefined;
+  /** A join token always expires. */
+  readonly joins?: boolean | undefined;
+}
+
 export async function createToken(
-  { store, by, now }: Author,
+  { store, by, now }: Pick<Author, "store" | "by" | "now">,
   app: string | null,
-  address?: string,
-): Promise<{ readonly id: string; readonly token: string }> {
+  { address, joins, ttlMs = joins ? defaultJoinTtlMs : undefined }: TokenOptions = {},
+): Promise<{
+  readonly id: string;
+  readonly token: string;
+  readonly expiresAt: number | undefined;
+}> {
   if (app !== null && (!isName(app) || appOf(app) !== app || app.length > maxAppLength)) {
     throw new ControlError("invalid", `Cannot create a token: "${app}" is not an app's name`, {
       hint: `use a worker's name up to its first dot, with at most ${maxAppLength} characters`,
@@ -55,15 +75,32 @@ export async function createToken(
       hint: "run `sudo portal setup`, or start `portal transfer --deploy-listen :2382`",
     });
   }
-  const server = address ? parseRemoteAddress(address, identity.address.port) : identity.address;
-  if (typeof server === "string")
+  const { host, port } = identity.address;
+  const servers = await serverAddresses(store, joins);
+  if (joins && servers.length === 0) {
+    throw new ControlError("conflict", "Cannot create a token: no server has a private address", {
+      hint: "run `sudo portal setup --private-address IP` with an address that the new server can reach",
+    });
+  }
+  const addresses = parseAddresses(address || servers.join() || formatAddress(host, port), port);
+  if (!addresses)
     throw new ControlError("invalid", `--address: "${address}" is not host or host:port`);
   const secret = randomBytes(32).toString("base64url");
-  const record = { ...hashOf(secret), app, createdAt: now(), createdBy: by };
-  await store.commit([], [putJson(tokenKeys.records + record.id, record)]);
+  const { id, sha256: hash } = hashOf(secret);
+  const expiresAt = ttlMs === undefined ? undefined : now() + ttlMs;
+  const sha256 = expiresAt === undefined ? hash : expiringPrefix + hash;
+  const record = { id, sha256, app, createdAt: now(), createdBy: by, expiresAt, joins };
+  await store.commit([], [putJson(tokenKeys.records + id, record)]);
   const pin = pinOf(new X509Certificate(identity.certificate));
-  const token = `portal://${secret}@${formatAddress(server.host, server.port)}/${pin}`;
-  return { id: record.id, token };
+  const places = addresses.map((one) => formatAddress(one.host, one.port));
+  return { id, token: `portal://${secret}@${places}/${pin}`, expiresAt };
+}
+
+/** Returns the "host" or "host:port" of each server of a cluster. */
+export async function serverAddresses(store: Store, isPrivate = false): Promise<string[]> {
+  return (await readServers(store))
+    .filter(({ isRemoved }) => !isRemoved)
+    .map(({ address, publicAddress }) => (isPrivate ? bracketed(address) : publicAddress));
 }
 
 export async function listTokens(store: Store): Promise<TokenRecord[]> {
@@ -82,22 +119,39 @@ export async function revokeToken(store: Store, id: string): Promise<void> {
   await store.commit([], [{ delete: key }]);
 }
 
-/** Throws a ControlError unless the secret belongs to a current token. */
-export async function verifySecret(store: Store, secret: string): Promise<TokenRecord> {
+/** Throws a ControlError unless the secret belongs to a current token of the expected kind. */
+export async function verifySecret(
+  store: Store,
+  secret: string,
+  { joins, nowMs }: { readonly joins: boolean; readonly nowMs: number },
+): Promise<TokenRecord> {
   const { id, sha256 } = hashOf(secret);
   const [entry] = (await store.readKeys([tokenKeys.records + id])).entries;
   const record = entry && parseRecord(tokenRecordSchema, entry);
-  if (record?.sha256 === sha256) return record;
-  throw new ControlError("unauthenticated", "The deploy token is unknown or was revoked", {
-    hint: "create another one on the server with `portal token create APP`",
-  });
+  const refusal = (problem: string) =>
+    new ControlError("unauthenticated", `The ${joins ? "join" : "deploy"} token ${problem}`, {
+      hint: `create another one on the server with \`portal token create ${joins ? "--join" : "APP"}\``,
+    });
+  if (record?.sha256.replace(expiringPrefix, "") !== sha256)
+    throw refusal("is unknown or was revoked");
+  if (record.expiresAt !== undefined && record.expiresAt <= nowMs)
+    throw refusal(`expired at ${new Date(record.expiresAt).toISOString()}`);
+  if (Boolean(record.joins) !== joins)
+    throw refusal(`was created for ${joins ? "deploys" : "adding a server"}`);
+  return record;
 }
 
 export function parseToken(text: string): DeployToken | undefined {
-  const [, secret, server = "", pin] =
+  const [, secret, servers = "", pin] =
     /^["']?portal:\/\/([\w-]{43})@([^/]+)\/([\w-]{43})["']?$/.exec(text.trim()) ?? [];
-  const address = parseRemoteAddress(server);
-  return secret && pin && typeof address !== "string" ? { secret, address, pin } : undefined;
+  const addresses = parseAddresses(servers);
+  return secret && pin && addresses ? { secret, addresses, pin } : undefined;
+}
+
+/** Parses a list with commas. Returns undefined if any of its addresses is invalid. */
+export function parseAddresses(text: string, defaultPort?: number): HostPort[] | undefined {
+  const addresses = text.split(",").map((one) => parseRemoteAddress(one, defaultPort));
+  return addresses.every((one) => typeof one !== "string") ? addresses : undefined;
 }
 
 /**
@@ -121,6 +175,10 @@ export async function updateIdentity(
 async function readIdentity(store: Store) {
   const [entry] = (await store.readKeys([tokenKeys.identity])).entries;
   return { entry, identity: entry && parseRecord(identitySchema, entry) };
+}
+
+function bracketed(ip: string): string {
+  return ip.includes(":") ? `[${ip}]` : ip;
 }
 
 function hashOf(secret: string) {

@@ -9,6 +9,8 @@ import { maxCommitSteps } from "../store/store.ts";
 export const callPath = "/deploy/v1";
 /** A GET of this path and a worker's name upgrades to the protocol of console/console-channel.ts. */
 export const consolePath = "/deploy/v1/console/";
+/** A POST with a join token returns one line, whose result is the cluster's credentials. */
+export const joinPath = "/deploy/v1/join";
 export const callType = "application/gzip";
 export const heartbeatMs = 5_000;
 

@@ -15,12 +15,14 @@ import { check } from "../control/check.ts";
 import { ControlError } from "../control/control-error.ts";
 import { queryAgent } from "../control/query-agent.ts";
 import { EventWriter } from "../events/event-writer.ts";
-import { prefixes } from "../model/keys.ts";
+import { prefixes, serverKeys } from "../model/keys.ts";
+import { textOf } from "../store/record.ts";
+import { readServers } from "../store/server-records.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { errorReply } from "../transfer/error-reply.ts";
 import { readWhy } from "../view/why-view.ts";
 import { addConsoleRoute } from "./console-route.ts";
-import { verifySecret } from "./deploy-tokens.ts";
+import { serverAddresses, verifySecret } from "./deploy-tokens.ts";
 import {
   type Call,
   callPath,
@@ -28,6 +30,7 @@ import {
   callType,
   encodeMessage,
   heartbeatMs,
+  joinPath,
 } from "./token-protocol.ts";
 import { TokenScope } from "./token-scope.ts";
 import { commitAs, type TokenCaller } from "./write-rules.ts";
@@ -41,8 +44,11 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
   const events = new EventWriter(randomUUID().slice(0, 8), dependencies);
   const inFlight = new Map<FastifyRequest, TokenCaller>();
   const queues = new Map<string | null, SerialQueue>();
-  const verify = ({ headers }: FastifyRequest) =>
-    verifySecret(store, headers.authorization?.replace(/^Bearer /, "") ?? "");
+  const verify = ({ headers, routeOptions }: FastifyRequest) =>
+    verifySecret(store, headers.authorization?.replace(/^Bearer /, "") ?? "", {
+      joins: routeOptions.url === joinPath,
+      nowMs: clock.wallNow(),
+    });
   const errorLine = (error: unknown) => {
     const { body, isBug } = errorReply(error);
     if (isBug) log.error("a call with a deploy token failed", { error });
@@ -90,6 +96,12 @@ export async function tokenRoutes(server: FastifyInstance, dependencies: StoreDe
     heartbeat.cancel();
     raw.end(signal.reason instanceof ControlError ? errorLine(signal.reason) : "");
   });
+  server.post(joinPath, async (request) => {
+    const [entry] = (await store.readKeys([serverKeys.credentials])).entries;
+    log.info(`${request.ip} has used the join ${inFlight.get(request)?.by}`);
+    const result = { credentials: entry && textOf(entry), servers: await readServers(store) };
+    return `${encodeMessage({ result })}\n`;
+  });
   addConsoleRoute(server, { clock, verify, callerOf: (request) => inFlight.get(request) });
 }
 
@@ -102,7 +114,7 @@ async function* serve(
   const { store, scope, by } = caller;
   switch (call.method) {
     case "describe":
-      return yield { app: scope.app, by };
+      return yield { app: scope.app, by, servers: await serverAddresses(store) };
     case "shortage":
       return yield await store.readShortage?.();
     case "why":

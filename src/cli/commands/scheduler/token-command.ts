@@ -1,9 +1,12 @@
 // Defines `portal token`, `portal login` and `portal logout`.
 
 import type { Command } from "commander";
+import { UsageError } from "../../../base/operation-error.ts";
+import { parseDuration } from "../../../base/text/durations.ts";
 import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 
 const actions = () => import("../../worker/token-actions.ts");
+const maxLifetimeMs = 3650 * 86_400_000;
 
 export function tokenCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -14,10 +17,20 @@ export function tokenCommand(cli: Cli, program: Command): Command {
   clientCommand(cli, group, {
     usage: "create [app]",
     summary: "Create a deploy token for one app, and print it",
-    examples: ["portal token create shop --address server.example.com"],
+    examples: [
+      "portal token create shop --address server.example.com",
+      "portal token create shop --expires 90d",
+      "portal token create --join",
+    ],
     load: async () => (await actions()).create,
   })
     .option("--all-apps", "let the token deploy every app")
+    .option("--join", "let the token add servers with `portal setup --join`, instead of deploying")
+    .option(
+      "--expires <duration>",
+      "lifetime, such as 12h or 90d (default: unlimited, or 1h with --join)",
+      lifetime,
+    )
     .option("--address <host[:port]>", "where the token's user reaches Transfer's deploy port");
   clientCommand(cli, group, {
     usage: "list",
@@ -33,6 +46,15 @@ export function tokenCommand(cli: Cli, program: Command): Command {
     load: async () => (await actions()).revoke,
   });
   return group;
+}
+
+function lifetime(text: string): number {
+  const ms = parseDuration(text.replace(/^(\d+)d/, (_, days) => `${days * 24}h`));
+  if (ms !== undefined && ms >= 1000 && ms <= maxLifetimeMs) return Math.round(ms);
+  throw new UsageError(
+    `--expires: "${text}" is not a duration from 1s to 3650d`,
+    "e.g. 12h or 90d",
+  );
 }
 
 export function loginCommand(cli: Cli, program: Command): Command {

@@ -1,0 +1,29 @@
+// The records of the servers that `portal setup` has joined into a cluster. A server without a
+// private address has none.
+
+import { z } from "zod";
+import { serverKeys } from "../model/keys.ts";
+import { recordsUnder } from "./record.ts";
+import type { Store } from "./store.ts";
+
+const serverRecordSchema = z.object({
+  /** A reinstalled server has another id, even if it has the same name and address. */
+  id: z.string(),
+  /** The name of the server's agent. */
+  name: z.string(),
+  /** The IP address at which the other servers reach it. */
+  address: z.string(),
+  /** The "host" or "host:port" at which deploy tokens reach it. */
+  publicAddress: z.string(),
+  /** The record outlives the removal, so that a server that returns finds out about it. */
+  isRemoved: z.boolean().optional(),
+});
+
+export type ServerRecord = z.output<typeof serverRecordSchema>;
+
+/** Returns the servers in the order in which they joined, including those that were removed. */
+export async function readServers(store: Pick<Store, "read">): Promise<ServerRecord[]> {
+  const { entries } = await store.read([serverKeys.records]);
+  const byAge = entries.toSorted((a, b) => a.createRevision - b.createRevision);
+  return recordsUnder(byAge, serverKeys.records, serverRecordSchema);
+}
