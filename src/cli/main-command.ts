@@ -35,6 +35,7 @@ const commands: Readonly<Record<string, () => Promise<AddCommand>>> = {
   transfer: async () => (await import("./commands/scheduler/transfer-command.ts")).transferCommand,
   worker: async () => (await import("./commands/scheduler/worker-command.ts")).workerCommand,
   agents: async () => (await import("./commands/scheduler/agents-command.ts")).agentsCommand,
+  servers: async () => (await import("./commands/scheduler/servers-command.ts")).serversCommand,
   token: async () => (await import("./commands/scheduler/token-command.ts")).tokenCommand,
   login: async () => (await import("./commands/scheduler/token-command.ts")).loginCommand,
   logout: async () => (await import("./commands/scheduler/token-command.ts")).logoutCommand,

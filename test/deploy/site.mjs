@@ -195,7 +195,7 @@ async function checkIsolation({ sh, check }) {
     for (const [command, refusal] of [
       ["ls /var/lib/portal-agent/kept/shop/uploads", /Permission denied/],
       ["cat /etc/portal/setup/agent.env", /Permission denied/],
-      ["cat /etc/portal/setup/member.key", /Permission denied/],
+      ["cat /etc/portal/setup/machine.key", /Permission denied/],
       ["ls /run/portal-front-door/admin.sock", /Permission denied/],
       ["portal get greeting", /user name is empty/],
       [`${curl} http://127.0.0.1:2377/manage/workers`, /401/],
@@ -316,7 +316,7 @@ async function checkRestore(test) {
   const restore = `systemctl stop portal-agent portal-transfer portal-backup portal
     mv /var/lib/portal/data /var/lib/portal/data.old
     portal restore /var/lib/portal-backup --data-dir /var/lib/portal/data --bump-revision 1000000000 --mark-compacted
-    chown -R portal: /var/lib/portal/data /etc/portal/setup/member.key
+    chown -R portal: /var/lib/portal/data /etc/portal/setup/machine.key
     portal setup ${acme}`;
 
   await check("a lost store is restored from the local backups", async () => {
@@ -365,7 +365,7 @@ async function checkSecondMachine({ sh, check, boot, machines, install }) {
     const output = two.sh(
       `echo '${sh("cat /etc/portal/setup/join.env")}' | portal setup --join - ${acme}`,
     );
-    assert.match(output, /Disable portal.service.*has joined/s);
+    assert.match(output, /Disable portal.service.*has joined.*learner/s);
     assert.match(two.sh("portal setup"), /^Nothing needs to change/);
     assert.throws(() => two.sh("portal get greeting --endpoints 10.0.0.1:2379"), /expects TLS/);
     sh("portal agents drain one");

@@ -72,7 +72,14 @@ export const layers = {
     "store/auth",
     "io",
   ],
-  "operations/setup": ["client", "scheduler", "scheduler/import", "store/config", "io"],
+  "operations/setup": [
+    "operations/statefulset",
+    "client",
+    "scheduler",
+    "scheduler/import",
+    "store/config",
+    "io",
+  ],
   "operations/server-backup": [
     "operations/setup",
     "operations/backup",

@@ -7,16 +7,10 @@ import { errorText } from "../../base/error-text.ts";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { parseRemoteAddress } from "../../base/text/address.ts";
 import { decodeTextFile } from "../../base/text/decode-text-file.ts";
-import { Client, type ClientOptions } from "../../client/client.ts";
 import { takeFlock } from "../../io/lock/flock.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
-import { systemClock as clock } from "../../io/time/clock.ts";
-import {
-  deployPort,
-  frontDoorSocket,
-  settingsPath,
-  storePort,
-} from "../../operations/setup/layout.ts";
+import { externalHost } from "../../micro/transport/calls/address.ts";
+import { deployPort, frontDoorSocket } from "../../operations/setup/layout.ts";
 import type { MachineSettings } from "../../operations/setup/machine-settings.ts";
 import { planSetup } from "../../operations/setup/plan-setup.ts";
 import { findProgram } from "../../operations/setup/units.ts";
@@ -25,14 +19,23 @@ import { nameSchema } from "../../scheduler/model/names.ts";
 import { askPassword } from "../ask-password.ts";
 import { readAll } from "../cli-io.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
+import { list } from "./server-actions.ts";
 import { type BackupFlags, planBackups, restoreFirst } from "./setup-backups.ts";
+import { clusterDependencies, connect, lockSettings } from "./this-machine.ts";
 
 interface SetupFlags extends BackupFlags {
   readonly publicAddress?: string;
+  readonly replace?: string;
   readonly acmeEmail?: string;
   readonly acmeDirectory?: string;
   readonly acmeCaFile?: string;
 }
+
+const joined = `
+This machine has joined. Open ports 80, 443 and ${deployPort} in its firewall, and add it to your DNS records.
+\`sudo portal agents rebalance\` moves some of the running instances here.
+
+`;
 
 export async function runSetup(run: CommandRun, words: string[], flags: SetupFlags): Promise<void> {
   if (words.length > 0) throw new UsageError(`setup takes no arguments: ${words.join(" ")}`);
@@ -47,12 +50,12 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   // The lock lasts until the process exits.
   if ((await takeFlock("/run/portal-setup.lock", "file")).isHeld === false)
     throw new OperationError("another `portal setup` is running", "wait until it has finished");
+  await lockSettings();
   const { user: name, password } = run.globals;
   const login = name ? { name, password: password ?? (await askPassword(cli.io)) } : undefined;
-  const join = flags.join && (await readInput(run, "--join", flags.join));
+  const isToken = flags.join?.startsWith("portal://");
+  const join = isToken ? flags.join : flags.join && (await readInput(run, "--join", flags.join));
   const acmeCa = flags.acmeCaFile && (await readInput(run, "--acme-ca-file", flags.acmeCaFile));
-  const connect = (own: ClientOptions) =>
-    new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });
   const source = await restoreFirst(run, flags, connect);
   const backups = await planBackups(run, flags.backup, source);
   // The plan depends on the restored settings.
@@ -60,7 +63,7 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   const caddy = new CaddyAdmin(frontDoorSocket);
   const plan = await planSetup(
     { ...options, login, join, acmeCa },
-    { host, clock, caddy, connect },
+    { ...clusterDependencies(run), caddy },
   );
 
   const lines = [...plan.steps, ...(backups ? [backups] : [])]
@@ -73,8 +76,11 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   if (lines) await cli.print("Applying the plan ...\n");
   await plan.apply();
   await using client = plan.connect();
-  const result = await backups?.apply(client);
-  await cli.print(nextSteps(plan.settings) + (result ?? ""));
+  const result = (await backups?.apply(client)) ?? "";
+  if (join === undefined) return cli.print(nextSteps(plan.settings) + result);
+  await cli.print(joined);
+  await list(run);
+  await cli.print(result);
 }
 
 function checkFlags(flags: SetupFlags) {
@@ -102,6 +108,9 @@ function checkFlags(flags: SetupFlags) {
   );
   return {
     hostName: hostname(),
+    ownAddresses: own,
+    externalHost: externalHost(),
+    replaces: flags.replace,
     publicAddress: check("public-address", flags.publicAddress, "a host or host:port", isAddress),
     privateAddress: check(
       "private-address",
@@ -146,11 +155,8 @@ async function readInput({ cli }: CommandRun, flag: string, path: string): Promi
   }
 }
 
-function nextSteps({ files }: MachineSettings): string {
-  if (!files.member) return "\nThis machine has joined. `sudo portal agents list` shows it.\n";
-  const invite = files.join
-    ? ""
-    : "  server$ sudo portal setup --private-address IP_OF_THIS_SERVER\n";
+function nextSteps({ files, address }: MachineSettings): string {
+  const invite = address ? "" : "  server$ sudo portal setup --private-address IP_OF_THIS_SERVER\n";
   return `
 This server is ready. Point your domains at it, and open ports 80, 443 and ${deployPort} in its firewall.
 
@@ -164,8 +170,8 @@ Open the dashboard at http://127.0.0.1:2377, and sign in as ${files.admin.get("P
   laptop$ ssh -L 2377:127.0.0.1:2377 SERVER
   server$ sudo grep PASSWORD ${files.admin.path}
 
-Add a machine that has Portal installed and reaches port ${storePort} over a private network.
-${invite}  laptop$ ssh root@SERVER cat ${settingsPath("join")} | ssh root@OTHER portal setup --join -
+Add servers that have Portal installed, on a private network. Three survive the loss of any one.
+${invite}  laptop$ ssh root@SERVER portal token create --join | ssh root@OTHER portal setup --join -
 
 Back up the apps, their data and their certificates to another place.
   server$ sudo portal setup --backup s3://BUCKET/PREFIX

@@ -145,5 +145,6 @@ async function restoreStore(host: Host, path: string): Promise<void> {
   const { exitCode, errors } = await runProgram(["portal", "snapshot", "restore", path, ...flags]);
   if (exitCode !== 0) throw new OperationError(`Cannot restore the store:\n${errors}`);
   const member = await SettingsFile.open(host, settingsPath("member"), {});
-  await host.run("chown", "-R", "portal:", folder, member.get("ETCD_KEY_FILE"));
+  const keys = ["ETCD_KEY_FILE", "ETCD_PEER_KEY_FILE"].map((name) => member.get(name));
+  await host.run("chown", "-R", "portal:", folder, ...keys);
 }

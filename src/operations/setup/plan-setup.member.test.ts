@@ -56,8 +56,9 @@ function newHost(name = "one"): MemoryHost {
 
 function plan(options: Partial<SetupOptions> = {}, clock = systemClock) {
   const caddy = { config: async () => caddyConfig };
-  const defaults = { hostName: "one", agentFlags: {} };
-  return planSetup({ ...defaults, ...options }, { host, clock, caddy, connect });
+  const defaults = { hostName: "one", agentFlags: {}, ownAddresses: [], externalHost: "" };
+  const cluster = { probe: async () => undefined, report: () => {} };
+  return planSetup({ ...defaults, ...options }, { host, clock, caddy, connect, ...cluster });
 }
 
 const setUp = async (options?: Partial<SetupOptions>) => (await plan(options)).apply();
@@ -175,30 +176,4 @@ test("a machine with services of its own is refused", async () => {
   await expect(plan()).rejects.toThrow("configured with ETCD_LISTEN_PEER_URLS");
   host.files.set("/etc/systemd/system/portal-agent.service", "[Unit]");
   await expect(plan()).rejects.toThrow("portal-agent.service is masked, or is a unit of your own");
-});
-
-test("another machine joins with the join file and a free name", async () => {
-  await setUp({ privateAddress: "10.0.0.9" });
-  expect((await plan({ privateAddress: "10.0.0.1" })).warnings.join()).toContain("join again");
-  await setUp({ privateAddress: "10.0.0.1" });
-  expect((await plan()).steps).toEqual([]);
-  expect(variables("member").ETCD_LISTEN_CLIENT_URLS).not.toContain("10.0.0.9");
-  const join = text(settingsPath("join")).replaceAll("\n", "\r\n");
-  await expect(plan({ join })).rejects.toThrow("its own store");
-
-  host = newHost("two");
-  await expect(plan({ join: "" })).rejects.toThrow("the file has no PORTAL_ENDPOINTS");
-  await expect(plan({ join })).rejects.toThrow("already named one");
-  await setUp({ join, hostName: "two" });
-  expect(variables("agent").PORTAL_ENDPOINTS).toBe("https://10.0.0.1:2379");
-  expect(new X509Certificate(text(certificatePath)).checkIP("10.0.0.1")).toBe("10.0.0.1");
-  // The local member is not empty, so it stays.
-  expect([...host.running.keys()]).toEqual([
-    "portal",
-    "portal-front-door",
-    "portal-apps",
-    "portal-agent",
-    "portal-data-backup.timer",
-  ]);
-  expect((await plan()).steps).toEqual([]);
 });

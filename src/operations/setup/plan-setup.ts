@@ -6,32 +6,29 @@
 // run that the services may not have loaded their settings yet.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import type { Client, ClientOptions } from "../../client/client.ts";
+import type { Client } from "../../client/client.ts";
 import { PortalError } from "../../client/errors.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import type { Host } from "../../io/process/system-host.ts";
-import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
 import { keys } from "../../scheduler/model/keys.ts";
+import { fetchInvitation } from "./cluster/invitation.ts";
+import { joinFileSteps, planEnrolment } from "./cluster/plan-enrolment.ts";
+import type { ClusterDependencies } from "./cluster/roster.ts";
 import { findFrontDoorProblem } from "./front-door-check.ts";
 import {
   accounts,
-  certificatePath,
   frontDoorSocket,
-  keyPath,
   localEndpoint,
   settingsPath,
   setupFolder,
+  trustedPath,
 } from "./layout.ts";
-import {
-  firstMachineSettings,
-  joinedMachineSettings,
-  type MachineSettings,
-} from "./machine-settings.ts";
+import { identitySteps } from "./machine-identity.ts";
+import { type MachineSettings, machineSettings } from "./machine-settings.ts";
 import { checkUnits } from "./preflight.ts";
-import type { SettingsFile } from "./settings-file.ts";
-import { canLogIn, ensureStoreUsers, type Login } from "./store-users.ts";
+import { canLogIn, ensureStoreUsers, type Login, loginOf } from "./store-users.ts";
 import {
   cgroupSteps,
   disableStep,
@@ -52,19 +49,24 @@ export interface SetupOptions {
   readonly agentFlags: Readonly<Record<string, string | undefined>>;
   readonly publicAddress?: string | undefined;
   readonly privateAddress?: string | undefined;
-  /** The text of the first machine's join file. */
+  /** The IP addresses of this machine, except for loopback. */
+  readonly ownAddresses: readonly string[];
+  /** The address for deploy tokens, unless `publicAddress` has ever been set. */
+  readonly externalHost: string;
+  /** A join token, or a join file of version 0.3.0. */
   readonly join?: string | undefined;
+  /** The name of a dead server whose place this one takes. */
+  readonly replaces?: string | undefined;
   /** The CA certificates of the ACME directory. They are copied to where Caddy can read them. */
   readonly acmeCa?: string | undefined;
   /** A user with the role root, for a store that already has authentication. */
   readonly login?: Login | undefined;
 }
 
-export interface SetupDependencies {
-  readonly host: Host;
-  readonly clock: Clock;
+export interface SetupDependencies extends ClusterDependencies {
   readonly caddy: Pick<CaddyAdmin, "config">;
-  connect(options: ClientOptions): Client;
+  /** Receives the text of each change of the cluster. */
+  report(text: string): void;
 }
 
 export interface SetupPlan {
@@ -77,12 +79,18 @@ export interface SetupPlan {
   connect(): Client;
 }
 
-type Context = SetupOptions & SetupDependencies & MachineSettings;
+type Context = SetupOptions &
+  SetupDependencies &
+  MachineSettings & {
+    /** True until a machine that joins a cluster has all its settings. */
+    readonly isJoining: boolean;
+  };
 
 const markerPath = `${setupFolder}/incomplete`;
 const frontDoor = "portal-front-door";
 const apps = "portal-apps";
 const backupTimer = "portal-data-backup.timer";
+const servers = "portal-servers";
 const startup = { timeoutMs: 60_000, pollMs: 250 };
 
 /** The services, in the order in which they start. */
@@ -94,6 +102,7 @@ const purposes: Readonly<Record<string, string>> = {
   "portal-transfer": "accepts deploys from other machines, and serves the dashboard on loopback",
   "portal-backup": "backs up the store",
   [backupTimer]: "backs up this server every hour, if --backup has named a location",
+  [servers]: "follows the changes of the cluster",
 };
 
 /** Rejects with an OperationError if the machine cannot be set up safely. */
@@ -102,25 +111,24 @@ export async function planSetup(
   dependencies: SetupDependencies,
 ): Promise<SetupPlan> {
   const { host } = dependencies;
-  const settings = await chooseSettings(options, host);
-  const context = { ...options, ...dependencies, ...settings };
-  const { member, agent } = settings.files;
+  const context = await chooseSettings(options, dependencies);
+  const { files, address, isJoining } = context;
   const hasCaddy = (await findProgram(host, "caddy")) !== undefined;
-  // Without this flag, the agent would start a Caddy of its own as root, once one is installed.
-  agent.setFlags({ "front-door-socket": frontDoorSocket });
-  const names = member ? Object.keys(purposes) : [frontDoor, apps, "portal-agent", backupTimer];
-  const units = await Promise.all(
-    names.filter((name) => hasCaddy || name !== frontDoor).map((name) => readUnit(host, name)),
+  const names = Object.keys(purposes).filter(
+    (name) => (hasCaddy || name !== frontDoor) && (address !== "" || name !== servers),
   );
-  const isFirstRun = (await host.read(agent.path)) === undefined;
-  if (isFirstRun) await checkUnits(host, units);
-  if (isFirstRun || options.join !== undefined) await checkStore(context, isFirstRun);
+  const units = await Promise.all(names.map((name) => readUnit(host, name)));
+  const isFirstRun = (await host.read(files.agent.path)) === undefined;
+  if (isFirstRun || isJoining) await checkUnits(host, units);
+  const enrolment = address === "" ? undefined : await planEnrolment(context, isJoining);
+  if (isFirstRun) await checkStore(context);
 
-  const steps = await fileSteps(context, units);
+  const steps = [
+    ...(isJoining ? await localStoreSteps(context) : []),
+    ...(await fileSteps(context, units)),
+  ];
   const needsRestart = steps.length > 0 || (await host.read(markerPath)) !== undefined;
-  const warnings = await missingPrograms(host);
-  if (settings.key && (await host.read(settingsPath("join"))))
-    warnings.push("The store gets a new certificate, so other machines must join again.");
+  const warnings = [...(await missingPrograms(host)), ...context.warnings];
   const caddy = await readUnit(host, "caddy");
   if (caddy.isActive || caddy.isEnabled) {
     if (await isCaddyUnconfigured(host, caddy))
@@ -130,60 +138,78 @@ export async function planSetup(
         "caddy.service has been configured, so setup leaves it alone. Portal cannot serve domains while it uses ports 80 and 443. To free them, run `sudo systemctl disable --now caddy`.",
       );
   }
-  if (!member && (await hasUnusedMember(context)))
-    steps.push(disableStep(host, "portal", "whose store is empty and is not needed here"));
-  for (const unit of units) {
-    // A restart of the front door would refuse connections. The agent reconfigures it instead,
-    // which requires its admin socket. A restart of the apps' unit would stop them.
-    const restarts =
-      unit.name === frontDoor
-        ? !(await context.caddy.config().catch(() => false))
-        : needsRestart && unit.name !== apps;
-    steps.push(...startSteps(host, unit, purposes[unit.name] as string, restarts));
-    if (unit.name === "portal") steps.push(...(await userSteps(context, needsRestart)));
-  }
+  const started = units.filter(({ name }) => name !== "portal" || enrolment?.hasMember !== false);
+  const store = started.find(({ name }) => name === "portal");
+  if (store)
+    steps.push(
+      ...(await unitSteps(context, store, needsRestart)),
+      ...(await userSteps(context, needsRestart)),
+    );
+  if (enrolment && (enrolment.isDue || needsRestart)) steps.push(enrolment.step);
+  for (const unit of started)
+    if (unit !== store) steps.push(...(await unitSteps(context, unit, needsRestart)));
+  if (options.privateAddress !== undefined && options.join === undefined)
+    steps.push(...(await joinFileSteps(context)));
   const apply = async () => {
     if (steps.length > 0) await host.write(markerPath, "");
     for (const step of steps) await step.apply();
     await awaitServices(
       context,
-      units.filter((unit) => !unit.isMasked),
+      started.filter((unit) => !unit.isMasked),
     );
     await host.remove(markerPath);
   };
-  const connect = () => connectAs(context, loginOf(settings.files.admin));
-  return { settings, steps, warnings, apply, connect };
+  const connect = () => connectAs(context, loginOf(files.admin));
+  return { settings: context, steps, warnings, apply, connect };
 }
 
-async function chooseSettings(options: SetupOptions, host: Host): Promise<MachineSettings> {
-  const { join, privateAddress, publicAddress } = options;
-  const hasMember = (await host.read(settingsPath("member"))) !== undefined;
-  if (hasMember && join !== undefined) {
+async function chooseSettings(
+  options: SetupOptions,
+  dependencies: SetupDependencies,
+): Promise<Context> {
+  const { host } = dependencies;
+  const { privateAddress, publicAddress, ownAddresses } = options;
+  const isSetUp = (await host.read(settingsPath("member"))) !== undefined;
+  // A machine that has joined, but only with an agent or not completely, has a login of its own.
+  const join = options.join ?? (isSetUp ? undefined : await host.read(settingsPath("agent")));
+  const invitation = join === undefined ? undefined : await fetchInvitation(join, dependencies);
+  if (
+    isSetUp &&
+    invitation &&
+    (await host.read(trustedPath)) !== invitation.authority.certificate
+  ) {
     const hint = "run this command on the new machine";
     throw new UsageError("Cannot join: this machine has been set up with its own store", hint);
   }
-  const isJoined = !hasMember && (join ?? (await host.read(settingsPath("agent")))) !== undefined;
-  if (isJoined && (privateAddress ?? publicAddress) !== undefined)
-    throw new UsageError("--private-address and --public-address apply only to the first machine");
-  const settings = await (isJoined
-    ? joinedMachineSettings(host, join)
-    : firstMachineSettings(host, privateAddress));
-  const { agent, transfer } = settings.files;
+  const settings = await machineSettings(host, privateAddress, invitation);
+  const { files, address } = settings;
+  if (address === "" && options.replaces !== undefined)
+    throw new UsageError("--replace requires --join");
+  if (address !== "" && !ownAddresses.includes(address))
+    throw new UsageError(
+      `This machine no longer has the address ${address}`,
+      "pass its new one to --private-address",
+    );
   // Kept data is pinned to the agent's name, which must therefore outlast a new host name.
-  agent.setFlags({ name: agent.getFlag("name") ?? options.hostName });
-  agent.setFlags(options.agentFlags);
-  transfer?.setFlags({ "deploy-address": publicAddress });
-  return settings;
+  files.agent.setFlags({ name: files.agent.getFlag("name") ?? options.hostName });
+  files.agent.setFlags(options.agentFlags);
+  // Without this flag, the agent would start a Caddy of its own as root, once one is installed.
+  files.agent.setFlags({ "front-door-socket": frontDoorSocket });
+  files.transfer.setFlags({ "deploy-address": publicAddress });
+  if (address !== "") files.member.set("ETCD_NAME", files.agent.getFlag("name") ?? "");
+  const isJoining = !isSetUp && invitation !== undefined;
+  const acmeCa = options.acmeCa ?? (isJoining ? invitation.acmeCa : undefined);
+  return { ...options, ...dependencies, ...settings, acmeCa, isJoining };
 }
 
 /** Checks that setup can use the store, and that a new agent's name is free. */
-async function checkStore(context: Context, isFirstRun: boolean): Promise<void> {
-  const { host, files, login } = context;
-  const isStopped = files.member && !(await readUnit(host, "portal")).isActive;
+async function checkStore(context: Context): Promise<void> {
+  const { host, files, login, isJoining } = context;
+  const isStopped = !isJoining && !(await readUnit(host, "portal")).isActive;
   // The local member has no certificate yet.
-  await using client = files.member
-    ? context.connect({ endpoints: localEndpoint, ...(login && !isStopped && { auth: login }) })
-    : connectAs(context, loginOf(files.agent));
+  await using client = isJoining
+    ? connectAs(context, loginOf(files.agent))
+    : context.connect({ endpoints: localEndpoint, ...(login && !isStopped && { auth: login }) });
   const name = files.agent.getFlag("name") ?? "";
   const found = await client.kv.count(keys.agent(name)).catch((error: PortalError) => error);
   if (isStopped) {
@@ -192,40 +218,54 @@ async function checkStore(context: Context, isFirstRun: boolean): Promise<void> 
     throw new OperationError(`Cannot set up this machine: ${problem}`, "stop that server");
   }
   if (found instanceof Error) throw storeFailure(context, found);
-  if (!isFirstRun || found.count === 0) return;
+  if (found.count === 0 || name === context.replaces) return;
   const hint = "stop that agent, or choose another name with --name";
   throw new OperationError(`Cannot set up this machine: an agent is already named ${name}`, hint);
 }
 
 function storeFailure({ files }: Context, error: Error): Error {
-  const hint = files.member
-    ? "if the store has authentication of its own, repeat the command with --user root"
-    : "check that the first machine's firewall admits this one, and that the join file is current";
+  const hint = "if the store has authentication of its own, repeat the command with --user root";
   const endpoint = files.agent.get("PORTAL_ENDPOINTS");
   return new OperationError(`Cannot use the store at ${endpoint}: ${error.message}`, hint);
 }
 
+/** Makes way for the cluster's member on a machine that joins. */
+async function localStoreSteps(context: Context): Promise<Step[]> {
+  const { isActive, isEnabled } = await readUnit(context.host, "portal");
+  if (isActive && !(await hasUnusedMember(context)))
+    throw new OperationError(
+      "Cannot join: portal.service runs a store with data on this machine",
+      "if nothing needs that store, run `sudo systemctl stop portal`, and repeat the command. Its files are kept",
+    );
+  return isActive || isEnabled
+    ? [disableStep(context.host, "portal", "whose store is not the cluster's")]
+    : [];
+}
+
+async function unitSteps(context: Context, unit: Unit, needsRestart: boolean): Promise<Step[]> {
+  // A restart of the front door would refuse connections. The agent reconfigures it instead,
+  // which requires its admin socket. A restart of the apps' unit would stop them.
+  const restarts =
+    unit.name === frontDoor
+      ? !(await context.caddy.config().catch(() => false))
+      : needsRestart && unit.name !== apps;
+  return startSteps(context.host, unit, purposes[unit.name] as string, restarts);
+}
+
 async function fileSteps(context: Context, units: readonly Unit[]): Promise<Step[]> {
-  const { host, files, certificate, key } = context;
+  const { host, files } = context;
   const steps: Step[] = [];
   for (const unit of units) steps.push(...(await installSteps(host, unit)));
   steps.push(...(await cgroupSteps(host)));
-  if (key !== undefined) {
-    const apply = async () => {
-      // An interruption must not pair the old certificate with the new key.
-      await host.remove(certificatePath);
-      await host.write(keyPath, key);
-      await host.run("chown", "portal", keyPath);
-    };
-    steps.push({ text: `Generate ${keyPath}`, apply });
-  }
-  steps.push(...(await writeSteps(host, certificatePath, certificate, "public")));
+  steps.push(...(await identitySteps(host, context.authority, context.address)));
   if (context.acmeCa) {
     const path = `${setupFolder}/acme-ca.pem`;
     steps.push(...(await writeSteps(host, path, context.acmeCa, "public")));
     files.agent.setFlags({ "acme-ca-file": path });
   }
-  for (const file of Object.values(files))
+  // The next run takes a machine with member.env to be set up, and one with only agent.env to be joining.
+  const others = accounts.map((account) => files[account]);
+  for (const file of context.isJoining ? [...others, files.member] : [files.member, ...others])
     steps.push(...(await writeSteps(host, file.path, file.text)));
   return steps;
 }
@@ -233,7 +273,7 @@ async function fileSteps(context: Context, units: readonly Unit[]): Promise<Step
 async function userSteps(context: Context, mayBeIncomplete: boolean): Promise<Step[]> {
   const { files, login = loginOf(files.admin) } = context;
   const users = accounts.map((account) => ({
-    ...loginOf(files[account] as SettingsFile),
+    ...loginOf(files[account]),
     isRoot: account === "admin" || account === "backup",
   }));
   if (!mayBeIncomplete) {
@@ -301,11 +341,7 @@ async function awaitServices(context: Context, units: readonly Unit[]): Promise<
     if (!(await readUnit(host, name)).isActive) throw await unitFailure(host, name, "has stopped");
 }
 
-function connectAs({ connect, files, certificate }: Context, auth: Login | undefined): Client {
+function connectAs({ connect, files, authority }: Context, auth: Login | undefined): Client {
   const endpoints = files.agent.get("PORTAL_ENDPOINTS").split(",");
-  return connect({ endpoints, tls: { ca: certificate }, ...(auth && { auth }) });
-}
-
-function loginOf(file: SettingsFile): Login {
-  return { name: file.get("PORTAL_USER"), password: file.get("PORTAL_PASSWORD") };
+  return connect({ endpoints, tls: { ca: authority.certificate }, ...(auth && { auth }) });
 }

@@ -3,6 +3,7 @@
 
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
+import type { SettingsFile } from "./settings-file.ts";
 
 export interface Login {
   readonly name: string;
@@ -43,4 +44,8 @@ export async function ensureStoreUsers(
 /** Returns false also if authentication is disabled or the store is unreachable. */
 export function canLogIn(client: Client, { name, password }: Login): Promise<boolean> {
   return client.auth.authenticate(name, password).then(Boolean, () => false);
+}
+
+export function loginOf(file: SettingsFile): Login {
+  return { name: file.get("PORTAL_USER"), password: file.get("PORTAL_PASSWORD") };
 }

@@ -16,7 +16,8 @@ export function setupCommand(cli: Cli, program: Command): Command {
       "portal setup",
       "portal setup --public-address server.example.com --acme-email ops@example.com",
       "portal setup --backup s3://bucket/prefix",
-      "portal setup --join join.env",
+      "portal setup --join -",
+      "portal setup --join - --replace two",
     ],
     load: async () => (await import("../../setup/setup-run.ts")).runSetup,
   })
@@ -26,11 +27,12 @@ export function setupCommand(cli: Cli, program: Command): Command {
       "--public-address <host>",
       "address at which laptops and CI reach this server (default: one of its IP addresses)",
     )
-    .option("--private-address <ip>", "let other machines join at this address of the server")
+    .option("--private-address <ip>", "address at which the servers of a cluster reach this one")
     .option(
       "--join <file>",
-      "add this machine to the server that wrote this file; - reads standard input",
+      "join the cluster whose `portal token create --join` is in this file; - reads standard input",
     )
+    .option("--replace <name>", "with --join, take the place of this dead server")
     .option(
       "--backup <location>",
       "back up every hour to s3://bucket/prefix or a directory, or off",

@@ -3,7 +3,16 @@
 import { createHash } from "node:crypto";
 import type { Host } from "../../../io/process/system-host.ts";
 
-const suffixes = ["", "-apps", "-agent", "-transfer", "-backup", "-front-door", "-data-backup"];
+const suffixes = [
+  "",
+  "-apps",
+  "-agent",
+  "-transfer",
+  "-backup",
+  "-front-door",
+  "-data-backup",
+  "-servers",
+];
 
 export class MemoryHost implements Host {
   readonly files = new Map<string, string>([
@@ -27,12 +36,12 @@ export class MemoryHost implements Host {
   }
 
   async write(path: string, text: string): Promise<void> {
-    this.#change();
+    this.change();
     this.files.set(path, text);
   }
 
   async remove(path: string): Promise<void> {
-    this.#change();
+    this.change();
     this.files.delete(path);
   }
 
@@ -46,7 +55,15 @@ export class MemoryHost implements Host {
     if (action === "dpkg-query")
       return ` /etc/caddy/Caddyfile ${createHash("md5").update("welcome").digest("hex")}`;
     if (action === "show") return this.#show(name);
-    this.#change();
+    if (action === "test") return this.files.has(name) ? "" : Promise.reject(new Error("missing"));
+    this.change();
+    if (action === "mv")
+      this.files.set(name, this.files.get(words[0] as string) ?? "").delete(words[0] as string);
+    if (action === "rm")
+      for (const path of this.files.keys()) if (path.startsWith(name)) this.files.delete(path);
+    if (action === "try-restart")
+      for (const unit of words)
+        if (this.running.has(unit)) this.running.set(unit, new Map(this.files));
     if (action === "useradd") this.users.add(name);
     if (action === "enable") this.enabled.add(name);
     if (action === "disable") for (const units of [this.enabled, this.running]) units.delete(name);
@@ -66,7 +83,8 @@ export class MemoryHost implements Host {
       FragmentPath=${this.files.has(own) ? own : ""}`;
   }
 
-  #change(): void {
+  /** Counts a change, and throws if none is left. */
+  change(): void {
     if (this.changesLeft-- <= 0) throw new Error("interrupted");
   }
 }

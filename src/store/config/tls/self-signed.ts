@@ -1,6 +1,6 @@
 // Generates the self-signed certificate for --auto-tls and --peer-auto-tls. The certificate names
 // the member's listen addresses. As in etcd, it is stored under fixtures/ in the data directory, so
-// that it survives restarts.
+// that it survives restarts. `portal setup` issues a cluster's certificates with the same code.
 
 import { realDateNow } from "../../../io/time/real-date.ts";
 import "reflect-metadata"; // @peculiar/x509 requires this import to come first.
@@ -28,6 +28,18 @@ export interface CertificateFiles {
   readonly keyFile: string;
   /** True if this call generated the files. */
   readonly isNew: boolean;
+}
+
+export interface PemPair {
+  readonly certificate: string;
+  readonly key: string;
+}
+
+export interface CertificateOptions {
+  readonly subject: string;
+  /** Without an issuer, the certificate is self-signed. */
+  readonly issuer?: PemPair;
+  readonly isServerOnly?: boolean;
 }
 
 /**
@@ -66,31 +78,46 @@ async function isUsable(certFile: string, keyFile: string): Promise<boolean> {
  * Generates a P-256 key and a certificate for `hosts`, which may be names or IP addresses. Both are
  * returned as PEM.
  */
-export async function makeSelfSigned(
+export function makeSelfSigned(
   hosts: readonly string[],
   validityYears: number,
   now: Date,
-): Promise<{ readonly certificate: string; readonly key: string }> {
+): Promise<PemPair> {
+  return makeCertificate(hosts, validityYears, now, { subject: "O=Portal", isServerOnly: true });
+}
+
+/** Like `makeSelfSigned`, but also for client authentication. Only a self-signed one can issue others. */
+export async function makeCertificate(
+  hosts: readonly string[],
+  validityYears: number,
+  now: Date,
+  { subject, issuer, isServerOnly }: CertificateOptions,
+): Promise<PemPair> {
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
-  const usages =
-    KeyUsageFlags.digitalSignature |
-    KeyUsageFlags.keyEncipherment |
-    KeyUsageFlags.keyCertSign |
-    KeyUsageFlags.cRLSign;
+  const signing = issuer ? 0 : KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign;
+  const usages = KeyUsageFlags.digitalSignature | KeyUsageFlags.keyEncipherment | signing;
+  const { serverAuth, clientAuth } = ExtendedKeyUsage;
+  const issuerKey = issuer && PemConverter.decodeFirst(issuer.key);
   const names = [...new Set(hosts)].map((value) =>
     isIpAddress(value) ? ({ type: "ip", value } as const) : ({ type: "dns", value } as const),
   );
-  const certificate = await X509CertificateGenerator.createSelfSigned({
-    name: "O=Portal",
+  const certificate = await X509CertificateGenerator.create({
+    subject,
+    issuer: issuer
+      ? new X509Certificate(issuer.certificate).subject.replaceAll("\n", ", ")
+      : subject,
     notBefore: now,
     notAfter: new Date(now.getTime() + validityYears * 365 * 86_400_000),
     signingAlgorithm: algorithm,
-    keys,
+    publicKey: keys.publicKey,
+    signingKey: issuerKey
+      ? await webcrypto.subtle.importKey("pkcs8", issuerKey, algorithm, false, ["sign"])
+      : keys.privateKey,
     extensions: [
       new KeyUsagesExtension(usages, true),
-      new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]),
-      new BasicConstraintsExtension(true, undefined, true),
+      new ExtendedKeyUsageExtension(isServerOnly ? [serverAuth] : [serverAuth, clientAuth]),
+      new BasicConstraintsExtension(!issuer, undefined, true),
       new SubjectAlternativeNameExtension(names),
     ],
   });
