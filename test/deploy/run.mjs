@@ -13,6 +13,8 @@ await runParts("deploy", {
   debian: () => import("./debian.mjs"),
   site: () => import("./site.mjs"),
   restore: () => import("./restore.mjs"),
+  cluster: () => import("./cluster.mjs"),
+  "cluster-growth": () => import("./cluster-growth.mjs"),
   released: () => import("./released.mjs"),
   traffic: () => import("./traffic.mjs"),
   "outages-2.6": async () => (await import("./outages.mjs")).withCaddy(),

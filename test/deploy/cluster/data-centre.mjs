@@ -157,7 +157,7 @@ export class DataCentre {
 
   /** Returns the end of the log of Portal's services on every running server. */
   logs(lines = 30) {
-    const journal = `journalctl --no-pager --lines ${lines} --unit 'portal*' | cut -c 1-300`;
+    const journal = `journalctl --no-pager --unit 'portal*' | grep -v -e 'request stats' -e 'hash check' | tail -n ${lines} | cut -c 1-300`;
     const running = names.filter((name) => this.machines[name]);
     return running.map((name) => this.machines[name].sh(journal)).join("\n\n");
   }
