@@ -82,6 +82,20 @@ test("a site that several machines serve has a warning while it runs on only one
   expect(await noteWith([], 2)).toBeUndefined();
 });
 
+test("an app whose kept data is on a lost machine names it, and the way to start elsewhere", async () => {
+  const world = new PlanWorld();
+  world.agent("a");
+  world.worker({ name: "shop", keep: ["data"] });
+  world.run(12);
+  world.agent("b");
+  world.put(keys.access("a"), { user: "agent" });
+  world.put(keys.access("b"), { user: "agent" });
+  world.loseAgent("a");
+  world.settle();
+  const problems = (await read(world)).processes[0]?.problems.join();
+  expect(problems).toMatch(/its data is on agent a, which is offline.*portal data restore shop/);
+});
+
 test("each domain has the best state that an agent reports", async () => {
   const world = new PlanWorld();
   const domains = ["a.test", "b.test", "c.test", "http://d.test", "e.test"];

@@ -1,5 +1,6 @@
 // Builds the API view of an instance from its agent's report, or explains why there is no report.
 
+import { describeMissingData } from "../model/kept-data.ts";
 import { instanceId } from "../model/names.ts";
 import { type Allocation, agentOf, type ClusterState } from "../planner/cluster-state.ts";
 import type { Exit } from "../planner/exits.ts";
@@ -14,6 +15,12 @@ export function instanceView(cluster: ClusterState, allocation: Allocation): Ins
   // owner.
   if (state?.agent === agent && !isLost) return { ...base, ...state, worker, slot };
   const advice = isLost ? adviceForLost(cluster, agent) : undefined;
+  const owner = cluster.workers.get(worker)?.written?.value.spec.dataOf ?? worker;
+  const pin = cluster.data.get(owner);
+  const outlook =
+    pin?.agent === agent
+      ? describeMissingData(owner, pin, "is offline")
+      : `agent "${agent}" is offline; the instance is rescheduled once it is certain to have stopped`;
   return {
     ...base,
     ...(order && { generation: order.value.generation }),
@@ -23,7 +30,7 @@ export function instanceView(cluster: ClusterState, allocation: Allocation): Ins
     cpuUsed: 0,
     memoryBytes: 0,
     message: isLost
-      ? `agent "${agent}" is offline; the instance is rescheduled once it is certain to have stopped${advice ? `. ${advice}` : ""}`
+      ? `${outlook}${advice ? `. ${advice}` : ""}`
       : `agent "${agent}" has not reported it yet`,
   };
 }
