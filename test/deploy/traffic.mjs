@@ -98,9 +98,8 @@ async function checkTraffic(check, centre) {
     const [lost] = placesOf("blog");
     await withinLimits("/static/app.css", async () => {
       await centre.cutPower(lost);
-      await centre.machines.one.until(`! portal agents list | grep -q '^${lost} '`);
-      const status = centre.machines.one.sh("portal status --app blog || true");
-      assert.match(status, new RegExp(`its data is on agent ${lost}, which is offline`));
+      const waits = `its data is on agent ${lost}, which is offline`;
+      await centre.machines.one.until(`portal status --app blog | grep '${waits}'`);
       await centre.machines.one.until("portal worker start shop --wait");
       assert.deepEqual(
         placesOf("shop").map((name) => name !== lost),

@@ -17,8 +17,8 @@ export function isExternalAddress(text: string): boolean {
 
 /** Returns true if `text` is an external address of one of this machine's interfaces. */
 export function isInterfaceAddress(text: string): boolean {
-  const own = Object.values(nodeOs().networkInterfaces()).flat();
-  return isExternalAddress(text) && own.some((it) => it?.address === text);
+  const own = () => Object.values(nodeOs().networkInterfaces()).flat();
+  return isExternalAddress(text) && own().some((it) => it?.address === text);
 }
 
 /** Returns true if `host` is a localhost name, a loopback address or a wildcard address. */

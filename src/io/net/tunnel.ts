@@ -20,8 +20,15 @@ export interface TunnelServerDependencies {
   connect(port: number, service: string): Promise<Connection | undefined>;
 }
 
-/** OpenSSL ties the key from a callback to SHA-256, and ignores it with any other cipher suite. */
-export const pskSettings = { minVersion: "TLSv1.3", ciphers: "TLS_AES_128_GCM_SHA256" } as const;
+/**
+ * OpenSSL ties the key from a callback to SHA-256, and ignores it with any other cipher suite. With
+ * Node's default list of curves, a handshake takes almost four times the CPU time.
+ */
+export const pskSettings = {
+  minVersion: "TLSv1.3",
+  ciphers: "TLS_AES_128_GCM_SHA256",
+  ecdhCurve: "X25519",
+} as const;
 const handshakeTimeout = 10_000;
 /** How long a client may keep sending after the service has closed. */
 const lingerMs = 5_000;
