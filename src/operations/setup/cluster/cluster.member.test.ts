@@ -1,10 +1,13 @@
 import { X509Certificate } from "node:crypto";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { Status } from "../../../base/status.ts";
+import { PortalError } from "../../../client/errors.ts";
 import { keys } from "../../../scheduler/model/keys.ts";
 import { makeSelfSigned } from "../../../store/config/tls/self-signed.ts";
 import { pinnedPath } from "../compat/release-0-3.ts";
 import { certificatePath, settingsPath, setupFolder, trustedPath } from "../layout.ts";
 import { dataPath, type Machine, ModelCluster } from "../testing/model-cluster.ts";
+import { converge } from "./converge.ts";
 import { findServer, removeServer } from "./remove-server.ts";
 import { readRoster } from "./roster.ts";
 
@@ -162,6 +165,21 @@ test("a server joins again after the store was restored at another address", asy
   expect(settings.files.admin.get("PORTAL_ENDPOINTS")).toBe("https://10.0.0.9:2379");
   await apply();
   expect(cluster.roles).toBe("one three?");
+});
+
+test("a failed read after a step that took minutes is retried", async () => {
+  await using servers = await startServers(1);
+  await servers.cluster.access(servers.machines[0], async (access) => {
+    let nowMs = 0;
+    const apply = async () => {
+      nowMs += 300_000;
+      const failure = new PortalError(Status.UNAVAILABLE, "no leader");
+      vi.spyOn(access.client.cluster, "memberList").mockRejectedValueOnce(failure);
+    };
+    const clock = { ...access.clock, now: () => nowMs };
+    const nextStep = () => (nowMs === 0 ? { text: "Catch up", apply } : undefined);
+    await expect(converge({ ...access, clock }, nextStep)).resolves.toBeDefined();
+  });
 });
 
 test("a server keeps its member when its address changes", async () => {

@@ -54,6 +54,8 @@ export async function converge(
           access.report(step.text);
         }
         await step.apply();
+        // A step may take longer than its deadline, and the next read must still be retried.
+        attempt.deadline = clock.now() + stepTimeoutMs;
       } catch (error) {
         if (!(error instanceof PortalError)) throw error;
         if (clock.now() > attempt.deadline) throw stuck(attempt.text, error.message);

@@ -124,18 +124,15 @@ async function update(
   for (const step of await writeSteps(host, file.path, file.text)) await step.apply();
 }
 
-/** Stops the local member, and moves its data aside. It may be the last copy of another store. */
-async function discardMember({ host, clock, report }: ConvergeAccess): Promise<void> {
-  await disableStep(host, "portal", "").apply();
-  const overrides = parseSystemdEnvFile((await host.read("/etc/default/portal")) ?? "");
-  const folder = overrides.ETCD_DATA_DIR ?? "/var/lib/portal/data";
-  if (
-    !(await host.run("test", "-e", folder).then(
-      () => true,
-      () => false,
-    ))
-  )
-    return;
+async function discardMember(access: ConvergeAccess): Promise<void> {
+  await disableStep(access.host, "portal", "").apply();
+  const overrides = parseSystemdEnvFile((await access.host.read("/etc/default/portal")) ?? "");
+  await moveAside(access, overrides.ETCD_DATA_DIR ?? "/var/lib/portal/data");
+}
+
+/** Nothing is deleted, because the directory may hold the last copy of some store. */
+async function moveAside({ host, clock, report }: ConvergeAccess, folder: string): Promise<void> {
+  if ((await host.run("test", "-e", folder).catch(() => undefined)) === undefined) return;
   const aside = `${folder}.${Math.round(clock.wallNow())}`;
   await host.run("mv", folder, aside);
   report(`Moved ${folder} to ${aside}, which Portal no longer needs`);
@@ -150,6 +147,8 @@ async function retire(access: ConvergeAccess): Promise<void> {
     if (isActive || isEnabled) await disableStep(host, name, "").apply();
   }
   await discardMember(access);
+  // The backups of one store cannot be continued with those of another.
+  await moveAside(access, "/var/lib/portal-backup");
   await host.run("rm", "-rf", setupFolder);
   // This may end the calling process.
   await host.run("systemctl", "disable", "--now", "--no-block", "portal-servers");
