@@ -1,4 +1,4 @@
-// What `portal setup` and `portal servers` need from the machine that they run on.
+// The connections and the lock that `portal setup` and `portal servers` share.
 
 import { OperationError } from "../../base/operation-error.ts";
 import { hostOf } from "../../base/text/address.ts";

@@ -12,7 +12,7 @@ import type { Authority } from "../machine-identity.ts";
 import type { Login } from "../store-users.ts";
 import type { ClusterDependencies } from "./roster.ts";
 
-/** What all servers share. Servers of different versions exchange it, so fields may only be added. */
+/** The secrets that all servers share. Servers of different versions exchange them, so fields may only be added. */
 export interface Credentials {
   readonly authority: Authority;
   readonly logins: Readonly<Record<Account, Login>>;

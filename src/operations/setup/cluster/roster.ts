@@ -82,7 +82,7 @@ export async function readRoster({ client, login, probe }: ClusterAccess): Promi
   return { servers, removed, members, leaderId: leader.leader };
 }
 
-/** A member publishes a new client URL by itself, before setup can correct its peer URL. */
+/** A member publishes a new client URL at its start, before setup can correct its peer URL. */
 export function hasAddress({ clientUrls, peerUrls }: Member, address: string): boolean {
   return [...clientUrls, ...peerUrls].some((url) => hostOf(splitScheme(url).rest) === address);
 }
