@@ -117,12 +117,18 @@ async function checkShrinking(test) {
   );
 
   await check(
-    "two servers that remain have one voter, and survive the learner's loss",
+    "two servers that remain have one voter, and survive the loss of either member",
     async () => {
       await centre.destroy("four");
       assert.throws(() => on("two", "portal servers remove three"), /member of four is down/);
       on("three", "portal servers remove four");
       await test.expectMembers("three", { two: "voter", three: "learner" });
+      // The voter's agent has to notice that the other member is a learner again.
+      on("two", "portal agents drain three --wait; portal servers sync; sleep 12");
+      await test.underLoad(["two"], 0, () =>
+        on("two", "systemctl stop portal; sleep 65; systemctl start portal"),
+      );
+      on("two", "portal agents drain three --off");
       await centre.cutPower("three");
       on("two", "systemctl restart portal; portal put greeting hello");
       await centre.powerOn("three");

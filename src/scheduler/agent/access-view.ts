@@ -72,9 +72,13 @@ export class AccessView {
     await this.#refreshMember().catch(() => undefined);
   }
 
-  /** The only member's addresses, unless another agent is known. */
+  /**
+   * The only voter's addresses. With other agents, they count only if it has a learner, as on two
+   * servers. A single member may instead have been restored elsewhere, where those agents follow it.
+   */
   get memberAddresses(): readonly NetworkAddress[] | undefined {
-    return this.#view.under(prefixes.accesses).size > 1 ? undefined : this.#member?.addresses;
+    const isAlone = this.#view.under(prefixes.accesses).size <= 1;
+    return isAlone || this.#member?.hasLearners ? this.#member?.addresses : undefined;
   }
 
   /** Probes `memberAddresses`, and logs the start of an outage. */
@@ -114,7 +118,10 @@ export class AccessView {
 
   async #refreshMember(): Promise<void> {
     const member = await this.#dependencies.localMember?.find();
-    if (member?.term === this.#member?.term) return;
+    if (member?.term === this.#member?.term) {
+      this.#member = member;
+      return;
+    }
     // The recorded term promises the planner that the lease outlasts all earlier extensions.
     await this.#options.lease.renew();
     if (await this.#write({ memberTerm: member?.term })) this.#member = member;

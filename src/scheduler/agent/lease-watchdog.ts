@@ -52,6 +52,9 @@
 // - In any later term, the planner keeps the claims until it has seen that term last for one TTL
 //   (planner/lost-agents.ts). The deadline has then passed, and a past deadline is never extended.
 //
+// A learner cannot commit anything either. The same therefore holds for the agent beside the only
+// voter of a cluster with learners, whatever other agents there are.
+//
 // Keeping a lost agent's claims indefinitely would also be safe, but would end failover.
 //
 // The invariant does not hold in these cases:
@@ -61,6 +64,8 @@
 // - An agent with another user joins while all existing agents are rejected.
 // - The only member moves to other addresses, or a firewall rejects both its client and its peer
 //   address on its own machine, and then another agent joins.
+// - The only voter stops within 10 s after others were promoted, before its agent has noticed them,
+//   and that agent cannot reach them.
 // - The agent and its guard both stall past the deadline, for example on a suspended machine, or a
 //   process survives SIGKILL or escapes tracking.
 // - The store's clock runs so much faster than the agent's that it uses up the margin after

@@ -1,4 +1,4 @@
-// Finds out whether the cluster's only member runs on this machine. lease-watchdog.ts explains why
+// Finds out whether the cluster's only voter runs on this machine. lease-watchdog.ts explains why
 // workers may keep running while such a member is down.
 
 import { hostOf } from "../../base/text/address.ts";
@@ -16,11 +16,12 @@ export interface LocalMember {
    * belong to a tunnel or proxy, or a firewall may reject it.
    */
   readonly addresses: readonly NetworkAddress[];
+  readonly hasLearners?: boolean;
 }
 
 export interface LocalMemberFinder {
   /**
-   * Returns undefined if the cluster has other members or the member runs elsewhere. Rejects with
+   * Returns undefined if the cluster has other voters or the member runs elsewhere. Rejects with
    * the store's error.
    */
   find(): Promise<LocalMember | undefined>;
@@ -29,17 +30,20 @@ export interface LocalMemberFinder {
 
 /** `endpoints` is the agent's comma-separated list. */
 export function localMemberFinder(endpoints: string, store: Store): LocalMemberFinder {
-  let known: { readonly term: number; readonly member: LocalMember | undefined } | undefined;
+  let known: { readonly key: string; readonly member: LocalMember | undefined } | undefined;
   return {
     isDown,
     async find() {
       const sole = await store.readSoleMember?.();
       if (sole === undefined) return undefined;
-      const { term, peerUrls } = sole;
-      if (known?.term === term) return known.member;
+      const { term, peerUrls, clientUrls, hasLearners } = sole;
+      const key = `${term} ${hasLearners}`;
+      if (known?.key === key) return known.member;
+      // The endpoints may include a learner, which stays up and runs elsewhere.
+      const urls = hasLearners ? clientUrls : endpoints.split(",");
       try {
-        const addresses = await localAddresses([...endpoints.split(","), ...peerUrls]);
-        known = { term, member: addresses && { term, addresses } };
+        const addresses = await localAddresses([...urls, ...peerUrls]);
+        known = { key, member: addresses && { term, addresses, hasLearners } };
         return known.member;
       } catch {
         return undefined;

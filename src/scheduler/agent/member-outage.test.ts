@@ -10,9 +10,13 @@ import { AgentWorld } from "./testing/agent-world.ts";
 /** Sets up one agent with a service, beside a member whose leases expire during an outage. */
 async function oneMachine(settings: Partial<WorkerSpecInput> = {}) {
   const world = new AgentWorld();
-  const member = { term: 2, isDown: false };
+  const member = { term: 2, isDown: false, hasLearners: false };
   world.localMember = {
-    find: async () => ({ term: member.term, addresses: [{ port: 2379 }] }),
+    find: async () => ({
+      term: member.term,
+      addresses: [{ port: 2379 }],
+      hasLearners: member.hasLearners,
+    }),
     isDown: async () => member.isDown,
   };
   // With a user, the planner does not also wait for a period of anonymous access.
@@ -26,14 +30,14 @@ async function oneMachine(settings: Partial<WorkerSpecInput> = {}) {
   const store = Object.assign(world.store.client(), {
     async readSoleMember() {
       if (member.isDown) throw new Error("connection refused");
-      return { term: member.term, peerUrls: [] };
+      return { term: member.term, peerUrls: [], clientUrls: [], hasLearners: member.hasLearners };
     },
   });
   new PlannerLoop({ name: "planner" }, { store, clock: world.clock }).start();
   const record = world.json(keys.agent("one"));
   const pids = () => world.processes.living.map(({ pid }) => pid);
   return {
-    ...{ world, running, pids, before: pids() },
+    ...{ world, running, member, pids, before: pids() },
     owner: () => world.json(keys.claim("demo", "0"))?.agent,
     join() {
       put(keys.agent("two"), { ...record, name: "two", identity: "two" });
@@ -101,6 +105,18 @@ test("an agent that knows another agent stops its worker", async () => {
   await world.clock.advance(100);
   await outage(20_000);
   expect(pids()).toEqual([]);
+});
+
+test("the agent beside the only voter keeps its worker and its slot if the other server has a learner", async () => {
+  const { world, running, member, outage, join, owner, pids, before } = await oneMachine();
+  join();
+  member.hasLearners = true;
+  await world.clock.advance(11_000);
+  await outage(90_000);
+  await world.clock.advance(5_000);
+  running.client.heal();
+  await world.clock.advance(60_000);
+  expect([owner(), pids()]).toEqual(["one", before]);
 });
 
 test("a service with kept data keeps its process and its slot while its agent is cut off", async () => {

@@ -20,7 +20,7 @@ test("the page about keys has a row for each kind and lists all its fields", () 
     const named = [...fields.matchAll(/`(\w+)`/g)].map((match) => match[1]);
     expect(named.sort(), prefix).toEqual(Object.keys(schema.shape).sort());
   }
-  expect(rows).toHaveLength(Object.keys(recordSchemas).length + 5);
+  expect(rows).toHaveLength(Object.keys(recordSchemas).length + 6);
   expect(page).toContain(`| \`${plannerElection}/`);
   expect(page).toContain(`| \`${prefixes.logChunks}`);
   expect(page).toContain(`| \`${prefixes.artifactChunks}`);

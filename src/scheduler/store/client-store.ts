@@ -22,6 +22,7 @@ import type {
   Condition,
   Leadership,
   Snapshot,
+  SoleMember,
   Store,
   StoreLease,
 } from "./store.ts";
@@ -106,13 +107,15 @@ export class ClientStore extends ClientKeySource implements Store {
     return errors.some((error) => error.includes("NOSPACE")) ? "quota" : undefined;
   }
 
-  async readSoleMember(): Promise<{ term: number; peerUrls: readonly string[] } | undefined> {
+  async readSoleMember(): Promise<SoleMember | undefined> {
     if (!(this.#client instanceof Client)) return undefined;
     try {
       const { header, members } = await this.#client.cluster.memberList();
-      const peerUrls = members.length === 1 ? members[0]?.peerUrls : undefined;
+      const [voter, ...others] = members.filter(({ isLearner }) => !isLearner);
       // A gRPC proxy lists itself, without peer URLs.
-      return peerUrls?.length ? { term: header.raftTerm, peerUrls } : undefined;
+      if (others.length > 0 || !voter?.peerUrls.length) return undefined;
+      const { peerUrls, clientUrls } = voter;
+      return { term: header.raftTerm, peerUrls, clientUrls, hasLearners: members.length > 1 };
     } catch (error) {
       const { code } = error as PortalError;
       if (code === Status.PERMISSION_DENIED || code === Status.UNIMPLEMENTED) return undefined;

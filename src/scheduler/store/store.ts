@@ -88,6 +88,13 @@ interface DelegatedOperations {
   connectConsole?(worker: string): Promise<Duplex>;
 }
 
+export interface SoleMember {
+  readonly term: number;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly hasLearners: boolean;
+}
+
 /** The result of winning an election. */
 export interface Leadership {
   /**
@@ -123,10 +130,8 @@ export interface Store extends KeySource, DelegatedOperations {
   readSpace?(): Promise<{ readonly usedBytes: number; readonly quotaBytes: number } | undefined>;
   /** Returns what the store lacks if it refuses writes for lack of space. Never rejects. */
   readShortage?(): Promise<"disk" | "quota" | undefined>;
-  /** Describes the only member. Returns undefined if there are several, or the store hides them. */
-  readSoleMember?(): Promise<
-    { readonly term: number; readonly peerUrls: readonly string[] } | undefined
-  >;
+  /** Describes the only voter. Returns undefined if there are several, or the store hides them. */
+  readSoleMember?(): Promise<SoleMember | undefined>;
   /** Waits until elected. Rejects when `signal` aborts. */
   campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership>;
 }
