@@ -11,6 +11,10 @@ const { acme, curl, privateAddress, publicAddress } = centre;
 const location = "'s3://backups/site 1'";
 const credentials =
   "AWS_ENDPOINT_URL=http://pebble:8333 AWS_ACCESS_KEY_ID=TESTKEY AWS_SECRET_ACCESS_KEY=test/secret";
+const restoreWith = (key) =>
+  `${credentials} RESTIC_PASSWORD=${key} portal setup --restore ${location}`;
+const wikiPage = (flags = "") =>
+  `curl -sSf -m 5 ${flags} -H Host:wiki.example.com http://127.0.0.1`;
 const kept = "/var/lib/portal-agent/kept";
 
 export function download() {
@@ -45,6 +49,7 @@ export async function run({ checks, folder }) {
     await checkEarlierTime(test);
     await checkLostServer(test, key);
     await checkOtherServer(test);
+    await checkLostVoter(test, key);
   } finally {
     await world.close();
   }
@@ -131,7 +136,7 @@ async function checkEarlierTime(test) {
 
 async function checkLostServer(test, key) {
   const { world, check, sh, visit, upload } = test;
-  const restore = `${credentials} RESTIC_PASSWORD=${key} portal setup --restore ${location}`;
+  const restore = restoreWith(key);
   const certificate = () =>
     world.machines.outside.sh(
       "openssl s_client -connect shop.example.com:443 </dev/null 2>/dev/null | openssl x509 -noout -serial",
@@ -172,34 +177,53 @@ async function checkLostServer(test, key) {
 }
 
 async function checkOtherServer({ world, check, sh }) {
-  const page = (flags = "") => `curl -sSf -m 5 ${flags} -H Host:wiki.example.com http://127.0.0.1`;
   let two;
   await check("a joined server saves its own kept data", async () => {
     two = await world.addServer("two");
     sh(`portal setup --private-address ${privateAddress("one")}`);
-    two.sh(`echo '${sh("cat /etc/portal/setup/join.env")}' | portal setup --join - ${acme}`);
+    two.sh(`echo ${sh("portal token create --join 2>/dev/null")} | portal setup --join -`);
     sh(`portal agents drain one; cd /shared/shop
       portal worker deploy wiki . --domain http://wiki.example.com --keep uploads -- node server.cjs
       portal agents drain one --off`);
-    await two.until(`${page("-X POST")}/saved`);
+    await two.until(`${wikiPage("-X POST")}/saved`);
     await two.until("portal data backup");
     assert.match(sh("portal data list wiki"), /two +wiki/);
     assert.throws(() => sh("portal data restore wiki"), /its data is on two, which is online/);
   });
 
   await check("one command starts an app elsewhere when its server is cut off", async () => {
-    two.sh(`${page("-X POST")}/unsaved`);
+    two.sh(`${wikiPage("-X POST")}/unsaved`);
     world.disconnect("two");
     await world.machines.one.until("portal status wiki | grep 'portal data restore wiki'");
     sh("portal data restore wiki");
-    assert.equal(await world.machines.one.until(page()), "saved");
+    assert.equal(await world.machines.one.until(wikiPage()), "saved");
   });
 
   await check("the old server returns, stops its copy and sets its files aside", async () => {
     world.reconnect("two");
     await two.until("ls /var/lib/portal-agent/rescued/wiki/*/kept/uploads/unsaved");
     two.sh(`test ! -e ${kept}/wiki; ! pgrep --uid portal-app-wiki`);
-    assert.equal(await two.until(page()), "saved");
+    assert.equal(await two.until(wikiPage()), "saved");
     assert.match(sh("portal worker why wiki"), /was restored on one while this agent was away/);
+  });
+}
+
+async function checkLostVoter({ world, check, sh, visit }, key) {
+  const restore = restoreWith(key);
+  await check("a server is not restored beside its working cluster", async () => {
+    sh("portal data backup");
+    const three = await world.addServer("three");
+    assert.throws(() => three.sh(restore), /the backups are those of one, two/);
+    assert.throws(() => three.sh(`${restore} --name one`), /store still works at/);
+    await world.destroy("three");
+  });
+
+  await check("the only voter is restored, and the surviving server joins it again", async () => {
+    await world.destroy("one");
+    await world.addServer("one");
+    sh(`${restore} --name one`);
+    assert.equal(await visit("shop"), "first fourth third");
+    await world.machines.one.until("portal servers list | grep -E '^two .* learner +up'");
+    assert.equal(await world.machines.two.until(wikiPage()), "saved");
   });
 }

@@ -1,7 +1,7 @@
 // Implements `portal setup --restore`, which precedes the plan, and `--backup`, which follows it.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import type { Client, ClientOptions } from "../../client/client.ts";
+import type { Client } from "../../client/client.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
 import * as settings from "../../operations/server-backup/backup-settings.ts";
 import { Repository } from "../../operations/server-backup/repository.ts";
@@ -12,8 +12,11 @@ import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { askSecret } from "../ask-password.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { describe } from "./data-actions.ts";
+import { connect } from "./this-machine.ts";
 
-export interface BackupFlags extends server.ServerRestoreOptions {
+export interface BackupFlags {
+  readonly name?: string;
+  readonly to?: string;
   readonly backup?: string;
   readonly restore?: string;
   readonly join?: string;
@@ -24,11 +27,7 @@ export interface BackupFlags extends server.ServerRestoreOptions {
 const files = serverFiles();
 
 /** Carries out --restore, if it is given, and returns where the backups came from. */
-export async function restoreFirst(
-  run: CommandRun,
-  flags: BackupFlags,
-  connect: (options: ClientOptions) => Client,
-) {
+export async function restoreFirst(run: CommandRun, flags: BackupFlags) {
   const state = await server.readRestoreState(host);
   if (flags.restore === undefined ? flags.to : flags.join)
     throw new UsageError("--to requires --restore, which cannot be combined with --join");

@@ -21,10 +21,11 @@ import { readAll } from "../cli-io.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { list } from "./server-actions.ts";
 import { type BackupFlags, planBackups, restoreFirst } from "./setup-backups.ts";
-import { clusterDependencies, connect, lockSettings } from "./this-machine.ts";
+import { clusterDependencies, lockSettings } from "./this-machine.ts";
 
 interface SetupFlags extends BackupFlags {
   readonly publicAddress?: string;
+  readonly privateAddress?: string;
   readonly replace?: string;
   readonly acmeEmail?: string;
   readonly acmeDirectory?: string;
@@ -35,6 +36,11 @@ const joined = `
 This machine has joined. Open ports 80, 443 and ${deployPort} in its firewall, and add it to your DNS records.
 \`sudo portal agents rebalance\` moves some of the running instances here.
 
+`;
+
+const backupAdvice = `
+Back up the apps, their data and their certificates to another place.
+  server$ sudo portal setup --backup s3://BUCKET/PREFIX
 `;
 
 export async function runSetup(run: CommandRun, words: string[], flags: SetupFlags): Promise<void> {
@@ -56,7 +62,7 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   const isToken = flags.join?.startsWith("portal://");
   const join = isToken ? flags.join : flags.join && (await readInput(run, "--join", flags.join));
   const acmeCa = flags.acmeCaFile && (await readInput(run, "--acme-ca-file", flags.acmeCaFile));
-  const source = await restoreFirst(run, flags, connect);
+  const source = await restoreFirst(run, flags);
   const backups = await planBackups(run, flags.backup, source);
   // The plan depends on the restored settings.
   if (source && flags.dryRun) return;
@@ -77,7 +83,7 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   await plan.apply();
   await using client = plan.connect();
   const result = (await backups?.apply(client)) ?? "";
-  if (join === undefined) return cli.print(nextSteps(plan.settings) + result);
+  if (join === undefined) return cli.print(nextSteps(plan.settings) + (result || backupAdvice));
   await cli.print(joined);
   await list(run);
   await cli.print(result);
@@ -172,8 +178,5 @@ Open the dashboard at http://127.0.0.1:2377, and sign in as ${files.admin.get("P
 
 Add servers that have Portal installed, on a private network. Three survive the loss of any one.
 ${invite}  laptop$ ssh root@SERVER portal token create --join | ssh root@OTHER portal setup --join -
-
-Back up the apps, their data and their certificates to another place.
-  server$ sudo portal setup --backup s3://BUCKET/PREFIX
 `;
 }

@@ -6,7 +6,7 @@ export interface ProgramResult {
   /** Undefined if the program could not start, or was killed. */
   readonly exitCode: number | undefined;
   readonly output: string;
-  /** The standard error, or else the reason why the program has no exit code. */
+  /** The standard error, followed by the reason if the program has no exit code. */
   readonly errors: string;
 }
 
@@ -30,7 +30,11 @@ export function runProgram(
       const code = error ? error.code : 0;
       const exitCode = typeof code === "number" && !error?.killed ? code : undefined;
       const cause = error?.killed ? "it timed out" : (code ?? error?.signal);
-      resolve({ exitCode, output, errors: errors.trim() || (code === 0 ? "" : String(cause)) });
+      resolve({
+        exitCode,
+        output,
+        errors: `${errors.trim()}\n${exitCode === undefined ? cause : ""}`.trim(),
+      });
     }).stdin?.end();
   });
 }

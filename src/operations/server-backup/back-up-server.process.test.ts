@@ -39,8 +39,8 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
   const data = () => join(folder, "agent/kept/shop/data");
   const record = () => world.json<BackupRecord>(keys.backup("one"));
 
-  function backUp(dumpExitCode = 0): Promise<void> {
-    const runInWorker = async () => ({ exitCode: dumpExitCode, output: "", errors: "a password" });
+  function backUp(exitCode = 0, output = ""): Promise<void> {
+    const runInWorker = async () => ({ exitCode, output, errors: "a password" });
     const none = { settingsPaths: [], saveStore: undefined, warn: () => {} };
     return backUpServer(server("one"), { store, repository, runInWorker, ...none });
   }
@@ -128,6 +128,7 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     world.put(keys.data("shop"), { agent: "one", identity: "one" });
     await expect(backUp(1)).rejects.toThrow("The backup has failed");
     expect(record()).toMatchObject({ succeededAt, error: "the backup command of shop failed" });
+    await expect(backUp(0, "INSERT;".repeat(2000))).rejects.toThrow("prints too much");
     renameSync(join(folder, "repository"), join(folder, "unmounted"));
     await expect(backUp()).rejects.toThrow(/cannot write to .*unable to open config file/);
     expect(record()).toMatchObject({ succeededAt, error: expect.stringContaining("cannot write") });

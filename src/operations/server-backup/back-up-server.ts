@@ -40,6 +40,10 @@ export interface BackupDependencies {
   warn(text: string): void;
 }
 
+/** More output than this is probably the dump itself, which would be lost without notice. */
+const maxOutputLength = 10_000;
+const dumpAdvice = "Its output is not saved. Redirect the dump to a file in a kept directory.";
+
 /** The caller must hold the server's lock. Rejects with an OperationError unless all was saved. */
 export async function backUpServer(
   server: Server,
@@ -55,7 +59,7 @@ export async function backUpServer(
     problems.push(...(await saveFiles(server, cluster, dependencies)));
     if (problems.length === 0) succeededAt = startedAt;
     if (before && dayOf(before.startedAt) !== dayOf(startedAt))
-      await repository.prune(server.agent);
+      await repository.prune(server.identity);
   } catch (error) {
     problems.unshift(errorText(error));
   }
@@ -75,7 +79,7 @@ async function saveFiles(
   { repository, settingsPaths, saveStore, runInWorker, warn }: BackupDependencies,
 ): Promise<string[]> {
   const problems: string[] = [];
-  const words = [`--host=${agent}`];
+  const words = [`--host=${agent}`, `--tag=id=${identity}`];
   const isHere = (worker: string) => cluster.data.get(worker)?.identity === identity;
   const fail = (worker: string, problem: string, details: string) => {
     warn(`${problem}:\n${details}`);
@@ -85,8 +89,10 @@ async function saveFiles(
   for (const { name, written } of cluster.workers.values()) {
     const { backupCommand, dataOf = name } = written?.value.spec ?? {};
     if (!backupCommand || written?.value.stopped || !isHere(dataOf)) continue;
-    const { exitCode, errors } = await runInWorker(name, backupCommand);
-    if (exitCode !== 0) fail(dataOf, `the backup command of ${name} failed`, errors.slice(-2000));
+    const { exitCode, output, errors } = await runInWorker(name, backupCommand);
+    const subject = `the backup command of ${name}`;
+    if (output.length > maxOutputLength) fail(dataOf, `${subject} prints too much`, dumpAdvice);
+    else if (exitCode !== 0) fail(dataOf, `${subject} failed`, errors.slice(-2000));
   }
   await using _ = await temporaryFolder(files.saved);
   for (const name of await systemDisk.list(files.kept)) {

@@ -1,9 +1,9 @@
 // The restic repository that holds the backups of all servers. It works with restic 0.14, as in
 // Debian 12, and later versions.
 //
-// Each backup of a server is one snapshot, whose host is the agent's name. Its tags say what can be
-// restored from it:
+// Each backup of a server is one snapshot, whose host is the agent's name. It has these tags:
 //
+//     id=IDENTITY      the agent's identity, which a replacement with the same name does not share
 //     store            the store, which only servers with a member save
 //     data=WORKER      that worker's kept data, which was pinned to this server at the time
 //     partial=WORKER   its dump or the copy of one of its databases has failed
@@ -37,7 +37,7 @@ const retention = ["--keep-within=2d", "--keep-daily=14", "--keep-weekly=8", "--
 /** restic takes a lock for stale after 30 minutes, so this outlasts that of a server that has died. */
 const lockWait = { attempts: 80, pauseMs: 30_000 };
 /** Newer versions of restic would retry an unreachable server for 15 minutes. */
-const probeTimeoutMs = 30_000;
+const probeTimeoutMs = 90_000;
 
 export class Repository {
   readonly #options: RepositoryOptions;
@@ -50,10 +50,12 @@ export class Repository {
   async create(): Promise<void> {
     const opened = await this.#run(["cat", "config", "--no-lock"], probeTimeoutMs);
     if (opened.exitCode === 0) return;
-    const created = await this.#run(["init"], probeTimeoutMs);
-    if (created.exitCode === 0) return;
+    // A server that did not answer in time may well have a repository.
+    const created = opened.exitCode && (await this.#run(["init"], probeTimeoutMs));
+    if (created && created.exitCode === 0) return;
+    const causes = created ? `${causeOf(opened)}\n  ${causeOf(created)}` : causeOf(opened);
     throw new OperationError(
-      `Cannot back up to ${this.#options.location}:\n  ${causeOf(opened)}\n  ${causeOf(created)}`,
+      `Cannot back up to ${this.#options.location}:\n  ${causes}`,
       "check the location and the credentials. If it holds the backups of another site, choose another prefix, or restore them on an empty server with `portal setup --restore`",
     );
   }
@@ -67,9 +69,9 @@ export class Repository {
     return lines.filter((line) => !/no such file or directory$|at least one source/.test(line));
   }
 
-  /** Thins out the server's backups, and frees the space that no backup uses any longer. */
-  async prune(server: string): Promise<void> {
-    const words = ["forget", "--prune", "--group-by=host", `--host=${server}`, ...retention];
+  /** Thins out one server's backups. Those of its predecessor may be all that is left of an app. */
+  async prune(identity: string): Promise<void> {
+    const words = ["forget", "--prune", "--group-by=host", `--tag=id=${identity}`, ...retention];
     const result = await this.#runLocked(words);
     if (result.exitCode !== 0) throw this.#failure("remove old backups from", result);
   }
@@ -161,7 +163,7 @@ export function literalPattern(path: string): string {
 
 /** restic prints retries before its fatal error, and advice after it. */
 function causeOf({ errors }: ProgramResult): string {
-  const [first = ""] = errors.split("\n");
+  const first = errors.split("\n").find((line) => !/signal \w+ received/.test(line)) ?? "";
   const fatal = /^Fatal: (.+)/m.exec(errors)?.[1];
   // The count of a restore's errors does not name their cause, such as a full disk.
   return (fatal === undefined || /^There were/.test(fatal) ? first : fatal).slice(0, 500);

@@ -4,7 +4,7 @@
 // backup, so a repeated command may begin again, and a plain `portal setup` must not start it. Once
 // it says "done", the apps may have written new data, and a repeated command restores nothing.
 
-import { networkInterfaces } from "node:os";
+import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { OperationError } from "../../base/operation-error.ts";
 import { formatAddress } from "../../base/text/address.ts";
@@ -23,13 +23,6 @@ import { installSteps, readUnit } from "../setup/units.ts";
 import { chooseSnapshot, type Repository, type Snapshot } from "./repository.ts";
 import { giveToApp, placeKeptData, type ServerFiles, temporaryFolder } from "./server-files.ts";
 
-export interface ServerRestoreOptions {
-  /** Chooses among the backups of several servers. */
-  readonly name?: string;
-  readonly to?: string;
-  readonly privateAddress?: string;
-}
-
 export interface ServerRestoreDependencies {
   readonly host: Host;
   readonly repository: Repository;
@@ -47,13 +40,15 @@ export async function listSettingsPaths(): Promise<string[]> {
   return [...fixed, ...dropIns.map((it) => join(units, it))];
 }
 
+/** A server whose settings have been deleted since, as by its removal, counts as empty again. */
 export async function readRestoreState(host: Host) {
-  return (await host.read(markerPath)) as "started" | "done" | undefined;
+  const state = (await host.read(markerPath)) as "started" | "done" | undefined;
+  return state === "started" || (await host.read(settingsPath("agent"))) ? state : undefined;
 }
 
 /** Returns the backup to restore, and changes nothing. Rejects unless this machine is empty. */
 export async function planServerRestore(
-  { name, to, privateAddress }: ServerRestoreOptions,
+  { name, to }: { readonly name?: string; readonly to?: string },
   dependencies: ServerRestoreDependencies,
 ): Promise<Snapshot> {
   const { host, repository } = dependencies;
@@ -75,7 +70,7 @@ export async function planServerRestore(
   }
   const own = all.filter(({ hostname }) => hostname === (name ?? hostname));
   const snapshot = chooseSnapshot(own, "a server", to);
-  await checkAddresses(snapshot, privateAddress, dependencies);
+  await refuseLiveCluster(snapshot, dependencies);
   return snapshot;
 }
 
@@ -109,10 +104,9 @@ export async function restoreServer(
   await host.write(markerPath, "done");
 }
 
-/** Checks that the backup's server can start here, and that its cluster no longer works. */
-async function checkAddresses(
+/** A second store would run every app and schedule twice. A login succeeds only with a quorum. */
+async function refuseLiveCluster(
   snapshot: Snapshot,
-  privateAddress: string | undefined,
   { repository, connect }: ServerRestoreDependencies,
 ): Promise<void> {
   const read = (path = "") => repository.readFile(snapshot, path);
@@ -129,19 +123,19 @@ async function checkAddresses(
     throw new OperationError(`Cannot restore: the site's store still works at ${endpoint}`, hint);
   });
   await Promise.all(checks);
-  const own = Object.values(networkInterfaces()).flat();
-  if (privateAddress || own.some((it) => it?.address === address)) return;
-  const problem = `Cannot restore: this machine lacks the old server's private address ${address}`;
-  throw new OperationError(problem, "pass its own in --private-address");
 }
 
-/** The revision is raised, so that fencing tokens and the store's own backups never go back. */
+/**
+ * The revision is raised, so that fencing tokens and the store's own backups never go back. The
+ * cluster gets a new id, because a surviving member has a valid certificate and must not be its peer.
+ */
 async function restoreStore(host: Host, path: string): Promise<void> {
   const defaults = parseSystemdEnvFile((await host.read(memberDefaults)) ?? "");
   const folder = defaults.ETCD_DATA_DIR ?? "/var/lib/portal/data";
   // A stopped member was not checked for data.
   if (await systemDisk.exists(folder)) await host.run("mv", folder, `${folder}.${Date.now()}`);
   const flags = [`--data-dir=${folder}`, "--bump-revision=1000000000", "--mark-compacted"];
+  flags.push(`--initial-cluster-token=${randomUUID()}`);
   const { exitCode, errors } = await runProgram(["portal", "snapshot", "restore", path, ...flags]);
   if (exitCode !== 0) throw new OperationError(`Cannot restore the store:\n${errors}`);
   const member = await SettingsFile.open(host, settingsPath("member"), {});
