@@ -25,7 +25,7 @@ import { freePorts } from "../support/free-ports.mjs";
 import { waitFor } from "../support/scheduler.mjs";
 import { spawnServer } from "../support/servers.mjs";
 import { ensurePackages } from "./packages.mjs";
-import { checkSharing } from "./shared-doors.mjs";
+import { checkSharing } from "./support/shared-doors.mjs";
 import { checkSettings } from "./support/site-settings.mjs";
 
 ensurePackages(["front-door"]);
