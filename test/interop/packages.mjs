@@ -17,6 +17,7 @@ const needs = {
   dashboard: process.env.CHROMIUM ? {} : { chromium: "chromium" },
   "disk-soak": loopDiskPackages,
   "front-door": { caddy: "caddy", pebble: "pebble", openssl: "openssl" },
+  "server-backup": { restic: "restic", sqlite3: "sqlite3" },
   native: {
     cmake: "cmake",
     "g++": "g++",
