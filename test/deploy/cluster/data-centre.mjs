@@ -155,9 +155,9 @@ export class DataCentre {
     return JSON.parse(sh("tail -n 1 /srv/visitors.log"));
   }
 
-  /** Returns the end of the log of Portal's services on every running server. */
-  logs(lines = 30) {
-    const journal = `journalctl --no-pager --unit 'portal*' | grep -v -e 'request stats' -e 'hash check' | tail -n ${lines} | cut -c 1-300`;
+  /** Returns the last lines before `untilMs` of Portal's services on every running server. */
+  logs(lines = 30, untilMs = Date.now()) {
+    const journal = `journalctl --no-pager --until @${Math.ceil(untilMs / 1000)} --unit 'portal*' | grep -v -e 'request stats' -e 'hash check' | tail -n ${lines} | cut -c 1-300`;
     const running = names.filter((name) => this.machines[name]);
     return running.map((name) => this.machines[name].sh(journal)).join("\n\n");
   }

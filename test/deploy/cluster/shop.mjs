@@ -74,7 +74,13 @@ export function shopTest(centre, checks, part) {
     async underLoad(servers, maxFailingMs, action) {
       const report = await centre.withVisitors(url, servers, action);
       console.log(`        ${JSON.stringify(report)}`);
-      assert(report.failingMs <= maxFailingMs, `visits failed for ${report.failingMs} ms`);
+      // This is a check of its own, so that the steps that depend on `action` still run.
+      await checks.check(`${part}: visits fail for at most ${maxFailingMs} ms`, () => {
+        const [first] = report.failures;
+        if (report.failingMs <= maxFailingMs) return;
+        console.log(centre.logs(60, first.startedAt + 12_000));
+        assert.fail(`visits failed for ${report.failingMs} ms`);
+      });
     },
     expectNoRepeatedRun() {
       assert(Number(on("outside", "wc -l < /srv/runs")) > 10);

@@ -54,7 +54,7 @@ async function visit(turn) {
     try {
       const { status, page } = await load(address);
       if (status === 200) return void pages.add(page.slice(0, 100));
-      errors.push(`${address}: status ${status}`);
+      errors.push(`${address}: status ${status} ${page.slice(0, 100).trim()}`);
       break;
     } catch (error) {
       errors.push(`${address}: ${error.message}`);
