@@ -1,6 +1,14 @@
 import { expect, test } from "vitest";
+import { systemClock } from "../../io/time/clock.ts";
+import { keys } from "../../scheduler/model/keys.ts";
+import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
 import { TokenScope } from "../../scheduler/tokens/token-scope.ts";
-import { destinationKey, destinationOf } from "./backup-settings.ts";
+import {
+  destinationKey,
+  destinationOf,
+  disableBackups,
+  openRepository,
+} from "./backup-settings.ts";
 
 const secret = async (name: string) => name.toLowerCase();
 
@@ -24,6 +32,16 @@ test.each([
 ])("%s with the endpoint '%s' is refused", async (location, endpoint, message) => {
   const env = { AWS_ENDPOINT_URL: endpoint };
   await expect(destinationOf(location, env, secret)).rejects.toThrow(message);
+});
+
+test("turning backups off keeps the key, and leaves no record that could become overdue", async () => {
+  const world = new PlanWorld(systemClock);
+  const store = world.store.client();
+  for (const key of [destinationKey, "secrets/.backup/key", keys.backup("one")]) world.put(key, {});
+  expect(await openRepository(store, "")).toBeDefined();
+  await disableBackups(store);
+  expect(await openRepository(store, "")).toBeUndefined();
+  expect(world.store.read([""]).entries.map(({ key }) => key)).toEqual(["secrets/.backup/key"]);
 });
 
 test("even a token for all apps cannot read the settings", () => {
