@@ -1,7 +1,7 @@
 // Grows two machines that version 0.3.0 has set up into a cluster while their site has visitors. The
 // cluster then gets a fourth server, and shrinks to one. The laptop keeps its old token.
 import assert from "node:assert/strict";
-import { acme, DataCentre, download } from "./cluster/data-centre.mjs";
+import { acme, DataCentre, download, publicAddress } from "./cluster/data-centre.mjs";
 import { domain, shopTest } from "./cluster/shop.mjs";
 
 export { download };
@@ -61,7 +61,9 @@ async function checkTokens(test) {
   const { centre, on, check } = test;
   await check("a join token expires, can be revoked, and does not deploy", () => {
     const brief = test.joinToken("two", "--expires 1s");
-    const { id, token } = JSON.parse(on("three", "portal token create --join -w json"));
+    const { id, token } = JSON.parse(
+      on("three", `portal token create --join --address ${publicAddress("three")} -w json`),
+    );
     assert.throws(() => centre.laptop(`portal login ${token}`), /created for adding a server/);
     on("one", `portal token revoke ${id}; sleep 1`);
     assert.throws(() => test.join("four", brief), /expired at/);

@@ -32,6 +32,14 @@ export const acme = "--acme-directory https://pebble:8443/dir --acme-ca-file /sr
 /** On `outside`, this trusts the certificates that Pebble issues. */
 export const curl = "curl --silent --show-error --fail --max-time 30 --cacert /srv/root.pem";
 
+/**
+ * The agent of 0.3.0 gets a /proc of its own, which shows the real machine's boot ID. Without this
+ * drop-in, its successor would take the upgrade for a reboot, and restart the apps.
+ */
+const installReleased = `mkdir -p /run/systemd/system/portal-agent.service.d
+  printf '[Service]\\nBindReadOnlyPaths=/run/boot-id:/proc/sys/kernel/random/boot_id\\n' > /run/systemd/system/portal-agent.service.d/boot.conf
+  dpkg --no-triggers --install /release/portal_*.deb`;
+
 /** Returns a directory with the Debian packages of Caddy and of version 0.3.0. */
 export function download() {
   needPackages({ pebble: "pebble", openssl: "/usr/bin/openssl", iproute2: "ip" });
@@ -42,7 +50,7 @@ export class DataCentre {
   /** The running machines by name, as `bootMachine` returns them. */
   machines = {};
   /** Scripts that install or upgrade Portal on a server. */
-  packages = { released: "dpkg --no-triggers --install /release/portal_*.deb" };
+  packages = { released: installReleased };
   #folder;
   #shared;
   #cables = new Map();
