@@ -8,6 +8,8 @@ const schedulerPrefixes = [
   prefixes.artifacts,
   prefixes.artifactChunks,
   prefixes.chunkIndex,
+  prefixes.doors,
+  prefixes.certificates,
   keys.uploadFence,
 ];
 

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/index.ts";
-import { keys } from "../../scheduler/model/keys.ts";
+import { destinationKey } from "../../operations/server-backup/backup-settings.ts";
+import { keys, prefixes, serverKeys, tokenKeys } from "../../scheduler/model/keys.ts";
 import { isStoreShared, startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
 import { EventStream } from "./event-stream.ts";
 import { watchKeys } from "./watch-keys.ts";
@@ -45,6 +46,20 @@ test("withholds a secret from every view until it is asked for", async () => {
   expect(await get(`/api/key?key=${key}`)).toMatchObject({
     current: { value: { text: "hunter2" } },
   });
+});
+
+test
+  .skipIf(isStoreShared)
+  .each([
+    tokenKeys.identity,
+    serverKeys.credentials,
+    destinationKey,
+    "secrets/.deleted/shop/PASSWORD.12",
+    keys.certificate("authority", "shop.example"),
+    `${prefixes.endpoints}one/shop/0`,
+  ])("masks %s, in which Portal keeps a key or a password", async (key) => {
+  await dashboard.client.put(key, "hunter2");
+  expect(await get(`/api/key?mask=true&key=${key}`)).toMatchObject({ current: { value: masked } });
 });
 
 test("masks a secret in the feed as soon as a worker uses it", async () => {

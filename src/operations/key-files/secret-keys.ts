@@ -1,7 +1,7 @@
 // Determines which keys hold secrets, so that the dashboard can mask their values. A key is a secret
 // if a worker names it under `secrets`, in its current generation or in one that is kept for
-// rollbacks, or if it was imported as one. The webhook's record is one too,
-// because its URL often contains a token.
+// rollbacks, or if it was imported as one. Portal's own records that hold a key or a password are
+// secrets too, and so is the webhook's, because its URL often contains a token.
 //
 // Masking keeps secrets off the screen. It is not access control, which remains the store's job.
 //
@@ -14,7 +14,7 @@ import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
 import { isImportedSecret } from "../../scheduler/control/import-secrets.ts";
-import { keys, prefixes, tokenKeys } from "../../scheduler/model/keys.ts";
+import { keys, prefixes } from "../../scheduler/model/keys.ts";
 
 /** Limit on the reads that one request of a user has in flight. */
 export const maxConcurrentReads = 32;
@@ -28,10 +28,16 @@ export interface Secrets {
 /** Masks nothing. It serves requests for which the user has asked to see the values. */
 export const noSecrets: Secrets = { revision: Number.POSITIVE_INFINITY, has: () => false };
 
+const ownPrefixes = ["secrets/.", prefixes.certificates, prefixes.endpoints];
+
+function isOwnSecret(key: string): boolean {
+  return key === keys.webhook || ownPrefixes.some((prefix) => key.startsWith(prefix));
+}
+
 /** A user who may not read the workers cannot learn their secrets, so names decide instead. */
 const secretsByName: Secrets = {
   revision: Number.POSITIVE_INFINITY,
-  has: (key) => latin1(key) === keys.webhook || /secret|passw|token|credential/i.test(latin1(key)),
+  has: (key) => isOwnSecret(latin1(key)) || /secret|passw|token|credential/i.test(latin1(key)),
 };
 
 /** Only this field is parsed, so that records of other releases are understood too. */
@@ -62,15 +68,9 @@ export class SecretKeys {
       return [id, isCurrent ? known : await readWorkerSecrets(client, worker)] as const;
     });
     this.#workers = new Map(workers);
-    const secrets = new Set([
-      keys.webhook,
-      tokenKeys.identity,
-      ...workers.flatMap(([, worker]) => worker.keys),
-    ]);
-    return {
-      revision: listing.revision,
-      has: (key) => secrets.has(latin1(key)) || isImportedSecret(latin1(key)),
-    };
+    const secrets = new Set(workers.flatMap(([, worker]) => worker.keys));
+    const isSecret = (key: string) => secrets.has(key) || isImportedSecret(key) || isOwnSecret(key);
+    return { revision: listing.revision, has: (key) => isSecret(latin1(key)) };
   }
 }
 
