@@ -5,7 +5,8 @@
 // A door is cut off if neither the store nor any other door answers. Visitors may still reach it,
 // but it would answer them with errors. It then closes its ports, because browsers try the next
 // address only if they cannot connect. It needs at least two other doors for that: a machine whose
-// only peer is silent is more likely the survivor.
+// only peer is silent is more likely the survivor. It also stays open if it needs no other machine
+// for any domain.
 
 import type { HostPort } from "../../base/text/address.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
@@ -29,6 +30,7 @@ const storeTimeoutMs = 1_000;
 const maxProbedDoors = 4;
 
 export class DoorGroup {
+  readonly agent: string;
   readonly certificates: SharedCertificates;
   isCutOff = false;
   /** The lease of the agent's current registration. */
@@ -42,6 +44,7 @@ export class DoorGroup {
   /** `address` is where other machines reach this door with HTTP. */
   constructor(agent: string, address: HostPort, dependencies: DoorGroupDependencies) {
     const { storage, onChange } = dependencies;
+    this.agent = agent;
     this.#key = keys.door(agent);
     this.#record = JSON.stringify({ address, authority: storage.authority });
     this.#dependencies = dependencies;

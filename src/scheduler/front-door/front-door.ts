@@ -181,7 +181,7 @@ export class FrontDoor implements Addresses {
     domains: readonly OwnedDomain[],
     running: CaddyConfig,
   ): Promise<void> {
-    if (group.isCutOff) {
+    if (group.isCutOff && !this.#domains.areSelfContained(group.agent)) {
       if (running.apps)
         await this.#admin.load(bootstrapConfig(asSeenByCaddy(this.#options).adminSocket));
       throw new Error("neither the store nor another machine answers, so visitors must use those");

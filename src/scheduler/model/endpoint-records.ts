@@ -27,6 +27,8 @@ export const endpointRecordSchema = z.object({
    * its files, and their pre-shared key in Base64. Without it, other machines connect without TLS.
    */
   tunnel: z.object({ port, key: z.string() }).optional(),
+  /** True if the instance keeps running while its agent is cut off from the store. */
+  runsOn: z.boolean().optional(),
   /** The port that the stable address forwards to. Absent while the instance has no process. */
   port: port.optional(),
   /** The discovery keys that list the instance. */

@@ -15,6 +15,7 @@ import { delay } from "../../io/time/delay.ts";
 import { publicNameOf } from "../artifacts/public-files.ts";
 import { describeMs } from "../instance/describe.ts";
 import type { InstanceFacts } from "../instance/types.ts";
+import { cutOffPolicy } from "../model/cut-off-policy.ts";
 import { endpointRecordSchema, listenerRecordSchema } from "../model/endpoint-records.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -96,6 +97,7 @@ export class InstanceTraffic {
       files: this.#facts && publicNameOf(order),
       filesAt: site?.static && door,
       tunnel: port && key ? { port: port + 1, key } : undefined,
+      runsOn: cutOffPolicy(order.spec) !== "stop" || undefined,
       // Nothing listens on the port of a static site, so another program could.
       port: site?.static?.["/"] ? undefined : port,
     };

@@ -6,6 +6,7 @@ import type { EndpointRecord } from "../model/endpoint-records.ts";
 
 interface Route {
   readonly id: string;
+  readonly agent: string;
   readonly worker: string;
   readonly record?: EndpointRecord | undefined;
 }
@@ -29,6 +30,16 @@ export class ServedDomains {
     for (const claim of this.claims) {
       if (this.byHost.get(claim.host)?.worker === claim.worker) this.byHost.set(claim.host, claim);
     }
+  }
+
+  /** Whether every domain has an instance on this agent that outlasts the loss of the store. */
+  areSelfContained(agent: string): boolean {
+    const lasting = [...this.#routes.values()].filter(
+      (it) => it.agent === agent && it.record?.runsOn,
+    );
+    return [...this.byHost.values()].every(({ worker }) =>
+      lasting.some((it) => it.worker === worker),
+    );
   }
 
   #sortedBy(compare: typeof byPrecedence): OwnedDomain[] {

@@ -51,6 +51,17 @@ test.each([{ stop: true }, { restarts: 1 }, { generation: 2 }])(
   },
 );
 
+test.each([
+  ["stop", undefined],
+  ["run-on", true],
+] as const)(
+  "the endpoint of a worker with whenCutOff: %s has runsOn: %s",
+  async (policy, runsOn) => {
+    const { world } = await serving({ ...web, whenCutOff: policy });
+    expect(world.json(endpoint)?.runsOn).toBe(runsOn);
+  },
+);
+
 test("repairs its listener record after a delayed write has deleted it", async () => {
   const { world } = await serving(web);
   const key = keys.listener("web", "one");
