@@ -121,7 +121,7 @@ export async function planSetup(
   const isFirstRun = (await host.read(files.agent.path)) === undefined;
   if (isFirstRun || isJoining) await checkUnits(host, units);
   const enrolment = address === "" ? undefined : await planEnrolment(context, isJoining);
-  if (isFirstRun) await checkStore(context);
+  if (isFirstRun) await checkStore(context, enrolment?.inheritsName);
 
   const steps = [
     ...(isJoining ? await localStoreSteps(context) : []),
@@ -203,7 +203,7 @@ async function chooseSettings(
 }
 
 /** Checks that setup can use the store, and that a new agent's name is free. */
-async function checkStore(context: Context): Promise<void> {
+async function checkStore(context: Context, inheritsName = false): Promise<void> {
   const { host, files, login, isJoining } = context;
   const isStopped = !isJoining && !(await readUnit(host, "portal")).isActive;
   // The local member has no certificate yet.
@@ -218,7 +218,7 @@ async function checkStore(context: Context): Promise<void> {
     throw new OperationError(`Cannot set up this machine: ${problem}`, "stop that server");
   }
   if (found instanceof Error) throw storeFailure(context, found);
-  if (found.count === 0 || name === context.replaces) return;
+  if (found.count === 0 || inheritsName) return;
   const hint = "stop that agent, or choose another name with --name";
   throw new OperationError(`Cannot set up this machine: an agent is already named ${name}`, hint);
 }

@@ -129,6 +129,17 @@ test("a spare server takes the place of one that is removed, which stops when it
   expect([...one.files.keys()].filter((path) => path.startsWith(setupFolder))).toEqual([]);
 });
 
+test("a removed server can join again while its agent still has its lease", async () => {
+  await using servers = await startServers(3);
+  const { cluster, machines, join, remove } = servers;
+  await remove(machines[0], "three");
+  await cluster.sync(machines[2]);
+  await cluster.sync(machines[1]);
+  expect((await cluster.root.kv.count(keys.agent("three"))).count).toBe(1);
+  await cluster.setUp(machines[2], { join });
+  expect(cluster.roles).toBe("one two three");
+});
+
 test("a cluster shrinks to one voter and a learner, and then to the learner", async () => {
   await using servers = await startServers(3);
   const { cluster, machines, remove } = servers;

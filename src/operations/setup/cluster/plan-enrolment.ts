@@ -26,6 +26,8 @@ export interface EnrolmentPlan {
   readonly hasMember: boolean;
   /** False if the cluster already knows the server as it is. */
   readonly isDue: boolean;
+  /** True if the server takes the name of a former one, whose agent may still have its lease. */
+  readonly inheritsName: boolean;
   readonly step: Step;
 }
 
@@ -53,6 +55,9 @@ export async function planEnrolment(
     return {
       hasMember,
       isDue: !roster || enrolmentStep(access, roster, enrolment) !== undefined,
+      inheritsName: [replaces, ...(roster?.removed ?? []).map(({ name }) => name)].includes(
+        self.name,
+      ),
       step,
     };
   });
