@@ -81,7 +81,7 @@ export async function destroy(
     if (choice.deleteData) await awaitRemoval(run, author, app);
     for (const agent of await eraseFiles(store, app, choice.deleteData === true))
       run.cli.note(
-        `Warning: the logs and home directory of ${app} remain on agent ${agent}, which is offline or too old. Run this command again when it is online and upgraded.`,
+        `Warning: the logs and home directory of ${app} remain on agent ${agent}, which is offline or too old. Unless that machine is gone for good, run this command again when it is online and upgraded.`,
       );
     await (run.isJson
       ? run.printJson({ app, destroyed: true })

@@ -35,6 +35,7 @@ interface SetupFlags extends BackupFlags {
 const joined = `
 This machine has joined. Open ports 80, 443 and ${deployPort} in its firewall, and add it to your DNS records.
 \`sudo portal agents rebalance\` moves some of the running instances here.
+A deploy token learns of this server at its next use. A CI job forgets that, so give it a new token.
 
 `;
 

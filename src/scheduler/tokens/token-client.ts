@@ -217,6 +217,6 @@ function explain({ address }: Server, error: unknown, silence: AbortSignal): Con
   const hint =
     error instanceof PinMismatchError
       ? "the token was not sent; if the server was reinstalled, create a new token there"
-      : "check that Transfer runs and that firewalls allow this port, then repeat the command";
+      : "check that Transfer runs and that firewalls allow this port, then repeat the command. If the server is down, you can put another server of its cluster in the token";
   return new ControlError("unavailable", `Cannot reach Transfer at ${address}: ${why}`, { hint });
 }

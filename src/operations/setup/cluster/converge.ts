@@ -101,6 +101,7 @@ export function putServer({ client }: ClusterAccess, record: ServerRecord): Prom
 
 function stuck(step: string, cause: string): OperationError {
   const action = step.replace(/^./, (letter) => letter.toLowerCase());
-  const hint = "start the servers that are down, and repeat the command";
+  const hint =
+    "start the servers that are down, and repeat the command. If most voters are lost for good, run `portal setup --restore` on an empty server";
   return new OperationError(`Cannot ${action}: ${cause}`, hint);
 }

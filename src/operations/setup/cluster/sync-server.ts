@@ -99,6 +99,7 @@ export async function followMembers(
   if (endpoints.length === 0 || admin.get("PORTAL_ENDPOINTS") === endpoints.join()) return;
   report(`Point the services at ${endpoints.join(", ")}`);
   for (const account of clients) await update(host, account, variables);
+  // The restart would wait for portal.service, which may be unable to become ready.
   await host.run("systemctl", "try-restart", "--no-block", ...clients.map((it) => `portal-${it}`));
   // This file comes last, so that the next run repeats an interrupted restart.
   await update(host, "admin", variables);
