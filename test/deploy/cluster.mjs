@@ -42,6 +42,8 @@ function checkSetup(test) {
     assert.match(test.join("three", test.joinToken("two")), /survives the loss of any server/);
     for (const name of founders) {
       on(name, "portal servers sync");
+      // The sync only queues the restart of the services.
+      await centre.machines[name].until('test -z "$(systemctl list-jobs --no-legend)"');
       assert.match(on(name, "portal setup"), /^Nothing needs to change/);
     }
     await test.deploy("one");
