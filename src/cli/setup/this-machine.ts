@@ -1,5 +1,6 @@
 // The connections and the lock that `portal setup` and `portal servers` share.
 
+import { writeFile } from "node:fs/promises";
 import { OperationError } from "../../base/operation-error.ts";
 import { hostOf } from "../../base/text/address.ts";
 import { Client, type ClientOptions } from "../../client/client.ts";
@@ -22,14 +23,28 @@ export function clusterDependencies(run: CommandRun) {
   return { host, clock, connect, probe, report: (text: string) => void run.printText(`  ${text}`) };
 }
 
-/** Waits until no other command changes this machine's settings. The lock lasts until the process exits. */
-export async function lockSettings(): Promise<void> {
-  for (const deadline = clock.now() + 120_000; ; await delay(clock, 500)) {
-    if ((await takeFlock("/run/portal-settings.lock", "file")).isHeld !== false) return;
-    if (clock.now() > deadline)
-      throw new OperationError(
-        "`portal setup` or `portal servers` is running",
-        "wait until it has finished",
-      );
+/** Waits until no other command changes this machine's settings. */
+export function lockSettings(): Promise<void> {
+  return awaitLock("/run/portal-settings.lock", "`portal setup` or `portal servers`", 2);
+}
+
+/**
+ * Takes a lock that lasts until the process exits. The file names that process, so that a user who
+ * does not want to wait can end it, whoever has started it.
+ */
+export async function awaitLock(
+  path: string,
+  holder: string,
+  minutes: number,
+  note?: (text: string) => void,
+) {
+  const deadline = clock.now() + minutes * 60_000;
+  for (let isFirst = true; (await takeFlock(path, "file")).isHeld === false; isFirst = false) {
+    const running = `${holder} is running on this server, as process ${await host.read(path)}`;
+    if (clock.now() > deadline) throw new OperationError(running, "wait until it has finished");
+    if (isFirst) note?.(`${running}. Waiting for up to ${minutes} minutes, or until you kill it.`);
+    await delay(clock, 500);
   }
+  // Replacing the file would detach the lock from its path.
+  await writeFile(path, String(process.pid)).catch(() => {});
 }
