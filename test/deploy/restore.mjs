@@ -132,6 +132,14 @@ async function checkEarlierTime(test) {
     sh("ls /var/lib/portal-agent/rescued/shop/*/uploads/second");
     await checkDatabase(test);
   });
+
+  await check("the restored dump stays until it has been loaded", async () => {
+    sh(`echo restored > ${kept}/shop/dumps/all`);
+    assert.throws(() => sh("portal data backup"), /shop makes no new dump until/);
+    assert.equal(sh(`cat ${kept}/shop/dumps/all`), "restored");
+    sh("portal data backup --loaded shop");
+    assert.equal(sh(`cat ${kept}/shop/dumps/all`), "portal-app-shop secret");
+  });
 }
 
 async function checkLostServer(test, key) {
@@ -158,7 +166,7 @@ async function checkLostServer(test, key) {
     sh(`${restore} & until test -e /etc/portal/setup/agent.env; do kill -0 $!; sleep 0.01; done
       kill -KILL $!; wait`);
     assert.throws(() => sh("portal setup"), /A restore was interrupted/);
-    assert.match(sh(restore), /This server is ready/);
+    assert.match(sh(restore), /This server is ready.*portal token list.*--loaded shop/s);
     assert.deepEqual([await visit("shop"), await visit("blog")], ["first third", "first second"]);
     assert.equal(certificate(), before);
     await checkDatabase(test);
@@ -171,7 +179,7 @@ async function checkLostServer(test, key) {
       world.laptop("cd shop; echo // changed >> server.cjs; portal deploy");
       assert.match(sh(restore), /restored already/);
       assert.equal(await visit("shop"), "first fourth third");
-      sh("portal data backup; systemctl is-active portal-data-backup.timer");
+      sh("portal data backup --loaded shop; systemctl is-active portal-data-backup.timer");
     },
   );
 }
@@ -206,6 +214,16 @@ async function checkOtherServer({ world, check, sh }) {
     assert.equal(await two.until(wikiPage()), "saved");
     assert.match(sh("portal worker why wiki"), /was restored on one while this agent was away/);
   });
+
+  await check("an app moves between two live servers with its last write", async () => {
+    sh(`portal data backup; ${wikiPage("-X POST")}/written; portal stop --app wiki`);
+    assert.throws(() => two.sh("portal data restore wiki"), /may have newer writes/);
+    sh("portal data backup");
+    assert.match(two.sh("portal data restore wiki 2>&1"), /portal start --app wiki/);
+    two.sh("portal start --app wiki");
+    assert.equal(await two.until(wikiPage()), "saved written");
+    await world.machines.one.until(`test ! -e ${kept}/wiki`);
+  });
 }
 
 async function checkLostVoter({ world, check, sh, visit }, key) {
@@ -220,10 +238,14 @@ async function checkLostVoter({ world, check, sh, visit }, key) {
 
   await check("the only voter is restored, and the surviving server joins it again", async () => {
     await world.destroy("one");
+    assert.match(
+      world.machines.two.sh("portal data backup 2>&1 || true"),
+      /Saved the files of two/,
+    );
     await world.addServer("one");
     sh(`${restore} --name one`);
     assert.equal(await visit("shop"), "first fourth third");
     await world.machines.one.until("portal servers list | grep -E '^two .* learner +up'");
-    assert.equal(await world.machines.two.until(wikiPage()), "saved");
+    assert.equal(await world.machines.two.until(wikiPage()), "saved written");
   });
 }

@@ -315,7 +315,7 @@ async function checkRestore(test) {
   const { sh, until, check, laptop, boot, machines, install, folder } = test;
   const restore = `systemctl stop portal-agent portal-transfer portal-backup portal
     mv /var/lib/portal/data /var/lib/portal/data.old
-    portal restore /var/lib/portal-backup --data-dir /var/lib/portal/data --bump-revision 1000000000 --mark-compacted
+    portal restore /var/lib/portal-backup --data-dir /var/lib/portal/data --bump-revision 1000000000 --mark-compacted --initial-cluster-token "$(date +%s)"
     chown -R portal: /var/lib/portal/data /etc/portal/setup/machine.key
     portal setup ${acme}`;
 

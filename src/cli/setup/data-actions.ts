@@ -2,54 +2,85 @@
 
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { OperationError } from "../../base/operation-error.ts";
-import { takeFlock } from "../../io/lock/flock.ts";
 import { runProgram } from "../../io/process/run-program.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
 import { fetchSnapshot } from "../../operations/backup/fetch-snapshot.ts";
-import { backUpServer, type Server } from "../../operations/server-backup/back-up-server.ts";
-import { openRepository } from "../../operations/server-backup/backup-settings.ts";
-import { type Snapshot, timeOf, workersIn } from "../../operations/server-backup/repository.ts";
+import {
+  backUpServer,
+  backUpWithoutStore,
+  type Server,
+} from "../../operations/server-backup/back-up-server.ts";
+import {
+  destinationKey,
+  loadOrRecall,
+  readSettings,
+} from "../../operations/server-backup/backup-settings.ts";
+import {
+  Repository,
+  type Snapshot,
+  timeOf,
+  workersIn,
+} from "../../operations/server-backup/repository.ts";
 import { restoreData } from "../../operations/server-backup/restore-data.ts";
 import { listSettingsPaths } from "../../operations/server-backup/restore-server.ts";
 import { giveToApp, serverFiles } from "../../operations/server-backup/server-files.ts";
 import { settingsPath } from "../../operations/setup/layout.ts";
 import { SettingsFile } from "../../operations/setup/settings-file.ts";
-import type { Store } from "../../scheduler/store/store.ts";
+import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { rejectArguments } from "../app/find-app.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { age } from "../worker/describe.ts";
 import { onlyName, withOperator } from "../worker/scheduler-run.ts";
 import { setStopped } from "../worker/worker-actions.ts";
+import { awaitLock } from "./this-machine.ts";
 
 const files = serverFiles();
+const backupsOff = () =>
+  new OperationError("Backups are off", "run `sudo portal setup --backup LOCATION`");
 
-export async function backUp(run: CommandRun, words: string[], flags: { ifEnabled?: boolean }) {
+export async function backUp(
+  run: CommandRun,
+  words: string[],
+  flags: { ifEnabled?: boolean; loaded?: string },
+) {
   rejectArguments(words, "`portal setup --backup LOCATION` chooses where backups go");
-  const server = await readServer();
-  await withOperator(run, async ({ store }) => {
-    if (flags.ifEnabled && !(await openRepository(store, files.cache))) return;
-    await lockServer();
-    const options = { archive: true, timeoutMs: 0 };
-    const saveStore = (path: string) =>
-      run.withClient((client) => fetchSnapshot(client, path, options, () => {}));
-    const exec = ["portal", "worker", "exec", "--remote", "--shell", "--wait-timeout=1h"];
-    await backUpServer(server, {
-      store,
-      repository: await requireRepository(store),
-      settingsPaths: await listSettingsPaths(),
+  const machine = await readServer();
+  await lockServer(run);
+  const { settings, storeError } = await loadOrRecall(host, () => loadSettings(run));
+  if (!settings || settings.isOff) {
+    if (flags.ifEnabled) return;
+    throw backupsOff();
+  }
+  const server = { ...machine, cluster: settings.cluster };
+  const common = {
+    repository: new Repository(settings),
+    settingsPaths: await listSettingsPaths(),
+    warn: (text: string) => run.cli.note(`Warning: ${text}`),
+  };
+  if (storeError) {
+    await backUpWithoutStore(server, common);
+    run.cli.note(`Saved the files of ${server.agent}, but no new dumps and not the store.`);
+    throw storeError;
+  }
+  const options = { archive: true, timeoutMs: 0 };
+  const saveStore = (path: string) =>
+    run.withClient((client) => fetchSnapshot(client, path, options, () => {}));
+  const exec = ["portal", "worker", "exec", "--remote", "--wait-timeout=1h"];
+  await withOperator(run, async ({ store }) =>
+    backUpServer(server, {
+      ...{ ...common, store, loaded: flags.loaded },
       saveStore: (await host.read(settingsPath("member"))) ? saveStore : undefined,
-      runInWorker: (worker, line) => runProgram([...exec, worker, "--", line]),
-      warn: (text) => run.cli.note(`Warning: ${text}`),
-    });
-    await run.printText(`Backed up ${server.agent}.`);
-  });
+      runInWorker: (worker, command) => runProgram([...exec, worker, "--", ...command]),
+    }),
+  );
+  await run.printText(`Backed up ${server.agent}.`);
 }
 
 export async function list(run: CommandRun, words: string[]): Promise<void> {
   const app = words.length > 0 ? onlyName(words, "app", "portal data list shop") : undefined;
   await readServer();
-  const all = await withOperator(run, async ({ store }) => (await requireRepository(store)).list());
+  const all = await new Repository(await requireSettings(run)).list();
   const backups = all
     .map((it) => ({ id: it.short_id, time: timeOf(it), server: it.hostname, ...workersIn(it) }))
     .filter(({ data }) => app === undefined || data.includes(app));
@@ -69,19 +100,20 @@ export async function restore(
 ) {
   const worker = onlyName(words, "app", "portal data restore shop");
   const server = await readServer();
-  await lockServer();
+  await lockServer(run);
+  const settings = await requireSettings(run);
   const announce = async (snapshot: Snapshot, lost: string | undefined) => {
     await run.printText(`${worker} will run on ${server.agent} with ${describe(run, snapshot)}.`);
     if (lost)
       run.cli.note(`Warning: if ${lost} is only cut off, it still runs ${worker}. Turn it off.`);
     if (!flags.yes) await confirm(run.cli);
   };
-  await withOperator(run, async (author) =>
+  const steps = await withOperator(run, (author) =>
     restoreData(
-      { ...server, worker, to: flags.to },
+      { ...server, cluster: settings.cluster, worker, to: flags.to },
       {
         ...{ author, host, giveToApp, confirm: announce },
-        repository: await requireRepository(author.store),
+        repository: new Repository(settings),
         setStopped: (names, isStopped) => setStopped(run, names, { wait: true }, isStopped),
       },
     ),
@@ -89,6 +121,7 @@ export async function restore(
   await run.printText(
     `Restored ${worker}. Any files that it had here stay in ${files.agentFolder}/rescued for 14 days.`,
   );
+  for (const step of steps) run.cli.note(`${step}.`);
 }
 
 /** Returns a phrase for the backup, and warns of the apps whose data in it is doubtful. */
@@ -101,7 +134,7 @@ export function describe({ cli }: CommandRun, snapshot: Snapshot): string {
   return `the backup of ${snapshot.hostname} from ${timeOf(snapshot)} (${ago} ago)`;
 }
 
-async function readServer(): Promise<Server> {
+export async function readServer(): Promise<Omit<Server, "cluster">> {
   const settings = await SettingsFile.open(host, settingsPath("agent"), {}).catch(() => undefined);
   const agent = settings?.getFlag("name");
   const identity = agent && parseJsonObject(await host.read(files.identity))?.identity;
@@ -111,15 +144,20 @@ async function readServer(): Promise<Server> {
   );
 }
 
-/** The lock lasts until the process exits. */
-async function lockServer(): Promise<void> {
-  if ((await takeFlock("/run/portal-data.lock", "file")).isHeld !== false) return;
-  const hint = "wait for it, or cancel a backup with `systemctl stop portal-data-backup.service`";
-  throw new OperationError("A backup or restore is running on this server", hint);
+function lockServer(run: CommandRun): Promise<void> {
+  return awaitLock("/run/portal-data.lock", "A backup or restore", 60, (text) =>
+    run.cli.note(text),
+  );
 }
 
-async function requireRepository(store: Store) {
-  const repository = await openRepository(store, files.cache);
-  if (repository) return repository;
-  throw new OperationError("Backups are off", "run `sudo portal setup --backup LOCATION`");
+function loadSettings(run: CommandRun) {
+  return run.withClient(async (client) => {
+    const settings = await readSettings(new ClientStore(client));
+    const cluster = (await client.kv.count(destinationKey)).header.clusterId.toString(16);
+    return settings && { ...settings, cluster, cacheFolder: files.cache };
+  });
+}
+
+async function requireSettings(run: CommandRun) {
+  return (await loadSettings(run)) ?? Promise.reject(backupsOff());
 }

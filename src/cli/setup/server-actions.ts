@@ -80,15 +80,15 @@ async function vacate(run: CommandRun, server: RosterServer, flags: RemoveFlags)
   const { name, publicAddress, isUp } = server;
   await withOperator(run, async (author) => {
     const { data, agents } = await readClusterState(author.store);
-    const [kept] = [...data].find(([, { agent }]) => agent === name) ?? [];
+    const kept = [...data].flatMap(([app, { agent }]) => (agent === name ? app : [])).join(", ");
     if (kept && isUp)
       throw new OperationError(
         `Cannot remove ${name}: it has the kept data of ${kept}`,
-        `move it first. Run \`portal stop --app ${kept}\` and \`portal data backup\` there, and \`portal data restore ${kept}\` on another server`,
+        `move each app first. Run \`portal stop --app APP\` and \`portal data backup\` on ${name}, and then \`portal data restore APP\` and \`portal start --app APP\` on another server`,
       );
     if (kept)
       run.cli.note(
-        `Warning: ${name} has kept data. \`portal data restore ${kept}\` starts that app from its last backup.`,
+        `Warning: ${name} has the kept data of ${kept}. \`portal data restore APP\` starts an app from its last backup.`,
       );
     run.cli.note(
       `${name} will stop serving for good. Take ${publicAddress} out of your DNS records.`,

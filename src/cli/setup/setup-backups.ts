@@ -11,7 +11,7 @@ import { findProgram } from "../../operations/setup/units.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { askSecret } from "../ask-password.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
-import { describe } from "./data-actions.ts";
+import { describe, readServer } from "./data-actions.ts";
 import { connect } from "./this-machine.ts";
 
 export interface BackupFlags {
@@ -51,20 +51,28 @@ export async function restoreFirst(run: CommandRun, flags: BackupFlags) {
   return source;
 }
 
+/** Completes --restore once the services run, and returns what the user must still check or do. */
+export async function finishRestore(client: Client): Promise<string> {
+  const steps = await server.finishRestore(client, (await readServer()).identity, files);
+  return `\nAfter this restore:\n${steps.map((step) => `  - ${step}.\n`).join("")}`;
+}
+
 /**
  * Returns the step for --backup, whose result is a text for the user. By default, a restored server
  * backs up to `source`, with the credentials that have just worked.
  */
 export async function planBackups(run: CommandRun, flag?: string, source?: settings.Destination) {
   if (flag === "off") {
-    const apply = (client: Client) => settings.disableBackups(new ClientStore(client));
+    const apply = (client: Client) => settings.disableBackups(new ClientStore(client), source);
     return { text: "Turn off the backups of every server, and keep those that exist", apply };
   }
   const destination = flag === undefined ? source : await readDestination(run, flag);
   if (!destination) return undefined;
+  const warning = settings.checkDirectory(destination, files.agentFolder);
+  if (warning) run.cli.note(`Warning: ${warning}`);
   const apply = async (client: Client) => {
     const key = await settings.enableBackups(new ClientStore(client), destination, files.cache);
-    // After a restore, an app's dump would be overwritten before the user could load it.
+    // After a restore, the user may still want to choose another backup, or to turn them off.
     if (!source) await host.run("systemctl", "start", "--no-block", "portal-data-backup");
     return `\nKeep the key of the backups away from this server. Without it, nothing can be restored:\n  ${key}\n`;
   };

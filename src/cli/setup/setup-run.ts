@@ -20,7 +20,7 @@ import { askPassword } from "../ask-password.ts";
 import { readAll } from "../cli-io.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { list } from "./server-actions.ts";
-import { type BackupFlags, planBackups, restoreFirst } from "./setup-backups.ts";
+import { type BackupFlags, finishRestore, planBackups, restoreFirst } from "./setup-backups.ts";
 import { clusterDependencies, lockSettings } from "./this-machine.ts";
 
 interface SetupFlags extends BackupFlags {
@@ -83,7 +83,8 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   if (lines) await cli.print("Applying the plan ...\n");
   await plan.apply();
   await using client = plan.connect();
-  const result = (await backups?.apply(client)) ?? "";
+  const result =
+    ((await backups?.apply(client)) ?? "") + (source ? await finishRestore(client) : "");
   if (join === undefined) return cli.print(nextSteps(plan.settings) + (result || backupAdvice));
   await cli.print(joined);
   await list(run);

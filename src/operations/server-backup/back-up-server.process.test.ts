@@ -2,19 +2,30 @@
 
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
+import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { runProgram } from "../../io/process/run-program.ts";
 import { systemHost } from "../../io/process/system-host.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { stopWorker } from "../../scheduler/control/worker-changes.ts";
 import type { BackupRecord } from "../../scheduler/model/backups.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
-import { backUpServer, type Server } from "./back-up-server.ts";
-import { destinationOf, enableBackups, openRepository } from "./backup-settings.ts";
-import { type Repository, workersIn } from "./repository.ts";
+import { backUpServer, backUpWithoutStore, type Server } from "./back-up-server.ts";
+import { type Destination, destinationOf, enableBackups } from "./backup-settings.ts";
+import { Repository, type Snapshot, workersIn } from "./repository.ts";
 import { restoreData } from "./restore-data.ts";
 import { serverFiles } from "./server-files.ts";
 
@@ -30,22 +41,29 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
   const store = world.store.client();
   const author = { store, by: "test", now: Date.now, events: { write: async () => {} } };
   let folder: string;
+  let destination: Destination;
   let repository: Repository;
-  const server = (agent: string): Server => ({
+  const server = (agent: string, cluster = "c1"): Server => ({
     agent,
+    cluster,
     identity: agent,
     files: serverFiles(join(folder, "agent")),
   });
   const data = () => join(folder, "agent/kept/shop/data");
   const record = () => world.json<BackupRecord>(keys.backup("one"));
 
-  function backUp(exitCode = 0, output = ""): Promise<void> {
-    const runInWorker = async () => ({ exitCode, output, errors: "a password" });
-    const none = { settingsPaths: [], saveStore: undefined, warn: () => {} };
-    return backUpServer(server("one"), { store, repository, runInWorker, ...none });
+  const none = { settingsPaths: [], saveStore: undefined, warn: () => {} };
+  const setDump = (backupCommand: string) =>
+    world.change("shop", (it) => ({ ...it, spec: { ...it.spec, backupCommand } }));
+
+  function backUp(from = server("one"), loaded?: string): Promise<void> {
+    const runInWorker = (_: string, command: readonly string[]) =>
+      runProgram(command, { cwd: data() });
+    return backUpServer(from, { store, repository, runInWorker, loaded, ...none });
   }
 
-  function restoreOnTwo(whenStopped = () => {}): Promise<void> {
+  /** Returns the remaining steps. */
+  async function restoreOnTwo(whenStopped = () => {}) {
     const setStopped = async (names: string[], isStopped: boolean) => {
       for (const name of names) await stopWorker(author, name, isStopped);
       if (isStopped) whenStopped();
@@ -57,11 +75,12 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "portal-server-backup-"));
-    const destination = await destinationOf(join(folder, "repository"), {}, async () => "");
-    await enableBackups(store, destination, join(folder, "cache"));
-    repository = (await openRepository(store, join(folder, "cache"))) as Repository;
+    destination = await destinationOf(join(folder, "repository"), {}, async () => "");
+    const cacheFolder = join(folder, "cache");
+    const key = await enableBackups(store, destination, cacheFolder);
+    repository = new Repository({ ...destination, key, cacheFolder });
     for (const name of ["one", "two"]) world.agent(name);
-    world.worker({ name: "shop", keep: ["data"], backupCommand: "dump" });
+    world.worker({ name: "shop", keep: ["data"], backupCommand: "true" });
     world.worker({ name: "shop.mailer", dataOf: "shop" }, { stopped: true });
     world.put(keys.data("shop"), { agent: "one", identity: "one" });
     mkdirSync(join(data(), "deep"), { recursive: true });
@@ -71,6 +90,8 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
 
   test("succeed while databases are written and files come and go", async () => {
     writeFileSync(join(data(), "upload"), "SQLite format 3\0".padEnd(1024, "x"));
+    writeFileSync(join(data(), "sparse"), "start");
+    truncateSync(join(data(), "sparse"), 20_000_000);
     const writers = Object.entries(databases).map(([name, mode]) => {
       const path = join(data(), name);
       sql(
@@ -89,7 +110,11 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
       for (const writer of writers) process.kill(-(writer.pid as number), "SIGKILL");
       await Promise.all(writers.map((writer) => once(writer, "exit")));
     }
-    expect(record()).toEqual({ startedAt: record()?.succeededAt, succeededAt: expect.any(Number) });
+    expect(record()).toEqual({
+      startedAt: record()?.succeededAt,
+      succeededAt: expect.any(Number),
+      host: hostname(),
+    });
   });
 
   test("restore elsewhere only once the server is lost, and start what a killed run stopped", async () => {
@@ -98,7 +123,7 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     rmSync(join(folder, "agent"), { recursive: true });
     const kill = () => expect.unreachable("killed");
     await expect(restoreOnTwo(kill)).rejects.toThrow("killed");
-    await restoreOnTwo();
+    expect(await restoreOnTwo()).toEqual([expect.stringContaining("--loaded shop")]);
     expect(["shop", "shop.mailer"].map((name) => world.record(name)?.stopped)).toEqual([
       false,
       true,
@@ -110,27 +135,49 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     });
     const names = readdirSync(data(), { recursive: true }).map(String);
     expect(names.filter((name) => !/\.\d+$/.test(name)).sort()).toEqual(
-      ["deep", "upload", ...Object.keys(databases)].sort(),
+      ["deep", "sparse", "upload", ...Object.keys(databases)].sort(),
     );
     for (const name of Object.keys(databases))
       expect(sql(join(data(), name), "PRAGMA integrity_check; SELECT sum(n) FROM t")).toBe("ok\n0");
+    expect(statSync(join(data(), "sparse")).size).toBe(20_000_000);
+    expect(statSync(join(data(), "sparse")).blocks).toBeLessThan(20_000);
+  });
+
+  test("keep a restored dump until it has been loaded, and notice a failure in a pipeline", async () => {
+    for (const name of readdirSync(data())) rmSync(join(data(), name), { recursive: true });
+    writeFileSync(join(data(), "dump"), "restored");
+    setDump("no_such_password | gzip > new && mv new dump");
+    await expect(backUp(server("two"))).rejects.toThrow("shop makes no new dump until");
+    await expect(backUp(server("two"), "shop")).rejects.toThrow("The backup has failed");
+    expect(world.json(keys.backup("two"))).toMatchObject({
+      error: "the backup command of shop failed",
+    });
+    expect(readFileSync(join(data(), "dump"), "utf8")).toBe("restored");
   });
 
   test("of the returned server do not offer its stale data, and are pruned once a day", async () => {
     world.put(keys.backup("one"), { startedAt: 0, error: "earlier", isReported: true });
     await backUp();
-    expect((await repository.list()).map((it) => workersIn(it).data)).toEqual([["shop"], []]);
-    expect(Object.keys(record() ?? {})).toEqual(["startedAt", "succeededAt"]);
+    expect(workersIn((await repository.list()).at(-1) as Snapshot).data).toEqual([]);
+    expect(Object.keys(record() ?? {})).toEqual(["startedAt", "succeededAt", "host"]);
   });
 
-  test("record a failed dump without its output, and a missing repository", async () => {
+  test("save the files without the store, and report a second cluster", async () => {
+    await backUpWithoutStore(server("one", "old"), { repository, ...none });
+    const { tags } = (await repository.list()).at(-1) as Snapshot;
+    expect(tags?.toSorted()).toEqual(["cluster=old", "data=shop", "id=one", "unverified"]);
+    await expect(backUp()).rejects.toThrow("a server one of another cluster writes to the same");
+  });
+
+  test("fail while the disk is not mounted, and do not begin again on the mount point", async () => {
     const succeededAt = record()?.succeededAt;
     world.put(keys.data("shop"), { agent: "one", identity: "one" });
-    await expect(backUp(1)).rejects.toThrow("The backup has failed");
-    expect(record()).toMatchObject({ succeededAt, error: "the backup command of shop failed" });
-    await expect(backUp(0, "INSERT;".repeat(2000))).rejects.toThrow("prints too much");
     renameSync(join(folder, "repository"), join(folder, "unmounted"));
-    await expect(backUp()).rejects.toThrow(/cannot write to .*unable to open config file/);
+    mkdirSync(join(folder, "repository"));
+    await expect(backUp()).rejects.toThrow(/cannot write to .*its disk may not be mounted/);
     expect(record()).toMatchObject({ succeededAt, error: expect.stringContaining("cannot write") });
+    const repeated = enableBackups(store, destination, join(folder, "cache"));
+    await expect(repeated).rejects.toThrow("Cannot find the earlier backups");
+    expect(readdirSync(join(folder, "repository"))).toEqual([]);
   });
 });

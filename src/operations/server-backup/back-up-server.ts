@@ -5,26 +5,32 @@
 //
 // Only the store knows whose kept data this server holds. A server that was cut off, and whose app
 // has since been restored elsewhere, therefore never offers its stale copy as that app's backup.
+// Without the store, it marks the snapshot as unverified, and a restore makes that check instead.
 
 import { existsSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { withoutCaseTag } from "../../io/disk/letter-case.ts";
 import type { ProgramResult } from "../../io/process/run-program.ts";
+import { usersOfData } from "../../scheduler/control/change-data.ts";
 import type { BackupRecord } from "../../scheduler/model/backups.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { putJson, type Store, unchangedEntry } from "../../scheduler/store/store.ts";
-import { destinationKey } from "./backup-settings.ts";
+import { destinationKey, lastSettingsPath, readSettings } from "./backup-settings.ts";
 import { copyDatabases } from "./copy-databases.ts";
-import { literalPattern, type Repository } from "./repository.ts";
+import { clusterOf, literalPattern, type Repository, type Writer } from "./repository.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
 
 /** This machine, with the name and identity of its agent. */
 export interface Server {
   readonly agent: string;
   readonly identity: string;
+  /** The id of the store's cluster. */
+  readonly cluster: string;
   readonly files: ServerFiles;
 }
 
@@ -35,7 +41,9 @@ export interface BackupDependencies {
   readonly settingsPaths: readonly string[];
   /** Undefined on a server without a member. */
   readonly saveStore: ((path: string) => Promise<unknown>) | undefined;
-  runInWorker(worker: string, line: string): Promise<ProgramResult>;
+  /** The worker whose restored dump the user has loaded, if any. */
+  readonly loaded?: string | undefined;
+  runInWorker(worker: string, command: readonly string[]): Promise<ProgramResult>;
   /** Reports details that are not meant for other apps' tokens, which can read the record. */
   warn(text: string): void;
 }
@@ -43,73 +51,164 @@ export interface BackupDependencies {
 /** More output than this is probably the dump itself, which would be lost without notice. */
 const maxOutputLength = 10_000;
 const dumpAdvice = "Its output is not saved. Redirect the dump to a file in a kept directory.";
+/** A failure in a pipeline must count, and the sh of Debian 12 has no pipefail. */
+const dumpShell = ["/bin/bash", "--norc", "-o", "pipefail", "-c"];
 
 /** The caller must hold the server's lock. Rejects with an OperationError unless all was saved. */
 export async function backUpServer(
   server: Server,
   dependencies: BackupDependencies,
 ): Promise<void> {
-  const { store, repository } = dependencies;
+  const { store, repository, warn } = dependencies;
   const startedAt = Date.now();
   const cluster = await readClusterState(store);
   const before = cluster.backups.get(server.agent)?.value;
+  const writer = { tags: tagsOf(server), warn, isDown: (host: string) => isDown(store, host) };
   const problems: string[] = [];
   let succeededAt = before?.succeededAt;
   try {
-    problems.push(...(await saveFiles(server, cluster, dependencies)));
+    const tags = await prepareData(server, cluster, dependencies, problems);
+    problems.push(...(await saveFiles(server, tags, writer, dependencies)));
     if (problems.length === 0) succeededAt = startedAt;
-    if (before && dayOf(before.startedAt) !== dayOf(startedAt))
-      await repository.prune(server.identity);
+    problems.unshift(...(await findSecondWriter(server, repository)));
+    if (before && dayOf(before.startedAt) !== dayOf(startedAt)) await repository.prune(writer);
   } catch (error) {
     problems.unshift(errorText(error));
   }
   const error = problems.slice(0, 3).join("; ").replace(/\.$/, "") || undefined;
   const isReported = error === undefined ? undefined : before?.isReported;
-  const record: BackupRecord = { startedAt, succeededAt, error, isReported };
+  const record: BackupRecord = { startedAt, succeededAt, error, host: hostname(), isReported };
   // If backups have been turned off meanwhile, a record would become overdue.
-  for (const entry of (await store.readKeys([destinationKey])).entries)
-    await store.commit([unchangedEntry(entry)], [putJson(keys.backup(server.agent), record)]);
+  const conditions = (await store.readKeys([destinationKey])).entries.map(unchangedEntry);
+  if (!(await readSettings(store))?.isOff)
+    await store.commit(conditions, [putJson(keys.backup(server.agent), record)]);
   if (error !== undefined) throw new OperationError(`The backup has failed: ${error}`);
+}
+
+/** Saves the files as they are, without dumps, the store or a record. */
+export async function backUpWithoutStore(
+  server: Server,
+  dependencies: Pick<BackupDependencies, "repository" | "settingsPaths" | "warn">,
+): Promise<void> {
+  const names = await systemDisk.list(server.files.kept);
+  const tags = ["unverified", ...names.map((name) => `data=${withoutCaseTag(name)}`)];
+  const writer = { tags: tagsOf(server), warn: dependencies.warn, isDown: async () => false };
+  await saveFiles(server, tags, writer, { ...dependencies, saveStore: undefined });
+}
+
+/**
+ * Returns a tag for the present stop of all workers that use the data, or undefined if one may run.
+ * Starting a worker changes the revision of its record. A snapshot that has the present tag
+ * therefore has every write of those workers, whatever the servers' clocks say.
+ */
+export function stoppedTag(cluster: ClusterState, owner: string): string | undefined {
+  const users = usersOfData(cluster, owner).map((name) => cluster.workers.get(name));
+  // The processes of an offline agent can outlive their slots.
+  const isOnline = cluster.agents.has(cluster.data.get(owner)?.agent ?? "");
+  if (!isOnline || users.some((it) => !it?.written?.value.stopped || it.slots.size > 0)) return;
+  return `stopped=${owner}@${users.map((it) => it?.written?.entry.modRevision).join("+")}`;
+}
+
+/** Lists the backup commands that write to a worker's data. */
+export function dumpsOf(cluster: ClusterState, owner: string) {
+  return usersOfData(cluster, owner).flatMap((name) => {
+    const { spec, stopped } = cluster.workers.get(name)?.written?.value ?? {};
+    return spec?.backupCommand ? [{ name, line: spec.backupCommand, stopped }] : [];
+  });
+}
+
+export function describeRestoredDump(worker: string): string {
+  return `${worker} makes no new dump until you load the restored one and run \`sudo portal data backup --loaded ${worker}\``;
+}
+
+/** Runs the dumps, adds their failures to `problems`, and returns the tags for this server's data. */
+async function prepareData(
+  { identity, files }: Server,
+  cluster: ClusterState,
+  { loaded, runInWorker, warn }: BackupDependencies,
+  problems: string[],
+): Promise<string[]> {
+  const tags: string[] = [];
+  for (const folder of await systemDisk.list(files.kept)) {
+    const worker = withoutCaseTag(folder);
+    if (cluster.data.get(worker)?.identity !== identity) continue;
+    tags.push(`data=${worker}`, stoppedTag(cluster, worker) ?? "");
+    const dumps = dumpsOf(cluster, worker);
+    const marker = join(files.restored, folder);
+    // A destroyed app may get its backup command back with the next deploy.
+    const hasNoDump = dumps.length === 0 && cluster.workers.has(worker);
+    if (worker === loaded || hasNoDump) await systemDisk.remove(marker);
+    for (const { name, line } of dumps.filter(({ stopped }) => !stopped)) {
+      if (existsSync(marker)) {
+        problems.push(describeRestoredDump(worker));
+        break;
+      }
+      const { exitCode, output, errors } = await runInWorker(name, [...dumpShell, line]);
+      const isTooLong = output.length > maxOutputLength;
+      if (exitCode === 0 && !isTooLong) continue;
+      const problem = `the backup command of ${name} ${isTooLong ? "prints too much" : "failed"}`;
+      warn(`${problem}:\n${isTooLong ? dumpAdvice : errors.slice(-2000)}`);
+      problems.push(problem);
+      tags.push(`partial=${worker}`);
+    }
+  }
+  return tags.filter(Boolean);
 }
 
 /** Returns the problems that have left the snapshot incomplete. */
 async function saveFiles(
-  { agent, identity, files }: Server,
-  cluster: ClusterState,
-  { repository, settingsPaths, saveStore, runInWorker, warn }: BackupDependencies,
+  { agent, files }: Server,
+  tags: readonly string[],
+  writer: Writer,
+  dependencies: Pick<BackupDependencies, "repository" | "settingsPaths" | "saveStore">,
 ): Promise<string[]> {
+  const { repository, settingsPaths, saveStore } = dependencies;
   const problems: string[] = [];
-  const words = [`--host=${agent}`, `--tag=id=${identity}`];
-  const isHere = (worker: string) => cluster.data.get(worker)?.identity === identity;
-  const fail = (worker: string, problem: string, details: string) => {
-    warn(`${problem}:\n${details}`);
-    problems.push(problem);
-    words.push(`--tag=partial=${worker}`);
-  };
-  for (const { name, written } of cluster.workers.values()) {
-    const { backupCommand, dataOf = name } = written?.value.spec ?? {};
-    if (!backupCommand || written?.value.stopped || !isHere(dataOf)) continue;
-    const { exitCode, output, errors } = await runInWorker(name, backupCommand);
-    const subject = `the backup command of ${name}`;
-    if (output.length > maxOutputLength) fail(dataOf, `${subject} prints too much`, dumpAdvice);
-    else if (exitCode !== 0) fail(dataOf, `${subject} failed`, errors.slice(-2000));
-  }
+  const words = [
+    `--host=${agent}`,
+    `--exclude=${lastSettingsPath}`,
+    ...tags.map((it) => `--tag=${it}`),
+  ];
   await using _ = await temporaryFolder(files.saved);
   for (const name of await systemDisk.list(files.kept)) {
-    const worker = withoutCaseTag(name);
-    if (isHere(worker)) words.push(`--tag=data=${worker}`);
     const { replaced, failures } = await copyDatabases(files, name);
     words.push(...replaced.map((path) => `--exclude=${literalPattern(path)}`));
-    if (failures[0]) fail(worker, `a database of ${worker} was not copied`, failures.join("\n"));
+    if (failures.length === 0) continue;
+    const problem = `a database of ${withoutCaseTag(name)} was not copied`;
+    writer.warn(`${problem}:\n${failures.join("\n")}`);
+    problems.push(problem);
+    words.push(`--tag=partial=${withoutCaseTag(name)}`);
   }
   await saveStore?.(files.store).then(
     () => words.push("--tag=store"),
     (error) => problems.push(`the store was not saved: ${errorText(error)}`),
   );
   const paths = [...settingsPaths, files.identity, files.kept, files.saved].filter(existsSync);
-  const unread = await repository.save([...words, ...paths]);
-  for (const line of unread.slice(0, 20)) warn(line);
+  const unread = await repository.save([...words, ...paths], writer);
+  for (const line of unread.slice(0, 20)) writer.warn(line);
   return unread.length > 0 ? [...problems, "some files could not be read"] : problems;
+}
+
+/** Reports another cluster that has written between this server's last two backups. */
+async function findSecondWriter({ agent, cluster }: Server, repository: Repository) {
+  const all = await repository.list();
+  const previous = all.filter((it) => it.hostname === agent && clusterOf(it) === cluster).at(-2);
+  const other =
+    previous && all.slice(all.indexOf(previous)).find((it) => clusterOf(it) !== cluster);
+  const remedy = "Turn off the servers from before the restore, or the trial's backups";
+  return other
+    ? [`a server ${other.hostname} of another cluster writes to the same location. ${remedy}`]
+    : [];
+}
+
+async function isDown(store: Store, host: string): Promise<boolean> {
+  const { backups, agents } = await readClusterState(store);
+  const named = [...backups].filter(([, { value }]) => value.host === host);
+  return named.length > 0 && !named.some(([agent]) => agents.has(agent));
+}
+
+function tagsOf({ identity, cluster }: Server): string[] {
+  return [`id=${identity}`, `cluster=${cluster}`];
 }
 
 function dayOf(ms: number): number {

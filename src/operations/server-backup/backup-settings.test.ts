@@ -1,13 +1,18 @@
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect, test } from "vitest";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
 import { TokenScope } from "../../scheduler/tokens/token-scope.ts";
+import { MemoryHost } from "../setup/testing/memory-host.ts";
 import {
+  checkDirectory,
   destinationKey,
   destinationOf,
   disableBackups,
-  openRepository,
+  loadOrRecall,
+  readSettings,
 } from "./backup-settings.ts";
 
 const secret = async (name: string) => name.toLowerCase();
@@ -34,14 +39,41 @@ test.each([
   await expect(destinationOf(location, env, secret)).rejects.toThrow(message);
 });
 
-test("turning backups off keeps the key, and leaves no record that could become overdue", async () => {
+test("a directory among the apps' files is refused, and one on their disk gets a warning", () => {
+  const agent = join(tmpdir(), "no-such-agent");
+  const check = (location: string) => checkDirectory({ location, variables: {} }, agent);
+  expect(() => check(join(agent, "kept/shop/b"))).toThrow("among the apps' own files");
+  expect(check(`${agent}-typo`)).toContain("is on this server's own disk");
+  expect(check("s3://bucket")).toBeUndefined();
+});
+
+test("turning backups off keeps them readable, and leaves no record that could become overdue", async () => {
   const world = new PlanWorld(systemClock);
   const store = world.store.client();
-  for (const key of [destinationKey, "secrets/.backup/key", keys.backup("one")]) world.put(key, {});
-  expect(await openRepository(store, "")).toBeDefined();
   await disableBackups(store);
-  expect(await openRepository(store, "")).toBeUndefined();
-  expect(world.store.read([""]).entries.map(({ key }) => key)).toEqual(["secrets/.backup/key"]);
+  expect(await readSettings(store)).toBeUndefined();
+  for (const key of ["secrets/.backup/key", keys.backup("one")]) world.put(key, 1);
+  world.put(destinationKey, { location: "/a", variables: {} });
+  await disableBackups(store);
+  expect(await readSettings(store)).toEqual({
+    location: "/a",
+    variables: {},
+    key: "1",
+    isOff: true,
+  });
+  expect(world.json(keys.backup("one"))).toBeUndefined();
+  await disableBackups(store, { location: "/source", variables: {} });
+  expect(await readSettings(store)).toMatchObject({ location: "/source", isOff: true });
+});
+
+test("the last settings take the place of a store that fails", async () => {
+  const [host, storeError] = [new MemoryHost(), new Error("no quorum")];
+  const fail = () => Promise.reject(storeError);
+  await expect(loadOrRecall(host, fail)).rejects.toBe(storeError);
+  expect(await loadOrRecall(host, async () => "saved")).toEqual({ settings: "saved" });
+  expect(await loadOrRecall(host, fail)).toEqual({ settings: "saved", storeError });
+  await loadOrRecall(host, async () => undefined);
+  await expect(loadOrRecall(host, fail)).rejects.toBe(storeError);
 });
 
 test("even a token for all apps cannot read the settings", () => {

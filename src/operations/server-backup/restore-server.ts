@@ -10,16 +10,20 @@ import { OperationError } from "../../base/operation-error.ts";
 import { formatAddress } from "../../base/text/address.ts";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { withoutCaseTag } from "../../io/disk/letter-case.ts";
+import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
 import { runProgram } from "../../io/process/run-program.ts";
 import type { Host } from "../../io/process/system-host.ts";
 import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
+import { plannerElection, prefixes } from "../../scheduler/model/keys.ts";
+import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { accounts, localEndpoint, settingsPath, storePort } from "../setup/layout.ts";
 import { hasUnusedMember } from "../setup/plan-setup.ts";
 import { checkUnits } from "../setup/preflight.ts";
 import { SettingsFile } from "../setup/settings-file.ts";
 import { canLogIn } from "../setup/store-users.ts";
 import { installSteps, readUnit } from "../setup/units.ts";
+import { describeRestoredDump, dumpsOf } from "./back-up-server.ts";
 import { chooseSnapshot, type Repository, type Snapshot } from "./repository.ts";
 import { giveToApp, placeKeptData, type ServerFiles, temporaryFolder } from "./server-files.ts";
 
@@ -31,6 +35,7 @@ export interface ServerRestoreDependencies {
 
 const markerPath = "/etc/portal-restore";
 const memberDefaults = "/etc/default/portal";
+const revisionBump = 1_000_000_000;
 
 /** Lists the settings, identities and certificates that a backup saves beside the data. */
 export async function listSettingsPaths(): Promise<string[]> {
@@ -58,7 +63,7 @@ export async function planServerRestore(
     if (isSetUp || (member.isActive && !(await hasUnusedMember(dependencies))))
       throw new OperationError(
         "Cannot restore: this server has been set up, or its store has data",
-        "use an empty server. `portal data restore APP` restores one app's data here",
+        "`portal data restore APP` restores one app's data here. To delete all apps and data of this server instead, run `sudo apt purge portal` and `sudo rm -rf /etc/portal /var/lib/portal /var/lib/portal-*`, and install Portal again",
       );
     await checkUnits(host, [member]);
   }
@@ -66,7 +71,9 @@ export async function planServerRestore(
   const servers = [...new Set(all.map(({ hostname }) => hostname))];
   if (servers.length > 0 && (name === undefined ? servers.length > 1 : !servers.includes(name))) {
     const problem = `Cannot restore: the backups are those of ${servers.join(", ")}`;
-    throw new OperationError(problem, "choose the server with --name");
+    const hint =
+      "choose the server with --name. Unless this machine has that server's private address, also pass its own to --private-address";
+    throw new OperationError(problem, hint);
   }
   const own = all.filter(({ hostname }) => hostname === (name ?? hostname));
   const snapshot = chooseSnapshot(own, "a server", to);
@@ -104,6 +111,35 @@ export async function restoreServer(
   await host.write(markerPath, "done");
 }
 
+/**
+ * Ends the leases of the backup's agents and planner, which would otherwise count as alive for a
+ * minute. Returns the steps that remain for the user. A repetition spares the agents that have
+ * registered since, because only restored keys are a whole bump behind the store's revision.
+ */
+export async function finishRestore(client: Client, identity: string, files: ServerFiles) {
+  const store = new ClientStore(client);
+  const { revision, entries } = await store.read([prefixes.agents, `${plannerElection}/`]);
+  for (const { key } of entries) {
+    const found = await client.kv.get(key);
+    if (found?.lease && revision - found.modRevision >= revisionBump)
+      await client.leases.revoke(found.lease).catch(() => {}); // It may have ended meanwhile.
+  }
+  const cluster = await readClusterState(store);
+  const steps = [
+    "Tokens that were revoked after the backup work again, and secrets have their earlier values. Check `sudo portal token list`",
+  ];
+  for (const [worker, pin] of cluster.data) {
+    const isHeld = await systemDisk.exists(join(files.restored, withCaseTag(worker)));
+    if (pin.identity !== identity && !cluster.agents.has(pin.agent))
+      steps.push(
+        `${worker} waits for ${pin.agent}. If that server is lost, run \`sudo portal data restore ${worker}\``,
+      );
+    else if (isHeld && dumpsOf(cluster, worker).length > 0)
+      steps.push(describeRestoredDump(worker));
+  }
+  return steps;
+}
+
 /** A second store would run every app and schedule twice. A login succeeds only with a quorum. */
 async function refuseLiveCluster(
   snapshot: Snapshot,
@@ -129,12 +165,12 @@ async function refuseLiveCluster(
  * The revision is raised, so that fencing tokens and the store's own backups never go back. The
  * cluster gets a new id, because a surviving member has a valid certificate and must not be its peer.
  */
-async function restoreStore(host: Host, path: string): Promise<void> {
+export async function restoreStore(host: Host, path: string): Promise<void> {
   const defaults = parseSystemdEnvFile((await host.read(memberDefaults)) ?? "");
   const folder = defaults.ETCD_DATA_DIR ?? "/var/lib/portal/data";
   // A stopped member was not checked for data.
   if (await systemDisk.exists(folder)) await host.run("mv", folder, `${folder}.${Date.now()}`);
-  const flags = [`--data-dir=${folder}`, "--bump-revision=1000000000", "--mark-compacted"];
+  const flags = [`--data-dir=${folder}`, `--bump-revision=${revisionBump}`, "--mark-compacted"];
   flags.push(`--initial-cluster-token=${randomUUID()}`);
   const { exitCode, errors } = await runProgram(["portal", "snapshot", "restore", path, ...flags]);
   if (exitCode !== 0) throw new OperationError(`Cannot restore the store:\n${errors}`);

@@ -6,8 +6,9 @@
 //     backup/scratch/                   the one directory that an app's user can write to
 //     backup/download/                  the contents of a snapshot, during a restore
 //     backup/cache/                     restic's cache
+//     backup/restored/WORKER            exists while a restored dump may not have been loaded
 
-import { mkdir, readdir, rename } from "node:fs/promises";
+import { mkdir, readdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { allowTraversal } from "../../io/disk/directory-access.ts";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
@@ -37,6 +38,7 @@ export function serverFiles(agentFolder = "/var/lib/portal-agent") {
     scratch: join(work, "scratch"),
     download: join(work, "download"),
     cache: join(work, "cache"),
+    restored: join(work, "restored"),
   };
 }
 
@@ -50,7 +52,8 @@ export async function temporaryFolder(path: string): Promise<AsyncDisposable> {
 
 /**
  * Moves a worker's downloaded data into kept/, and its previous data into rescued/. No process may
- * use either.
+ * use either. The worker's dumps are suspended first, because the next one would replace the
+ * restored dump with that of an empty database.
  */
 export async function placeKeptData(
   files: ServerFiles,
@@ -65,6 +68,8 @@ export async function placeKeptData(
     return true;
   });
   await setOwner(files, worker, downloaded);
+  await mkdir(files.restored, { recursive: true });
+  await writeFile(join(files.restored, name), "");
   await mkdir(files.kept, { recursive: true });
   await allowTraversal(files.kept);
   // The agent deletes this directory after 14 days, like the other rescued files.

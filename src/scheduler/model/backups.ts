@@ -13,6 +13,8 @@ export const backupRecordSchema = z.object({
   succeededAt: z.number().optional(),
   /** Why the last attempt failed. Deploy tokens can read it, so it has no output of any app. */
   error: z.string().optional(),
+  /** The server's host name, by which restic's locks name it. */
+  host: z.string().optional(),
   /** Set by the planner when it reports a problem, and removed by the next success. */
   isReported: z.boolean().optional(),
 });

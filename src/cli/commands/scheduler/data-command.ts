@@ -16,7 +16,9 @@ export function dataCommand(cli: Cli, program: Command): Command {
     summary: "Back up this server now, as its timer does every hour",
     examples: ["portal data backup"],
     load: async () => (await actions()).backUp,
-  }).option("--if-enabled", "succeed without a backup if `portal setup --backup` has not been run");
+  })
+    .option("--if-enabled", "succeed without a backup if `portal setup --backup` has not been run")
+    .option("--loaded <app>", "resume the app's dumps, because you have loaded the restored one");
   clientCommand(cli, group, {
     usage: "list [app]",
     summary: "List the backups of all servers, or those of one app's data",
@@ -27,7 +29,7 @@ export function dataCommand(cli: Cli, program: Command): Command {
     usage: "restore <app>",
     summary: "Run an app on this server with the data of a backup",
     details:
-      "Run it on the server that has the app's data, or on any other if that one is lost. It stops the app while it replaces the files, and keeps the present ones for 14 days.",
+      "Run it on the server that has the app's data, or on any other if that one is lost or has backed up the stopped app. It stops the app while it replaces the files, and keeps the present ones for 14 days.",
     examples: ["portal data restore shop", "portal data restore shop --to 2026-11-21T10:30:00Z"],
     load: async () => (await actions()).restore,
   })
