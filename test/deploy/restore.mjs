@@ -212,7 +212,7 @@ async function checkOtherServer({ world, check, sh }) {
     await two.until("ls /var/lib/portal-agent/rescued/wiki/*/kept/uploads/unsaved");
     two.sh(`test ! -e ${kept}/wiki; ! pgrep --uid portal-app-wiki`);
     assert.equal(await two.until(wikiPage()), "saved");
-    assert.match(sh("portal worker why wiki"), /was restored on one while this agent was away/);
+    assert.match(sh("portal worker why wiki"), /was restored on one\. Its files here/);
   });
 
   await check("an app moves between two live servers with its last write", async () => {

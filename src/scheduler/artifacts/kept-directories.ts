@@ -249,7 +249,7 @@ export class KeptDirectories {
       if (!record || !isName(worker)) continue;
       const directory = this.#folder("kept", worker);
       if (record.replaces === identity && (await removeReleases(worker))) {
-        const notice = `was restored on ${record.agent} while this agent was away. Its files here, which may be newer than that backup, stay`;
+        const notice = `was restored on ${record.agent}. Its files here, which may be newer than that backup, stay`;
         if (await disk.exists(directory))
           await disk.rename(
             directory,
