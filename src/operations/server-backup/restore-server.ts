@@ -22,7 +22,7 @@ import { hasUnusedMember } from "../setup/plan-setup.ts";
 import { checkUnits } from "../setup/preflight.ts";
 import { SettingsFile } from "../setup/settings-file.ts";
 import { canLogIn } from "../setup/store-users.ts";
-import { installSteps, readUnit } from "../setup/units.ts";
+import { installSteps, memberFolder, readUnit } from "../setup/units.ts";
 import { describeRestoredDump, dumpsOf } from "./back-up-server.ts";
 import { chooseSnapshot, type Repository, type Snapshot } from "./repository.ts";
 import { giveToApp, placeKeptData, type ServerFiles, temporaryFolder } from "./server-files.ts";
@@ -166,8 +166,7 @@ async function refuseLiveCluster(
  * cluster gets a new id, because a surviving member has a valid certificate and must not be its peer.
  */
 export async function restoreStore(host: Host, path: string): Promise<void> {
-  const defaults = parseSystemdEnvFile((await host.read(memberDefaults)) ?? "");
-  const folder = defaults.ETCD_DATA_DIR ?? "/var/lib/portal/data";
+  const folder = await memberFolder(host);
   // A stopped member was not checked for data.
   if (await systemDisk.exists(folder)) await host.run("mv", folder, `${folder}.${Date.now()}`);
   const flags = [`--data-dir=${folder}`, `--bump-revision=${revisionBump}`, "--mark-compacted"];

@@ -44,6 +44,19 @@ export function findProgram(host: Host, program: string): Promise<string | undef
   return host.run("sh", "-c", `command -v ${program}`).catch(() => undefined);
 }
 
+export function exists(host: Host, path: string): Promise<boolean> {
+  return host.run("test", "-e", path).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Returns the data directory of portal.service. */
+export async function memberFolder(host: Host): Promise<string> {
+  const overrides = parseSystemdEnvFile((await host.read("/etc/default/portal")) ?? "");
+  return overrides.ETCD_DATA_DIR ?? "/var/lib/portal/data";
+}
+
 export async function writeSteps(
   host: Host,
   path: string,

@@ -154,6 +154,15 @@ test("a cluster shrinks to one voter and a learner, and then to the learner", as
   await expect(remove(three, "three")).rejects.toThrow("the only member");
 });
 
+test("without a quorum, setup starts a disabled member, but not the store of a server that has none", async () => {
+  await using servers = await startServers(4);
+  const { cluster, machines } = servers;
+  for (const machine of machines) await machine.run("systemctl", "disable", "--now", "portal");
+  const startsMember = async (machine: Machine) =>
+    (await cluster.plan(machine)).steps.some(({ text }) => text.startsWith("Start portal.service"));
+  expect(await Promise.all(machines.map(startsMember))).toEqual([true, true, true, false]);
+});
+
 test("members that an operator has added are left alone", async () => {
   await using servers = await startServers(3);
   const { cluster, machines } = servers;

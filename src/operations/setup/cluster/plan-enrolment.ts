@@ -6,7 +6,7 @@ import { createToken, parseToken, verifySecret } from "../../../scheduler/tokens
 import { accounts, settingsPath } from "../layout.ts";
 import type { MachineSettings } from "../machine-settings.ts";
 import { loginOf } from "../store-users.ts";
-import { readUnit, type Step } from "../units.ts";
+import { exists, memberFolder, readUnit, type Step } from "../units.ts";
 import { type ConvergeAccess, converge } from "./converge.ts";
 import { checkEnrolment, type Enrolment, enrolmentStep, enrolServer } from "./enrol-server.ts";
 import type { Credentials } from "./invitation.ts";
@@ -36,7 +36,6 @@ export async function planEnrolment(
   context: EnrolmentContext,
   isJoining: boolean,
 ): Promise<EnrolmentPlan> {
-  const { host, files } = context;
   const enrolment = await enrolmentOf(context);
   const { self, replaces } = enrolment;
   const apply = () => withAccess(context, (access) => enrolServer(access, enrolment));
@@ -47,11 +46,10 @@ export async function planEnrolment(
     const roster = await (isJoining ? converge(access) : readRoster(access).catch(() => undefined));
     if (roster) checkEnrolment(roster, enrolment);
     const own = roster && findOwnMember(roster, self);
-    const isFounder = files.member.get("ETCD_INITIAL_CLUSTER_STATE") !== "existing";
     const hasMember =
       roster && hasOtherVoter(roster, self)
         ? Boolean(own?.name) && own?.server?.id === self.id
-        : !isJoining && (isFounder || (await readUnit(host, "portal")).isEnabled);
+        : !isJoining && (await hasLocalMember(context));
     return {
       hasMember,
       isDue: !roster || enrolmentStep(access, roster, enrolment) !== undefined,
@@ -61,6 +59,16 @@ export async function planEnrolment(
       step,
     };
   });
+}
+
+/**
+ * Decides without the cluster, which may need this very member for its quorum. Data alone is not
+ * enough, because a server without a member keeps the store that its package has started.
+ */
+async function hasLocalMember({ host, files: { member } }: EnrolmentContext): Promise<boolean> {
+  const isFounder = member.get("ETCD_INITIAL_CLUSTER_STATE") !== "existing";
+  if (isFounder || (await readUnit(host, "portal")).isEnabled) return true;
+  return member.get("ETCD_INITIAL_CLUSTER") !== "" && exists(host, await memberFolder(host));
 }
 
 /** Plans a join token in the file that version 0.3.0 has introduced, unless it holds a valid one. */

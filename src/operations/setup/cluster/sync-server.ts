@@ -9,11 +9,18 @@
 import { OperationError } from "../../../base/operation-error.ts";
 import { formatAddress } from "../../../base/text/address.ts";
 import type { Host } from "../../../io/process/system-host.ts";
-import { parseSystemdEnvFile } from "../../../scheduler/import/env-file.ts";
 import type { ServerRecord } from "../../../scheduler/store/server-records.ts";
 import { localEndpoint, peerPort, settingsPath, setupFolder, storePort, urlOf } from "../layout.ts";
 import { SettingsFile } from "../settings-file.ts";
-import { disableStep, readUnit, type Step, startSteps, writeSteps } from "../units.ts";
+import {
+  disableStep,
+  exists,
+  memberFolder,
+  readUnit,
+  type Step,
+  startSteps,
+  writeSteps,
+} from "../units.ts";
 import { type ConvergeAccess, converge, memberStep } from "./converge.ts";
 import { maxMembers } from "./next-member-change.ts";
 import { hasAddress, type Roster, type RosterMember } from "./roster.ts";
@@ -127,13 +134,12 @@ async function update(
 
 async function discardMember(access: ConvergeAccess): Promise<void> {
   await disableStep(access.host, "portal", "").apply();
-  const overrides = parseSystemdEnvFile((await access.host.read("/etc/default/portal")) ?? "");
-  await moveAside(access, overrides.ETCD_DATA_DIR ?? "/var/lib/portal/data");
+  await moveAside(access, await memberFolder(access.host));
 }
 
 /** Nothing is deleted, because the directory may hold the last copy of some store. */
 async function moveAside({ host, clock, report }: ConvergeAccess, folder: string): Promise<void> {
-  if ((await host.run("test", "-e", folder).catch(() => undefined)) === undefined) return;
+  if (!(await exists(host, folder))) return;
   const aside = `${folder}.${Math.round(clock.wallNow())}`;
   await host.run("mv", folder, aside);
   report(`Moved ${folder} to ${aside}, which Portal no longer needs`);
