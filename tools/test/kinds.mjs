@@ -43,7 +43,8 @@ export function kindOf(path) {
 export function isolationOf(path, text) {
   if (/\bvi\.(?:mock|doMock|resetModules)\(/.test(text)) return "source";
   // A single AsyncLocalStorage permanently slows every promise in its process.
-  const needsProcess = /memoryUsage|getActiveResourcesInfo|node:v8|node:async_hooks/.test(text);
+  const needsProcess =
+    /memoryUsage|getActiveResourcesInfo|getTimerCount|node:v8|node:async_hooks/.test(text);
   return kindOf(path) === "process" || needsProcess || /^(?:sim\/planted|test\/kills)\//.test(path)
     ? "alone"
     : "shared";
