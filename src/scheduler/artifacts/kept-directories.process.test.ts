@@ -167,7 +167,7 @@ test("sets data aside that a restore elsewhere has replaced, once no release use
   expect(await kept.list("web")).toEqual(["data"]);
   await kept.sync(async () => true);
   expect(await kept.list("web")).toEqual([]);
-  const [, rescued = ""] = /was restored on other .* stay in (\S+)/.exec(warnings.join()) ?? [];
+  const [, rescued = ""] = /was restored on other\. .* stay in (\S+)/.exec(warnings.join()) ?? [];
   expect(fs.readdirSync(join(rescued, "kept/data"))).toEqual(["seed"]);
   const { entries } = await store.readKeys([keys.data("web")]);
   expect(JSON.parse(Buffer.from(entries[0]?.value ?? []).toString())).toEqual(moved);
