@@ -91,7 +91,7 @@ async function vacate(run: CommandRun, server: RosterServer, flags: RemoveFlags)
         `Warning: ${name} has the kept data of ${kept}. \`portal data restore APP\` starts an app from its last backup.`,
       );
     run.cli.note(
-      `${name} will stop serving for good. Take ${publicAddress} out of your DNS records.`,
+      `${name} will stop serving for good. Take ${publicAddress} out of your DNS records. Its disk keeps every secret of the cluster, so erase it before you give it away.`,
     );
     if (!flags.yes) await confirm(run.cli);
     if (!agents.has(name)) return;
