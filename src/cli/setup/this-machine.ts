@@ -29,8 +29,8 @@ export function lockSettings(): Promise<void> {
 }
 
 /**
- * Takes a lock that lasts until the process exits. The file names that process, so that a user who
- * does not want to wait can end it, whoever has started it.
+ * Takes a lock that lasts until the process exits. The file holds the id of that process, so that
+ * a waiting command can name it.
  */
 export async function awaitLock(
   path: string,

@@ -1,5 +1,5 @@
-// Reads and writes the certificates and locks in Caddy's file storage, as another Caddy would that
-// shares the directory. Its layout is that of certmagic, and is the same from Caddy 2.6 to 2.11.
+// Reads and writes the certificates and locks in Caddy's file storage, like a second Caddy that
+// shares the directory. The layout is certmagic's, and is the same from Caddy 2.6 to 2.11.
 //
 // The directory belongs to Caddy's user, who parses visitors' traffic, and the agent may be root. No
 // access therefore follows a link, and only a certificate with its own key is ever read from there.

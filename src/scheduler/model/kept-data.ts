@@ -44,7 +44,7 @@ export const dataRecordSchema = z.object({
   /** Where the data is on that machine, and the paths that are kept. The agent writes both. */
   directory: z.string().optional(),
   paths: z.array(z.string()).optional(),
-  /** The identity of a lost machine whose data was restored here. Its agent removes this field. */
+  /** The identity of the machine that had the data before a restore. Its agent removes this field. */
   replaces: z.string().optional(),
   /** Asks the agent to delete the data and then this record. */
   isDeleting: z.boolean().optional(),
