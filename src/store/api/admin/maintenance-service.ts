@@ -112,6 +112,7 @@ export class MaintenanceService implements Handlers {
     const startedMs = performance.now();
     metrics.defragmenting++;
     try {
+      await finishCompactions(this.#replica);
       await this.#replica.defragment();
       metrics.defragmentSeconds.observe((performance.now() - startedMs) / 1000);
     } catch (error) {
@@ -171,6 +172,17 @@ export class MaintenanceService implements Handlers {
       "total-bytes": reader.sizeBytes,
     });
   }
+}
+
+/**
+ * Waits for the compactions that any member has acknowledged. Even a physical compaction waits only
+ * for the member that received it, so another member may not have removed or even applied anything
+ * yet. Never rejects, because a defragmentation must also work without a quorum or free space.
+ */
+async function finishCompactions(replica: Replica): Promise<void> {
+  if (replica.fullDisk !== undefined) return;
+  if (replica.leaderlessSinceMs === undefined) await replica.readIndexAsync().catch(() => {});
+  await replica.whenCompacted().catch(() => {});
 }
 
 /**

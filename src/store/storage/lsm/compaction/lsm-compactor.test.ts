@@ -6,6 +6,7 @@ import { WriteBatch } from "../../backend.ts";
 import { tinyTuning } from "../../testing/tiny-tuning.ts";
 import { filesOf, sumOf } from "../format/version.ts";
 import { LsmDatabaseFiles } from "../lsm-database-files.ts";
+import type { Tuning } from "../tuning.ts";
 import { Merge } from "./merge-runs.ts";
 
 const valueBytes = 100;
@@ -14,10 +15,10 @@ const range = (from: number, to: number, step = 1) =>
   Array.from({ length: Math.ceil((to - from) / step) }, (_, at) => from + at * step);
 
 /** Opens a database with 2,400 rows in dozens of SSTables, and a model of its contents. */
-async function setUp() {
+async function setUp(tuning: Partial<Tuning> = {}) {
   const disk = new MemoryDisk(1);
   const databases = new LsmDatabaseFiles(
-    { ...tinyTuning, blockBytes: 1024, minWastedRows: 1e9 },
+    { ...tinyTuning, blockBytes: 1024, minWastedRows: 1e9, ...tuning },
     { disk },
   );
   const backend = await databases.open("/m/db");
@@ -143,4 +144,19 @@ test("commits continue while two long compactions are running", async () => {
   expect(held).toHaveLength(2);
   for (const resume of held) resume();
   await checkAfterRestart();
+});
+
+test("a defragmentation frees deleted rows although another L0 compaction becomes due", async () => {
+  const { backend, write } = await setUp({ smallBytes: 20_000 });
+  const { totalBytes } = backend.size();
+  await write(range(0, 150));
+  // These commits arrive while the defragmentation's own L0 compaction is running.
+  const { versions } = backend;
+  const change = versions.change.bind(versions);
+  vi.spyOn(versions, "change").mockImplementationOnce(async (...parts) => {
+    for (const row of [3000, 3001, 3002]) await write([row], 1);
+    return change(...parts);
+  });
+  await backend.defragment();
+  expect(backend.size().totalBytes).toBeLessThan(0.96 * totalBytes);
 });

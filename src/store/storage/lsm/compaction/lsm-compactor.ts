@@ -110,6 +110,11 @@ export class LsmCompactor {
   #l0Compaction: Promise<void> | undefined;
   readonly #exclusiveWork = new SerialQueue();
   #isExclusive = false;
+  /**
+   * Set while `compactAll` waits for its L0 compaction. Another one that started directly after it
+   * would take its small output, so the full compaction would miss those tombstones and free nothing.
+   */
+  #isL0Deferred = false;
   /** Whether steps are running in the background, and whether another one is needed. */
   #isStepping = false;
   #isStepDue = false;
@@ -206,7 +211,9 @@ export class LsmCompactor {
   async compactAll(signal: AbortSignal | undefined): Promise<void> {
     try {
       await this.#exclusively(async () => {
+        this.#isL0Deferred = true;
         await (this.#l0Compaction ?? this.#startL0Compaction());
+        this.#isL0Deferred = false;
         await this.#startCompaction(pickFullCompactions(this.#pickerState()), signal);
       });
     } catch (error) {
@@ -247,7 +254,7 @@ export class LsmCompactor {
         await Promise.allSettled(this.#inProgress);
         return await work();
       } finally {
-        this.#isExclusive = false;
+        this.#isExclusive = this.#isL0Deferred = false;
         this.maybeSchedule();
       }
     });
@@ -319,7 +326,7 @@ export class LsmCompactor {
   #startDue(): void {
     if (this.#stop.signal.aborted) return;
     const state = this.#pickerState();
-    if (this.#l0Compaction === undefined && isL0CompactionDue(state))
+    if (this.#l0Compaction === undefined && !this.#isL0Deferred && isL0CompactionDue(state))
       void this.#startL0Compaction();
     const isBehind = this.#debt() > 1;
     // Files that are combined during a series of deletes would soon be rewritten.
