@@ -131,7 +131,7 @@ test("coalesces watches of one range into one upstream watch, and delivers every
   expect(await metric("events_coalescing_total")).toBe(6);
 });
 
-test("a compacted previous value cancels only the watches that request it", async () => {
+test("a compacted previous value cancels no watch", async () => {
   const { portal, clientOf } = await start();
   await portal.client.put("p", "1");
   const startRevision = (await portal.client.put("p", "2")).header.revision;
@@ -143,7 +143,7 @@ test("a compacted previous value cancels only the watches that request it", asyn
     return undefined;
   };
   expect(await first(false)).toBe("2");
-  await expect(first(true)).rejects.toThrow("compacted");
+  expect(await first(true)).toBe("2");
 });
 
 test("a watch from an old revision receives the history and then new events", async () => {

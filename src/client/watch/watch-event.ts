@@ -14,8 +14,8 @@ export interface WatchEvent {
    */
   readonly kv: KeyValue;
   /**
-   * The pair before the change, if `prevKv` was set. If that version has been compacted, Portal
-   * cancels the watch, whereas etcd omits the pair.
+   * The pair before the change, if `prevKv` was set. It is also undefined if the history was
+   * compacted at exactly this event's revision before the event was sent.
    */
   readonly previous: KeyValue | undefined;
   readonly revision: number;

@@ -166,10 +166,6 @@ class PastEvent implements Event {
     return Buffer.from(this.keyText, "latin1");
   }
 
-  get replaces(): boolean {
-    return this.#replaced !== undefined;
-  }
-
   get prevKv(): Uint8Array | undefined {
     return this.#replaced && this.#values.load(this.#replaced);
   }

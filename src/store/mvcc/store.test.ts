@@ -93,7 +93,7 @@ describe("Store", () => {
       store.compact(3);
       const lacksPrevious = (isHeld: boolean) => {
         const result = store.eventsSince(3, 1_000, 0, isHeld);
-        return "events" in result && result.events.map((event) => event.replaces && !event.prevKv);
+        return "events" in result && result.events.map((event) => !event.prevKv);
       };
       expect(lacksPrevious(false)).toEqual([true, false]);
       expect(lacksPrevious(true)).toEqual([false, false]);

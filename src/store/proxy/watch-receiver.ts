@@ -42,7 +42,7 @@ export interface ReceiverStream {
 export interface WatchRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** Only watches with the same setting share a broadcast, because a compacted previous value ends a `prev_kv` watch. */
+  /** Only watches with the same setting share a broadcast, so that previous values are read only on demand. */
   readonly prevKv: boolean;
 }
 

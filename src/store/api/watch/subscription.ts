@@ -1,17 +1,12 @@
 // One watcher of a Watch stream. It turns the events from the hub into responses, either whole or
 // in fragments.
 
-import {
-  varintSize,
-  varintSizeBig,
-  writeVarint,
-  writeVarintBig,
-} from "../../../base/encoding/varint.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import { tooLargeRevisionText } from "../../../wire/watch-limits.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../../mvcc/watch/watcher.ts";
+import { encodeIdField } from "./response-fields.ts";
 import type { WatchId } from "./watch-request.ts";
 
 /** Bytes reserved for the header and the watch id in a response. */
@@ -135,14 +130,4 @@ export class Subscription implements WatchSink {
     this.#sending = undefined;
     this.#stream.reserve(undefined);
   }
-}
-
-export function encodeIdField(id: WatchId): Buffer {
-  if (id === 0) return Buffer.alloc(0);
-  const isBig = typeof id === "bigint";
-  const field = Buffer.alloc(1 + (isBig ? varintSizeBig(id) : varintSize(id)));
-  field[0] = 0x10;
-  if (isBig) writeVarintBig(field, 1, id);
-  else writeVarint(field, 1, id);
-  return field;
 }

@@ -203,6 +203,41 @@ describe("progress", () => {
     expect(await client.received()).toEqual([]);
   });
 
+  test("a compaction and a stop tell the watchers that asked for progress where to resume", async () => {
+    const bench = new Bench();
+    const client = bench.open();
+    client.create({ key: "a", progressNotify: true });
+    client.create({ key: "b" });
+    await client.received();
+    bench.history.put("a", "1");
+    bench.history.put("other", "1");
+    bench.hub.history.onCompacted?.();
+    expect(await client.received()).toEqual([
+      { id: 0, rev: 3, events: ["2 a=1"] },
+      { id: 0, rev: 3 },
+    ]);
+    bench.history.put("other", "2");
+    bench.service.close();
+    expect(await client.received()).toEqual([{ id: 0, rev: 4 }]);
+  });
+
+  test("a full stream gets one notification for all compactions, once it has room", async () => {
+    const bench = new Bench();
+    const client = bench.open();
+    client.create({ key: "quiet", progressNotify: true });
+    client.call.stalled = true;
+    client.call.bufferedBytes = 1 << 30;
+    await client.received();
+    for (const value of ["1", "2"]) {
+      bench.history.put("other", value);
+      bench.hub.history.onCompacted?.();
+    }
+    expect(await client.received()).toEqual([]);
+    client.call.stalled = false;
+    client.drain();
+    expect(await client.received()).toEqual([{ id: 0, rev: 3 }]);
+  });
+
   test("periodic notifications are timed from the opening of the stream", async () => {
     const bench = new Bench({ progressIntervalMs: 1000 });
     const client = bench.open();

@@ -110,6 +110,9 @@ export class WatchService {
     this.#unsubscribe = dependencies.replica.auth.subscribe(() => {
       if (this.isAuthEnabled) for (const stream of this.#streams.keys()) stream.reauthorize();
     });
+    this.hub.history.onCompacted = () => {
+      for (const stream of this.#streams.keys()) stream.announceRevision();
+    };
   }
 
   register(server: GrpcServer): void {
@@ -169,6 +172,7 @@ export class WatchService {
   close(): void {
     this.#unsubscribe();
     for (const stream of [...this.#streams.keys()]) {
+      stream.announceRevision();
       stream.end(EtcdErrors.stopped.code, EtcdErrors.stopped.message);
     }
   }

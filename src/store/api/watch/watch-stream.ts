@@ -6,7 +6,6 @@
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
-import { WatchResponse } from "../../../wire/generated/rpc.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { Watcher } from "../../mvcc/watch/watcher.ts";
@@ -15,7 +14,8 @@ import { watchRefusalText } from "../auth/watch-refusal.ts";
 import { ClientAccount } from "../limits/in-flight.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
 import type { OutputPool } from "./output-pool.ts";
-import { encodeIdField, type ResponseLimit, Subscription } from "./subscription.ts";
+import { canceledFields, createdFields, encodeFields, encodeIdField } from "./response-fields.ts";
+import { type ResponseLimit, Subscription } from "./subscription.ts";
 import type { UnreadResponses } from "./unread-responses.ts";
 import {
   rangeEndOf,
@@ -77,6 +77,7 @@ export class WatchStream implements RawStreamHandler {
   #gatheredEnd = 0;
   #gatheredMessages = 0;
   #isProgressRequested = false;
+  #isRevisionDue = false;
   #closed = false;
   #caller: StreamCaller | undefined;
 
@@ -138,6 +139,7 @@ export class WatchStream implements RawStreamHandler {
     if (this.#closed || this.#sender.isFull) return;
     if (!this.#reservedFor) this.#call.resume();
     this.resumeWatchers();
+    if (this.#isRevisionDue) this.announceRevision();
     if (this.#isProgressRequested) this.#service.retryProgress(this);
     this.#endIfFinished();
   }
@@ -251,22 +253,27 @@ export class WatchStream implements RawStreamHandler {
     this.#isProgressRequested = false;
   }
 
-  /**
-   * Sends a progress notification to every watcher that asked for them and has had no event since
-   * the last tick.
-   */
+  /** Notifies the watchers that asked for progress and have had no event since the last tick. */
   notifyProgress(): void {
-    const hub = this.#service.hub;
     for (const subscription of this.#subscriptions.values()) {
-      if (!subscription.progressNotify) continue;
-      if (subscription.isQuiet && !this.isFull) {
-        const revision = hub.progressRevision([subscription.watcher as Watcher]);
-        if (revision !== undefined && subscription.isQuiet) {
-          this.#writeFields(this.#service.headerField(revision), subscription.idField, empty);
-        }
-      }
+      if (subscription.isQuiet && !this.isFull) this.#sendProgress(subscription, true);
       subscription.isQuiet = true;
     }
+  }
+
+  /** Tells the watchers that asked for progress where to resume, as soon as the stream has room. */
+  announceRevision(): void {
+    this.#isRevisionDue = this.isFull;
+    if (this.#isRevisionDue) return;
+    for (const one of this.#subscriptions.values()) this.#sendProgress(one, false);
+  }
+
+  #sendProgress(subscription: Subscription, mustBeQuiet: boolean): void {
+    if (!subscription.progressNotify) return;
+    // This delivers the pending events, so the watcher may no longer be quiet afterwards.
+    const revision = this.#service.hub.progressRevision([subscription.watcher as Watcher]);
+    if (revision === undefined || (mustBeQuiet && !subscription.isQuiet)) return;
+    this.#writeFields(this.#service.headerField(revision), subscription.idField, empty);
   }
 
   /** Gathers one response with the encoded events in run.buffer[start, end). */
@@ -486,11 +493,4 @@ export class WatchStream implements RawStreamHandler {
     this.#gathered = grown;
     return grown;
   }
-}
-
-const createdFields = encodeFields({ created: true });
-const canceledFields = encodeFields({ canceled: true });
-
-function encodeFields(fields: Partial<WatchResponse>): Uint8Array {
-  return WatchResponse.encode(WatchResponse.fromPartial(fields)).finish();
 }

@@ -31,3 +31,15 @@ test("a flush waits while the disk is stalled", async () => {
   expect(store.isDirty).toBe(false);
   await world.close();
 });
+
+test("reports each compaction to the watchers", async () => {
+  const world = new MemberWorld();
+  const { watchHub } = await world.open();
+  const revisions: number[] = [];
+  watchHub.history.onCompacted = () => revisions.push(watchHub.history.announcedCompactRevision);
+  for (const value of ["1", "2"]) await world.put("key", value);
+  await world.compact(2);
+  await world.put("key", "3");
+  expect(revisions).toEqual([2]);
+  await world.close();
+});

@@ -93,6 +93,7 @@ export class Housekeeping {
       this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
+      this.#dependencies.watchHub.history.onCompacted?.();
       this.#compaction.begin();
       // A compaction starts only after it has been flushed. Until it finishes, members' hashes at
       // its revision can differ, so flush now.

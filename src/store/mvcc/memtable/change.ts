@@ -59,8 +59,6 @@ export interface Event {
   readonly sub: number;
   /** The encoded KeyValue. For a delete, it holds only the key and mod_revision. */
   readonly kv: Uint8Array;
-  /** Whether the key was live before this change. */
-  readonly replaces: boolean;
   /**
    * The encoded KeyValue that was replaced or deleted, loaded on access. It is undefined if there
    * was none or it has been compacted.
@@ -158,10 +156,6 @@ export class Change implements KeyMeta, Event {
 
   get kv(): Uint8Array {
     return this.isTombstone ? encodeDeleted(this.keyText, this.main) : this.bytes;
-  }
-
-  get replaces(): boolean {
-    return this.version !== 1;
   }
 
   get prevKv(): Uint8Array | undefined {

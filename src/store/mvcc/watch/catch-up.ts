@@ -118,11 +118,7 @@ export class CatchUp {
     let bytes = 0;
     for (const watcher of cohort) {
       if (watcher.state !== "ready" || watcher.nextRevision >= next) continue;
-      const { group } = watcher;
-      const missingRevision = collector.missingPrevious.get(group) ?? -1;
-      if (watcher.nextRevision <= missingRevision) this.#endCompacted(watcher, missingRevision + 1);
-      else bytes += this.#serve(watcher, collector, next);
-      bytes += watcherBytes;
+      bytes += this.#serve(watcher, collector, next) + watcherBytes;
       if (bytes < maxStepBytes) continue;
       bytes = 0;
       yield;

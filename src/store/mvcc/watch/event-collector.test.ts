@@ -45,7 +45,7 @@ function catchUp(store: Store, key: string, startRevision: number, prevKv: boole
 }
 
 test.each(["new", undefined])(
-  "cancels a watcher whose previous value is compacted, reporting the revision to restart from (%s)",
+  "serves a watcher from the compacted revision, whose previous values are gone (%s)",
   async (value) => {
     const store = open();
     write(store, ["a"], "old");
@@ -54,7 +54,10 @@ test.each(["new", undefined])(
     store.compact(3);
     await store.flush(1);
     while (store.compactionStep()) await new Promise((resolve) => setImmediate(resolve));
-    expect(catchUp(store, "a", 3, true)).toMatchObject({ responses: [], compactRevision: 4 });
+    expect(catchUp(store, "a", 3, true)).toMatchObject({
+      responses: [value ? 3 : 2],
+      compactRevision: 0,
+    });
     expect(catchUp(store, "a", 4, true)).toMatchObject({ responses: [1], compactRevision: 0 });
     expect(catchUp(store, "a", 3, false).compactRevision).toBe(0);
     expect(catchUp(store, "b", 3, true).compactRevision).toBe(0);

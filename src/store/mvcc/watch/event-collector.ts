@@ -41,10 +41,6 @@ export interface CollectorLimits {
 
 export class EventCollector {
   readonly runs = new Map<WatchGroup, EventRun>();
-  /**
-   * Maps each group that needs a compacted previous value to the revision of the last such event.
-   */
-  readonly missingPrevious = new Map<WatchGroup, number>();
   /** Groups that must get the last revision in parts. Their runs hold earlier revisions only. */
   readonly large = new Map<WatchGroup, LargeRevision>();
   readonly #limits: CollectorLimits;
@@ -144,7 +140,6 @@ export class EventCollector {
       this.runs.set(group, run);
     }
     const before = run.sizeBytes;
-    if (group.prevKv && event.replaces && !prevKv) this.missingPrevious.set(group, event.main);
     run.append(event, event.main, prevKv);
     this.#work += run.sizeBytes - before;
     this.#bytes += run.sizeBytes - before;

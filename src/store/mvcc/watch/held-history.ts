@@ -10,6 +10,8 @@ import type { EventHistory, HoldableHistory } from "./watch-event.ts";
 import type { Watcher } from "./watcher.ts";
 
 export class HeldHistory implements EventHistory {
+  /** The hub's owner calls this when `announcedCompactRevision` has risen. */
+  onCompacted: (() => void) | undefined;
   readonly #history: HoldableHistory;
   readonly #watchers = new Set<Watcher>();
   #hold: { readonly revision: number; readonly release: () => void } | undefined;

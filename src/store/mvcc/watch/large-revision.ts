@@ -1,6 +1,8 @@
 // One group's events of a revision that is too large to hold in memory. They are read from history a part at a time:
 // first to measure them, if a sink must announce their size, and again as each watcher's sink takes them.
-// Both passes give the same bytes, because history changes only by compaction, and `read` reports every such loss.
+// Both passes give the same events, because history changes only by compaction, and `read` reports their loss.
+// A compaction at exactly this revision removes only the previous values. A sink that has announced a size must
+// therefore check it.
 
 import { EventRun } from "./event-run.ts";
 import type { EventHistory, WatchableEvent } from "./watch-event.ts";
@@ -53,7 +55,7 @@ export class LargeRevision {
     this.firstSub = this.lastSub = this.unmeasuredSub = firstSub;
   }
 
-  /** Reads the part that begins at `sub`. Returns undefined if compaction has removed anything that it needs. */
+  /** Reads the part that begins at `sub`. Returns undefined if compaction has removed its events. */
   read(history: EventHistory, sub: number, limits: PartLimits): RevisionPart | undefined {
     const group = this.#group;
     const limitBytes = Math.min(limits.chunkBytes, (this.lastSub - sub + 1) * bytesPerEvent);
@@ -65,9 +67,7 @@ export class LargeRevision {
       if (event.main !== this.revision) return undefined;
       if (run.sizeBytes > limits.partBytes) return part(event.sub);
       if (!group.covers(event.keyText) || !group.wants(event)) continue;
-      const prevKv = group.prevKv ? event.prevKv : undefined;
-      if (group.prevKv && event.replaces && !prevKv) return undefined;
-      run.append(event, event.main, prevKv);
+      run.append(event, event.main, group.prevKv ? event.prevKv : undefined);
       if (event.sub === this.lastSub) return part(undefined);
     }
     return chunk.nextSub && chunk.nextRevision === this.revision ? part(chunk.nextSub) : undefined;

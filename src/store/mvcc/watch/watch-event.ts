@@ -16,8 +16,6 @@ export interface WatchableEvent {
   readonly sub: number;
   /** The encoded mvccpb.KeyValue. For a delete, it holds only the key and mod_revision. */
   readonly kv: Uint8Array;
-  /** Whether the key was live before this change. */
-  readonly replaces?: boolean;
   /**
    * The encoded KeyValue before the change, which may be loaded on access. It is undefined if there
    * was none or it has been compacted.
