@@ -24,6 +24,7 @@ test.concurrent.for(byLength({ short: names.slice(0, 1), full: names, long: name
     expect(serving).toMatchObject({
       "grpc /etcdserverpb.KV/Range": "status 3",
       "gateway /v3/kv/range": "HTTP 400",
+      "websocket /v3/watch": "HTTP 101",
       "native MsgGetReq": "status 3",
       "client /config/local/log": "HTTP 403",
     });

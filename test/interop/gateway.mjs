@@ -1,7 +1,9 @@
 // Compares Portal's JSON gateway with etcd's. Each case is sent to both servers. The status,
 // headers and body must be identical, apart from ids, ports and sizes. A last check downloads a
 // snapshot through the gateway.
+import { on, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
+import { WebSocket } from "ws";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
 import { cases } from "./support/gateway-cases.mjs";
@@ -53,8 +55,48 @@ await suite.test(
   },
 );
 
+const socketKey = btoa("socket");
+const create = JSON.stringify({ create_request: { key: socketKey } });
+/**
+ * The path, the messages to send and the number of messages to expect. etcd never answers a unary call
+ * or a malformed first request on a WebSocket, whereas Portal does.
+ */
+const conversations = [
+  ["/v3/watch", [create, create + create, '{"cancel_request":{"watch_id":1}}'], 4],
+  ["/v3beta/watch", [create, "{oops", create], 1],
+  ["/v3/lease/keepalive", ['{"ID":"77"}', '{"ID":"78"}'], 2],
+  ["/v3/nothing", [], 1],
+];
+for (const [path, sent, count] of conversations) {
+  await suite.test(`WebSocket ${path} ${sent.join(" ")}`, async () => {
+    const [wanted, seen] = await Promise.all(
+      sides.map(({ endpoint }) => converse(endpoint + path, sent, count)),
+    );
+    if (seen !== wanted) throw difference(wanted, seen);
+  });
+}
+
 await Promise.all([etcd.stop(), portal.stop()]);
 suite.finish();
+
+async function converse(address, sent, count) {
+  const socket = new WebSocket(`ws://${address}`);
+  const messages = on(socket, "message", { signal: AbortSignal.timeout(20_000) });
+  const lines = [];
+  try {
+    await once(socket, "open");
+    for (const message of sent) socket.send(message);
+    for await (const [data, isBinary] of messages) {
+      const { result: { header, ...result } = {}, ...rest } = JSON.parse(data);
+      // Go's protobuf library varies the spaces in its messages on purpose.
+      const line = JSON.stringify([isBinary, result, rest]).replaceAll("\u00a0", " ");
+      if (lines.push(line) === count) break;
+    }
+  } finally {
+    socket.terminate();
+  }
+  return lines.join("\n");
+}
 
 async function sendToSide({ endpoint, saved }, path, body, options) {
   const content = typeof body === "function" ? body(saved) : body;

@@ -39,7 +39,7 @@ for (const name of Object.keys(scenarios)) {
       const maintenance = "grpc /etcdserverpb.Maintenance";
       etcd.serving[`${maintenance}/Scrub`] = etcd.serving[`${maintenance}/Defragment`];
       const calls = ({ serving }) =>
-        Object.entries(serving).filter(([probe]) => /^(grpc|gateway) /.test(probe));
+        Object.entries(serving).filter(([probe]) => /^(grpc|gateway|websocket) /.test(probe));
       assert.deepEqual(Object.fromEntries(calls(portal)), Object.fromEntries(calls(etcd)));
     },
     180_000,

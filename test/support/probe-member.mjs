@@ -1,10 +1,12 @@
 // Sends a member every request that it has a handler for, with and without credentials. The gRPC
-// methods and gateway routes come from the table of RPC methods, and the native messages from the
+// methods, gateway routes and WebSockets come from the table of RPC methods, and the native messages from the
 // protocol's definition, so a new one is probed without a change here.
 import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { WebSocket } from "ws";
+import { listenForAbort } from "../../dist/src/base/async/abort.js";
 import { Status } from "../../dist/src/base/status.js";
 import { profileEndpoints } from "../../dist/src/store/api/http/profile-endpoints.js";
 import { rpcMethods } from "../../dist/src/store/api/rpc-methods.js";
@@ -55,8 +57,10 @@ export async function probeMember(member, tokens, silenceMs) {
     const post = { method: "POST", headers, body: jsonRequest };
     for (const [path, { gateway }] of rpcMethods) {
       add(`grpc ${path}`, callGrpc(session, path, headers));
-      for (const route of gateway)
+      for (const route of gateway) {
         add(`gateway ${route}`, http(`http://${member.endpoint}${route}`, post));
+        add(`websocket ${route}`, openWebSocket(member.endpoint + route, headers, stop.signal));
+      }
     }
     for (const path of [...healthPaths, ...adminPaths])
       add(`client ${path}`, http(`http://${member.endpoint}${path}`, { headers }));
@@ -103,6 +107,19 @@ function callGrpc(session, path, metadata) {
     stream.on("response", onStatus).on("trailers", onStatus);
     stream.on("data", () => resolve("message"));
     stream.on("error", () => resolve(`reset ${stream.rstCode}`));
+  });
+}
+
+/** The handshake is enough, because an open socket is already connected to a service. */
+function openWebSocket(address, headers, signal) {
+  const socket = new WebSocket(`ws://${address}`, { headers });
+  listenForAbort(signal, () => socket.terminate());
+  return new Promise((resolve) => {
+    socket.on("open", () => resolve("HTTP 101"));
+    socket.on("error", (error) => resolve(`no reply: ${error.code}`));
+    socket.on("unexpected-response", (_, { statusCode }) =>
+      resolve(statusCode === 503 ? withheld : `HTTP ${statusCode}`),
+    );
   });
 }
 

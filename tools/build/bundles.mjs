@@ -82,7 +82,7 @@ export async function libraryOptions() {
   };
   return {
     external: isInstalledWithUs,
-    transform: { target, inject: realTimers },
+    transform: { target, define, inject: realTimers },
     plugins: [withThreadSources, withSecretThread],
   };
 }
@@ -208,6 +208,11 @@ function importOfRequire({ fileName, imports, dynamicImports }) {
 
 export const provideRequire = "esm/provide-require.js";
 const target = "node20.19";
+/** Removes the optional addons of `ws`, which the bundlers of users would otherwise look for. */
+const define = {
+  "process.env.WS_NO_BUFFER_UTIL": "true",
+  "process.env.WS_NO_UTF_8_VALIDATE": "true",
+};
 const commonJs = { format: "cjs", dynamicImportInCjs: false, strict: true };
 
 /**
@@ -218,7 +223,7 @@ async function bundle(options, output) {
   const built = await build({
     cwd: root,
     platform: "node",
-    transform: { target },
+    transform: { target, define },
     preserveEntrySignatures: "allow-extension",
     onLog: (level, log, handle) => handle(log.code === "UNRESOLVED_IMPORT" ? "error" : level, log),
     ...options,

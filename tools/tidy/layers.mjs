@@ -214,6 +214,7 @@ export const packageOwners = {
   zod: ["scheduler", "scheduler/import", "operations/key-files", "dashboard", "micro"],
   croner: ["scheduler"],
   tar: ["io"],
+  ws: ["store/api"],
   fastify: ["scheduler", "dashboard", "cli"],
   "@fastify/swagger": ["scheduler"],
   preact: ["dashboard"],

@@ -37,9 +37,9 @@ type FormatRejection = (
 /**
  * Enforces the header budget on a node:http or node:https server that was created with
  * `maxHeaderSize: maxHeaderBytes`. Also sends the error response for input that never becomes a
- * request.
+ * request. Returns a function to call with each connection that switches to another protocol.
  */
-export function limitHeaders(server: http.Server, format: FormatRejection = plainRejection): void {
+export function limitHeaders(server: http.Server, format: FormatRejection = plainRejection) {
   const budget = new ByteBudget(maxTotalHeaderBytes);
   const meters = new WeakMap<Duplex, HeaderMeter>();
   const event = "setSecureContext" in server ? "secureConnection" : "connection";
@@ -53,6 +53,7 @@ export function limitHeaders(server: http.Server, format: FormatRejection = plai
   server.prependListener("request", ({ socket }, response) =>
     meters.get(socket)?.onRequest(response),
   );
+  return (socket: Duplex) => meters.get(socket)?.onUpgrade();
 }
 
 export function plainRejection(_status: number, reason: string): ReturnType<FormatRejection> {
@@ -67,6 +68,7 @@ class HeaderMeter {
   readonly #socket: Duplex;
   readonly #budget: ByteBudget;
   readonly #format: FormatRejection;
+  readonly #count = (chunk: Buffer) => this.#onData(chunk.length);
   #last: http.ServerResponse | undefined;
   #receivedBytes = 0;
   #acquiredBytes = 0;
@@ -75,7 +77,7 @@ class HeaderMeter {
     this.#socket = socket;
     this.#budget = budget;
     this.#format = format;
-    socket.prependListener("data", (chunk: Buffer) => this.#onData(chunk.length));
+    socket.prependListener("data", this.#count);
     socket.once("close", () => this.#release());
   }
 
@@ -84,6 +86,10 @@ class HeaderMeter {
     this.#receivedBytes = 0;
     if (this.#acquiredBytes > 0)
       response.once("close", () => this.#last === response && this.#release());
+  }
+
+  onUpgrade(): void {
+    this.#socket.off("data", this.#count);
   }
 
   /** Sends an error response for input that never became a request, and closes the connection. */

@@ -2,6 +2,7 @@
 // serves HTTP/1.1 and HTTP/2. It is called once the request body is complete, and body sizes are
 // limited.
 
+import type { IncomingMessage } from "node:http";
 import type { PeerCertificate } from "node:tls";
 import { isCausedByAbort } from "../../base/async/abort.ts";
 import { inOwnContext } from "../../base/async/call-context.ts";
@@ -40,6 +41,20 @@ export interface HttpRequest {
   peerCertificate(): PeerCertificate | undefined;
   /** Aborts when the client cancels the request or disconnects. */
   readonly signal: AbortSignal;
+  /**
+   * Set if the request asks for a WebSocket. The handler either takes over the socket, or responds
+   * as usual, which closes the connection.
+   *
+   * @internal
+   */
+  readonly upgrade?: HttpUpgrade | undefined;
+}
+
+/** @internal */
+export interface HttpUpgrade {
+  readonly incoming: IncomingMessage;
+  /** The listener's limits for request bodies, which also apply to messages. */
+  readonly limits: Pick<HttpDispatcher, "maxBodyBytes" | "bodies">;
 }
 
 export interface HttpReply {
@@ -70,6 +85,12 @@ export interface HttpHandler {
    * headers if they were read. The default format is plain text.
    */
   refusal?(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal;
+  /**
+   * Lets the handler take over the connection of a request for a WebSocket.
+   *
+   * @internal
+   */
+  takesWebSockets?: boolean;
 }
 
 export interface HttpRefusal {

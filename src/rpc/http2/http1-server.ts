@@ -19,14 +19,18 @@ import type { BodyRefusal } from "./request-body.ts";
  * "connection".
  */
 export function makeHttp1Server(dispatcher: HttpDispatcher): http.Server {
+  const { takesWebSockets } = dispatcher.handler;
   const server = http.createServer({
+    ...(takesWebSockets && { IncomingMessage: WebSocketAwareMessage }),
     maxHeaderSize: maxHeaderBytes,
     keepAliveTimeout: 0,
     connectionsCheckingInterval: 5_000,
     // Node would reject the request without an explanation, so `serve` checks the Host header.
     requireHostHeader: false,
   });
-  limitHeaders(server, (status, reason) => dispatcher.refusal(status, reason, {}));
+  const endHeaders = limitHeaders(server, (status, reason) =>
+    dispatcher.refusal(status, reason, {}),
+  );
   let isClosed = false;
   server.on("close", () => {
     isClosed = true;
@@ -41,9 +45,52 @@ export function makeHttp1Server(dispatcher: HttpDispatcher): http.Server {
     response.on("error", () => {}).on("close", closeIdleIfClosed);
     serve(incoming, response, dispatcher);
   });
+  if (takesWebSockets) {
+    server.on("upgrade", (incoming, socket, head) => {
+      endHeaders(socket);
+      socket.unshift(head);
+      serveUpgrade(incoming, dispatcher);
+    });
+  }
   // Node starts its checks for idle and slow connections on the "listening" event.
   server.emit("listening");
   return server;
+}
+
+/**
+ * Once a server listens for upgrades, Node detaches every request with an Upgrade header from its
+ * parser. The others must remain ordinary requests, because curl and Java offer h2c on a POST with a
+ * body. Node 20 has no option for that, but it consults this property.
+ */
+class WebSocketAwareMessage extends http.IncomingMessage {
+  declare offersUpgrade: boolean;
+
+  get upgrade(): boolean {
+    if (!this.offersUpgrade || this.method === "CONNECT") return this.offersUpgrade;
+    return this.method === "GET" && this.headers.upgrade?.toLowerCase() === "websocket";
+  }
+
+  set upgrade(offersUpgrade: boolean) {
+    this.offersUpgrade = offersUpgrade;
+  }
+}
+
+/** Dispatches a request for a WebSocket like any other, so that it passes the same checks. */
+function serveUpgrade(incoming: http.IncomingMessage, dispatcher: HttpDispatcher): void {
+  const { socket } = incoming;
+  const response = new http.ServerResponse(incoming);
+  response.shouldKeepAlive = false;
+  response.on("error", () => {}).on("finish", () => socket.end(() => socket.destroy()));
+  try {
+    response.assignSocket(socket);
+  } catch {
+    // The client has pipelined this request behind one whose response is unfinished.
+    return void socket.destroy();
+  }
+  const reply = new Http1Reply(response);
+  const body = dispatcher.newBody();
+  const request = requestOf(incoming, body.bytes, reply, { incoming, limits: dispatcher });
+  dispatcher.dispatch(request, reply, body);
 }
 
 function isTooLong({ headers }: http.IncomingMessage, dispatcher: HttpDispatcher): boolean {
@@ -84,27 +131,36 @@ function serve(
   };
   const onEnd = (): void => {
     if (response.destroyed) return body.release();
-    const { socket, method = "", url: path = "" } = incoming;
-    const secure = "encrypted" in socket && socket.encrypted === true;
-    const request: HttpRequest = {
-      method,
-      path,
-      headers: headersOf(incoming),
-      body: body.bytes,
-      secure,
-      remoteAddress: `${plainAddress(socket.remoteAddress ?? "")}:${socket.remotePort ?? 0}`,
-      peerCertificate: () => (secure ? (socket as TLSSocket).getPeerCertificate() : undefined),
-      get signal() {
-        return reply.signal;
-      },
-    };
-    dispatcher.dispatch(request, reply, body);
+    dispatcher.dispatch(requestOf(incoming, body.bytes, reply), reply, body);
   };
   if (isTooLong(incoming, dispatcher)) return refuseBody(413);
   const fault = findRequestError(incoming);
   if (fault) return refuse(fault[0], dispatcher.refusal(...fault, headersOf(incoming)));
   incoming.on("data", onData).on("end", onEnd);
   incoming.on("close", () => incoming.readableEnded || body.release());
+}
+
+function requestOf(
+  incoming: http.IncomingMessage,
+  body: Buffer,
+  reply: Http1Reply,
+  upgrade?: HttpRequest["upgrade"],
+): HttpRequest {
+  const { socket, method = "", url: path = "" } = incoming;
+  const secure = "encrypted" in socket && socket.encrypted === true;
+  return {
+    method,
+    path,
+    headers: headersOf(incoming),
+    body,
+    secure,
+    remoteAddress: `${plainAddress(socket.remoteAddress ?? "")}:${socket.remotePort ?? 0}`,
+    peerCertificate: () => (secure ? (socket as TLSSocket).getPeerCertificate() : undefined),
+    get signal() {
+      return reply.signal;
+    },
+    upgrade,
+  };
 }
 
 function headersOf(incoming: http.IncomingMessage): HttpRequest["headers"] {

@@ -156,7 +156,7 @@ class HttpListener implements Listener, ServerHandler {
   readonly #host: SessionHost;
   readonly #http1: http.Server;
   readonly #http1Sockets = new Set<Duplex>();
-  /** The number of unfinished requests other than GET on each HTTP/1.1 socket. */
+  /** The number of unfinished requests other than GET on each HTTP/1.1 socket. A WebSocket counts as one. */
   readonly #http1Calls = new WeakMap<Duplex, number>();
   /** Connections whose protocol has not been detected yet. */
   readonly #sniffing = new Set<Connection>();
@@ -177,6 +177,8 @@ class HttpListener implements Listener, ServerHandler {
       { clock, log },
     );
     this.#http1 = makeHttp1Server(this.#dispatcher);
+    if (options.httpHandler?.takesWebSockets)
+      this.#http1.prependListener("upgrade", (_, socket) => this.#http1Calls.set(socket, 1));
     this.#http1.on("request", ({ method, socket }, response) => {
       if (method === "GET") return;
       const add = (n: number) =>

@@ -81,7 +81,7 @@ export class GatedServices {
     };
     handle.refusal = (status, reason, headers) =>
       current().refusal?.(status, reason, headers) ?? plainRejection(status, reason);
-    return handle;
+    return Object.assign(handle, { takesWebSockets: true });
   }
 }
 

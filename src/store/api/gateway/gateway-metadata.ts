@@ -41,6 +41,21 @@ export function metadataOf(headers: Headers): string[] {
   return metadata;
 }
 
+/**
+ * Like `metadataOf`, for the handshake of a WebSocket. A browser cannot set its headers, so etcd also
+ * takes the token from the cookie `token` or from the subprotocols "Bearer, TOKEN".
+ *
+ * A browser adds cookies on behalf of any page, and lets that page read a WebSocket. Unlike in etcd,
+ * the cookie therefore does not count for a page of another origin.
+ */
+export function webSocketMetadataOf(headers: Headers): string[] {
+  const { origin, host, cookie = "", "sec-websocket-protocol": protocols = "" } = headers;
+  const isOwnPage = origin === undefined || origin.replace(/^https?:\/\//, "") === host;
+  const cookieToken = isOwnPage ? /(?:^|;) *token="?([^;"]+)/.exec(cookie)?.[1] : undefined;
+  const token = cookieToken ?? /^Bearer, *(\S+)/.exec(protocols)?.[1];
+  return metadataOf(token === undefined ? headers : { ...headers, authorization: token });
+}
+
 function addOwn(metadata: string[], name: string, value: string): void {
   if (!nameForm.test(name) || reserved.has(name) || name.startsWith("grpc-")) return;
   if (name.endsWith("-bin") && !base64Form.test(value)) {

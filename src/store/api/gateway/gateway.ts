@@ -5,12 +5,16 @@
 // an in-process call through the same interceptors as a network call, and converts the response to
 // JSON. The listener limits the size of requests, and responses are produced only as fast as the
 // client reads them.
+//
+// Every route also accepts a WebSocket, which carries one call. Its messages take the place of the
+// request body, and each line of the response becomes a message (see gateway-socket.ts).
 
 import { runSteps, type Steps } from "../../../base/async/steps.ts";
+import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
-import { metadataOf } from "./gateway-metadata.ts";
+import type { HttpReply, HttpRequest, HttpUpgrade } from "../../../rpc/http2/http-handler.ts";
+import { metadataOf, webSocketMetadataOf } from "./gateway-metadata.ts";
 import { sendStatus } from "./gateway-status.ts";
 import { JsonReply, Replies } from "./json-reply.ts";
 import { JsonError, stepBytes } from "./json-scan.ts";
@@ -56,6 +60,7 @@ export class Gateway {
   ): Promise<void> {
     const known = path.startsWith(legacyPrefix) ? prefix + path.slice(legacyPrefix.length) : path;
     const route = routes.get(known);
+    if (request.upgrade) return this.#serveWebSocket(route, request, request.upgrade);
     if (route === undefined) return sendStatus(reply, common, Status.NOT_FOUND, "Not Found");
     if (request.method !== "POST" || isOverridden(request)) {
       return sendStatus(reply, common, Status.UNIMPLEMENTED, "Method Not Allowed");
@@ -70,10 +75,6 @@ export class Gateway {
       if (isLong && request.signal.aborted) return;
       const answer = new JsonReply(route, reply, common, this.#replies);
       const call = this.#begin(route, metadata, request, answer);
-      reply.onGone = () => {
-        answer.abandon();
-        call.cancel("the client disconnected");
-      };
       // A method that takes one request ignores anything after the first JSON value.
       if (!route.streamsIn) return call.write(first ?? emptyMessage, true);
       if (first !== undefined) call.write(first, false);
@@ -83,10 +84,51 @@ export class Gateway {
         if (call.bufferedBytes > maxUnreadBytes) await answer.written;
       }
     } catch (error) {
-      if (error instanceof StatusError) return sendStatus(reply, common, error.code, error.message);
-      if (!(error instanceof JsonError)) throw error;
-      const lead = route.streamsIn ? "Failed to decode request: " : "";
-      sendStatus(reply, common, Status.INVALID_ARGUMENT, lead + error.message);
+      sendRefusal(route, reply, common, error);
+    }
+  }
+
+  async #serveWebSocket(route: Route | undefined, request: HttpRequest, upgrade: HttpUpgrade) {
+    // The library takes longer to load than the whole gateway, and few members need it.
+    const { GatewaySocket } = await import("./gateway-socket.ts");
+    const socket = GatewaySocket.accept(upgrade);
+    if (socket === undefined) return;
+    if (route === undefined) return sendStatus(socket, {}, Status.NOT_FOUND, "Not Found");
+    const answer = new JsonReply(route, socket, {}, this.#replies);
+    let call: LocalCall | undefined;
+    try {
+      // The call begins at once, so that the limits count an idle socket and a stop ends it.
+      call = this.#begin(route, webSocketMetadataOf(request.headers), request, answer);
+      await this.#forward(route, socket.messages(), call, answer);
+    } catch (error) {
+      call?.cancel("the request is malformed");
+      sendRefusal(route, socket, {}, error);
+    }
+  }
+
+  /** Passes requests to the call, as fast as the service takes them and the client reads responses. */
+  async #forward(route: Route, bodies: AsyncIterable<Buffer>, call: LocalCall, answer: JsonReply) {
+    const { turns } = this.#replies;
+    const resumed = new Wakeup();
+    call.whenConsumed = call.whenEnded = () => resumed.wake();
+    let hasRequest = false;
+    try {
+      for await (const body of bodies) {
+        const requests = new JsonRequests(route.request, body);
+        for (;;) {
+          const next = await turns.run(requests.next());
+          if (next === undefined) break;
+          hasRequest = true;
+          call.write(next, !route.streamsIn);
+          if (!route.streamsIn || call.ended) return;
+          if (call.isPaused) await resumed.wait();
+          if (call.bufferedBytes > maxUnreadBytes) await answer.written;
+        }
+      }
+    } catch (error) {
+      // As in a request body, malformed JSON after the first request only ends the requests.
+      if (!hasRequest || !(error instanceof JsonError)) throw error;
+      call.halfClose();
     }
   }
 
@@ -97,8 +139,20 @@ export class Gateway {
     answer.onBuffered = (bytes) => {
       call.bufferedBytes = bytes;
     };
+    answer.reply.onGone = () => {
+      answer.abandon();
+      call.cancel("the client disconnected");
+    };
     return call;
   }
+}
+
+/** Responds to a malformed request, and rethrows any other error. */
+function sendRefusal(route: Route, reply: HttpReply, common: Headers, error: unknown): void {
+  if (error instanceof StatusError) return sendStatus(reply, common, error.code, error.message);
+  if (!(error instanceof JsonError)) throw error;
+  const lead = route.streamsIn ? "Failed to decode request: " : "";
+  sendStatus(reply, common, Status.INVALID_ARGUMENT, lead + error.message);
 }
 
 /**

@@ -42,8 +42,8 @@ export class JsonReply implements LocalCallListener {
    * empties.
    */
   onBuffered: (bytes: number) => void = () => {};
+  readonly reply: HttpReply;
   readonly #route: Route;
-  readonly #reply: HttpReply;
   readonly #common: Headers;
   readonly #replies: Replies;
   /** The JSON of a unary response that is small enough to send in one write. */
@@ -57,7 +57,7 @@ export class JsonReply implements LocalCallListener {
   /** The `common` headers are added to the response. */
   constructor(route: Route, reply: HttpReply, common: Headers, all: Replies) {
     this.#route = route;
-    this.#reply = reply;
+    this.reply = reply;
     this.#common = common;
     this.#replies = all;
   }
@@ -84,7 +84,7 @@ export class JsonReply implements LocalCallListener {
       const { response, streamsOut } = this.#route;
       this.#stream = new JsonStream(response, streamsOut ? ['{"result":', "}\n"] : ["", ""]);
       if (streamsOut) this.#lines = new LineAssembler(this.#replies);
-      this.#reply.head(200, { ...this.#common, ...okHeaders });
+      this.reply.head(200, { ...this.#common, ...okHeaders });
     }
     this.#stream.add(source, start, end);
     this.#count(this.#countedBytes + end - start);
@@ -92,7 +92,7 @@ export class JsonReply implements LocalCallListener {
   }
 
   onEnd(code: StatusCode, message: string, cause?: string): void {
-    const [reply, common, isOk] = [this.#reply, this.#common, code === Status.OK];
+    const [reply, common, isOk] = [this.reply, this.#common, code === Status.OK];
     if (this.#route.streamsOut) {
       const line = isOk ? "" : `{"error":${statusJson(code, message)}}\n`;
       if (this.#stream !== undefined) void this.#endWith(line);
@@ -125,7 +125,7 @@ export class JsonReply implements LocalCallListener {
           (isLong && (await this.#replies.turns.call(() => stream.next()))) || stream.next();
         if (text === "" || this.#isAbandoned) break;
         for (const chunk of this.#lines?.add(text) ?? [Buffer.from(text)]) {
-          await this.#reply.write(chunk);
+          await this.reply.write(chunk);
           if (this.#isAbandoned) break;
         }
         stall?.refresh();
@@ -150,8 +150,8 @@ export class JsonReply implements LocalCallListener {
     await this.#pumping;
     if (this.#isAbandoned) return;
     if (this.#stream?.isMidMessage) return this.#abort();
-    if (line !== "") await this.#reply.write(Buffer.from(line));
-    this.#reply.end();
+    if (line !== "") await this.reply.write(Buffer.from(line));
+    this.reply.end();
   }
 
   /**
@@ -160,7 +160,7 @@ export class JsonReply implements LocalCallListener {
    */
   #abort(): void {
     this.abandon();
-    this.#reply.send(500, {}, "");
+    this.reply.send(500, {}, "");
   }
 }
 

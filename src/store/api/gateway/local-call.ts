@@ -126,6 +126,8 @@ export class LocalCall implements Http2Stream {
   context: unknown = undefined;
   /** Called once when the call ends for any reason, after the listener's `onEnd`. */
   whenEnded: (() => void) | undefined = undefined;
+  /** Called when the service has read every request that was written. */
+  whenConsumed: (() => void) | undefined = undefined;
   readonly #listener: LocalCallListener;
   /**
    * Reassembles messages from output that the service framed itself. It is created on first use.
@@ -134,6 +136,7 @@ export class LocalCall implements Http2Stream {
   #inputEnded = false;
   #ended = false;
   #bufferedBytes = 0;
+  #unconsumedBytes = 0;
 
   /**
    * Starts the call. If the path is unknown or the call is refused, it ends before the constructor
@@ -175,6 +178,11 @@ export class LocalCall implements Http2Stream {
     return this.#ended;
   }
 
+  /** True while the service has paused the call with requests unread. A caller should then wait. */
+  get isPaused(): boolean {
+    return this.#unconsumedBytes > 0 && !this.#inputEnded && !this.#ended;
+  }
+
   /** Sends one request message. If `last` is true, also half-closes the call. */
   write(message: Uint8Array, last: boolean): void {
     if (this.#inputEnded || this.#ended) return;
@@ -182,6 +190,7 @@ export class LocalCall implements Http2Stream {
     const frame = Buffer.allocUnsafe(frameHeaderBytes + message.length);
     writeFrameHeader(frame, false, message.length);
     frame.set(message, frameHeaderBytes);
+    this.#unconsumedBytes += frame.length;
     this.receiver.onData(frame, 0, frame.length, last);
   }
 
@@ -245,7 +254,10 @@ export class LocalCall implements Http2Stream {
     this.whenEnded?.();
   }
 
-  consume(): void {}
+  consume(bytes: number): void {
+    this.#unconsumedBytes -= bytes;
+    if (this.#unconsumedBytes === 0) this.whenConsumed?.();
+  }
 
   #end(trailers: HeaderList): void {
     this.#ended = true;
