@@ -27,6 +27,8 @@ export interface CliIo {
    * message needs it.
    */
   readonly tool?: () => string;
+  /** True if the program runs as etcdctl or etcdutl. */
+  readonly isEtcdTool?: boolean;
   /**
    * Makes later writes non-blocking and their errors non-fatal. Long-running commands call it so
    * that they survive a log output that fails or hangs. `log` receives the reports about that.

@@ -62,7 +62,8 @@ async function runEtcdTool(tool: "etcdctl" | "etcdutl", cli: Cli): Promise<numbe
       return ExitCode.success;
     }
     // A copy of `io` would open standard input.
-    const io: CliIo = Object.create(cli.io, { env: { value: translation.env } });
+    const changes = { env: { value: translation.env }, isEtcdTool: { value: true } };
+    const io: CliIo = Object.create(cli.io, changes);
     return await runIn(new Cli(io, translation.argv));
   } catch (error) {
     return report(cli, error);

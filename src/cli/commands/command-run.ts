@@ -94,7 +94,9 @@ export class CommandRun {
       levels.unshift(level.opts());
     }
     const globals = await withAdminLogin(resolveGlobalOptions(levels, cli.io.env));
-    const style = { hex: globals.hex, colors: cli.colors(cli.io.stdout) };
+    // `kubectl exec -it` gives etcdctl a terminal even in a pipe.
+    const isForPerson = cli.io.stdout.isTTY === true && !cli.io.isEtcdTool;
+    const style = { hex: globals.hex, colors: cli.colors(cli.io.stdout), isForPerson };
     const printer = await createPrinter(globals.writeOut, style);
     if (globals.discovery === undefined) return new CommandRun(cli, globals, printer);
     const { discoverEndpoints } = await import("./discover-endpoints.ts");

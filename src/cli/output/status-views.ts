@@ -84,12 +84,15 @@ const statusColumns: Readonly<Record<string, (status: MemberStatus) => Row[numbe
 
 export function endpointStatusView(list: readonly EndpointStatus[]): View {
   const columns = Object.entries(statusColumns);
-  const cellsOf = (status: MemberStatus) => columns.map(([, cell]) => cell(status));
+  const rowsOf = () =>
+    list.map((one) => [one.endpoint, ...columns.map(([, cell]) => cell(one.status))]);
   return {
-    simple: () => joinedRows(list.map(({ endpoint, status }) => [endpoint, ...cellsOf(status)])),
+    simple: () => joinedRows(rowsOf()),
     json: () => list.map((one) => ({ Endpoint: one.endpoint, Status: statusJson(one.status) })),
     fields: (style) => paragraphs(list, (entry) => statusFields(entry, style)),
-    table({ draw }) {
+    table({ draw, isForPerson }) {
+      // Scripts find the leader with `grep true`.
+      if (!isForPerson) return draw(["ENDPOINT", ...Object.keys(statusColumns)], rowsOf(), 0);
       // Transpose the table, because one row with all the fields would be wider than a terminal.
       const rows = columns.map(([name, cell]) => [name, ...list.map(({ status }) => cell(status))]);
       return draw(["ENDPOINT", ...list.map(({ endpoint }) => endpoint)], rows);

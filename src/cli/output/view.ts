@@ -21,6 +21,8 @@ export interface View {
 export interface Style {
   readonly hex: boolean;
   readonly colors: Colors;
+  /** True if no script is expected to read the output, so that a table need not have etcdctl's rows. */
+  readonly isForPerson?: boolean;
 }
 
 export interface TableStyle extends Style {

@@ -88,8 +88,10 @@ test("as etcd, logs JSON lines and exits by the signal that it received", async 
     "Running: ",
     "starting an etcd server",
     "ready to serve client requests",
+    "grpc service status changed",
     "serving client traffic insecurely; this is strongly discouraged!",
   ]);
+  expect(io.err).toContain('"status":"SERVING"');
   expect(Object.keys(lines[0] ?? {}).slice(0, 4)).toEqual(["level", "ts", "caller", "msg"]);
   io.listeners.get("SIGTERM")?.();
   expect(await end).toEqual({ signal: "SIGTERM" });

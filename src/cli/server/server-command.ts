@@ -256,6 +256,8 @@ function announce(server: RunningServer, { config, log, io }: ServerRun): void {
   }
   const serverLog = log.named("cli/server");
   serverLog.info("ready to serve client requests", { "start-ms": Math.round(io.uptimeMs()) });
+  // @testcontainers/etcd waits for this status.
+  serverLog.info("grpc service status changed", { service: "", status: "SERVING" });
   const traffic = config.listenClientHttpUrls.length > 0 ? "grpc" : "grpc+http";
   for (const url of server.clientUrls) {
     const isSecure = /^(https|unixs):/.test(url);

@@ -2,6 +2,7 @@
 // election timeout of 1 s.
 
 import { expect, test } from "vitest";
+import { silentLogger } from "../../base/log/logger.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { LeaderTracker } from "../member/leadership/leader-tracker.ts";
 import { MemberMetrics } from "../member/member-metrics.ts";
@@ -10,7 +11,8 @@ import { ClusterGuard } from "./cluster-guard.ts";
 function createWorld() {
   const clock = new ManualClock();
   const times = { clock, electionTimeoutMs: 1000, heartbeatMs: 100 };
-  const known = new LeaderTracker({ ...times, metrics: new MemberMetrics() } as never);
+  const logging = { logger: silentLogger, memberId: 1n, raw: { term: 1 } };
+  const known = new LeaderTracker({ ...times, ...logging, metrics: new MemberMetrics() } as never);
   const replica = () => ({ isLearner: false, leaderlessSinceMs: known.leaderlessSinceMs });
   const guard = new ClusterGuard({ ...times, replica });
   const begin = (kind: string, metadata = new Map([["hasleader", "true"]])) => {

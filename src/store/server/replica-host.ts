@@ -118,6 +118,10 @@ export class ReplicaHost implements RepairingMemberHandler {
     }
     ended.throwIfAborted();
     await replica.publish({ name: member.name, clientUrls: this.#dependencies.advertisedUrls() });
+    log.named("api/server").info("published local member to cluster through raft", {
+      "local-member-id": replica.memberId.toString(16),
+      "cluster-id": replica.clusterId.toString(16),
+    });
     if (this.#dependencies.isEmbedded && replica.canReadNow())
       await untilExpired(replica, clock.now());
     ended.throwIfAborted();

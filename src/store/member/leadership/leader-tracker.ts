@@ -10,7 +10,8 @@ import type { Role, SoftState } from "../../raft/ready.ts";
 import type { ReplicaDependencies } from "../replica-options.ts";
 
 export interface LeaderTrackerDependencies
-  extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics"> {
+  extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics" | "logger"> {
+  readonly raw: { readonly term: number };
   readonly memberId: bigint;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -86,6 +87,7 @@ export class LeaderTracker {
     const isChange = state.leader !== this.#leader;
     const nowMs = clock.now();
     if (isChange) {
+      this.#logChange(state.leader);
       if (state.leader === 0n) {
         this.#graceEndMs = nowMs + (this.#hasTimedOut ? 0 : failoverGrace * electionTimeoutMs);
       } else {
@@ -100,6 +102,14 @@ export class LeaderTracker {
     this.#hasTimedOut = false;
     if (isChange) for (const listener of this.#listeners) listener();
     return isChange;
+  }
+
+  /** Uses etcd's words, which scripts and runbooks search for. */
+  #logChange(leader: bigint): void {
+    const { logger, memberId, raw } = this.#dependencies;
+    const [own, before, next] = [memberId, this.#leader, leader].map((id) => id.toString(16));
+    const change = leader === 0n ? `lost leader ${before}` : `elected leader ${next}`;
+    logger.named("raft/node").info(`raft.node: ${own} ${change} at term ${raw.term}`);
   }
 
   /**

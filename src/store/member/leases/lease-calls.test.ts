@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { type Lessor, RenewResult } from "../../lease/lessor.ts";
@@ -54,6 +55,9 @@ test("a leader without a quorum fails lease calls long before the request timeou
 test("retries a renewal on the new leader when the old one hangs", async () => {
   const clock = new ManualClock();
   const leadership = new LeaderTracker({
+    logger: silentLogger,
+    raw: { term: 1 },
+    memberId: 1n,
     clock,
     metrics: new MemberMetrics(),
   } as unknown as LeaderTrackerDependencies);
