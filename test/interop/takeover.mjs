@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createChecks } from "../support/checks.mjs";
+import { retry, startCluster } from "../support/cluster.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
@@ -34,6 +35,11 @@ try {
   );
   await checks.check("takes over a restored directory that etcd has already served", () =>
     restored({ hasServed: true }),
+  );
+  await checks.check("with --bbolt-on-stop, etcd and Portal take turns on a directory", takeTurns);
+  await checks.check(
+    "with --bbolt-on-stop, a cluster returns to etcd one member at a time",
+    rollBack,
   );
   await checks.check("rejects a directory without a WAL", withoutLog);
   await checks.check("etcd and etcdutl cannot change Portal's directory", keepsEtcdOut);
@@ -96,6 +102,70 @@ async function restored({ hasServed }) {
   // A restore creates a new cluster with a new member, so ignore the member list.
   const data = ({ members, ...rest }) => rest;
   await onPortal(next, async (endpoint) => same(data(await stateOf(endpoint)), data(wanted)));
+}
+
+async function takeTurns() {
+  const location = await newLocation();
+  const args = ["--snapshot-count=50"];
+  // With ETCD_VERIFY, etcd checks the database against the log at its start and its stop.
+  const env = { ETCD_BBOLT_ON_STOP: "true", ETCD_VERIFY: "all" };
+  const start = {
+    portal: () => startPortal({ ...location, command, args, env }),
+    etcd: () => startEtcd({ ...location, binary: binary("etcd"), args, env }),
+  };
+  let wanted;
+  for (const [kind, end] of [
+    ["portal", "terminate"],
+    ["etcd", "terminate"],
+    ["portal", "kill"],
+    ["portal", "terminate"],
+    ["portal", "terminate"],
+    ["etcd", "kill"],
+    ["portal", "terminate"],
+  ]) {
+    const server = await start[kind]();
+    try {
+      if (wanted) same([kind, await stateOf(server.endpoint)], [kind, wanted]);
+      else await load(server.endpoint);
+      ctl(binary("etcdctl"), server.endpoint, "put", "turn", kind);
+      wanted = await stateOf(server.endpoint);
+    } finally {
+      await server[end]();
+    }
+    if (kind === "etcd") continue;
+    const words = ["snapshot", "status", join(location.dataDir, "member/snap/db"), "-w", "json"];
+    const { status, stdout } = spawnSync(binary("etcdutl"), words, { encoding: "utf8" });
+    same(status === 0 && JSON.parse(stdout).revision, end === "terminate" && wanted.revision);
+  }
+}
+
+async function rollBack() {
+  const kinds = ["portal", "portal", "portal"];
+  const cluster = await startCluster({
+    kinds,
+    etcdBinary: binary("etcd"),
+    env: { ETCD_BBOLT_ON_STOP: "true" },
+  });
+  try {
+    let writes = 0;
+    for (const kind of ["etcd", "portal"]) {
+      for (const member of cluster.members) {
+        await member.terminate();
+        await member.start({ kind });
+        const key = Buffer.from(`key${writes++}`);
+        await retry(() => member.client.call("put", { key, value: key }));
+      }
+      const all = { key: Buffer.from("key"), rangeEnd: Buffer.from("kez") };
+      const hashes = new Set();
+      for (const { client } of cluster.members) {
+        same(Number((await retry(() => client.call("range", all))).count), writes);
+        hashes.add((await client.call("hashKV", { revision: 0 })).hash);
+      }
+      same(hashes.size, 1);
+    }
+  } finally {
+    await cluster.stop();
+  }
 }
 
 async function withoutLog() {

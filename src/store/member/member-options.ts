@@ -66,6 +66,8 @@ export interface MemberOptions
   readonly heapBytes?: number | undefined;
   /** Defragments at startup if at least this many bytes can be freed. Disabled if 0 or absent. */
   readonly bootstrapDefragBytes?: number;
+  /** Leaves a directory that etcd can open at every clean stop. */
+  readonly writesBboltOnStop?: boolean;
   /** The WAL directory. Defaults to <dataDir>/member/wal. */
   readonly walDir?: string | undefined;
   /** Size of one WAL segment in bytes. Defaults to the WAL's own default. */

@@ -50,6 +50,7 @@ import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
 import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
 import { SnapshotPuller } from "./snapshot/snapshot-puller.ts";
+import { writeAtStop } from "./snapshot/write-at-stop.ts";
 
 export type { MemberDependencies, MemberOptions, TransportIdentity } from "./member-options.ts";
 
@@ -103,16 +104,15 @@ export async function openLocked(
   const { memberId, clusterId } = state;
   let transport: Transport | undefined;
   let replica: MemberReplica | undefined;
-  const closeState = () =>
+  const closeState = (onStopped?: () => Promise<void>) =>
     closeAll(
-      () => (replica ?? transport)?.close(),
-      // The replica has closed the log, unless it is missing or has failed to close.
+      () => (replica ?? transport)?.close().then(onStopped),
       () => state.log.close(),
       () => state.store.close(),
       () => state.takeover?.undo(),
     );
   try {
-    await createPlaceholder(options, dependencies);
+    if (!state.takeover) await createPlaceholder(options, dependencies);
     transport = dependencies.createTransport?.({ memberId, clusterId }) ?? new NoTransport();
     replica = buildReplica(options, dependencies, state, transport);
     if (state.doubt)
@@ -126,10 +126,12 @@ export async function openLocked(
   } catch (error) {
     return closeAndThrow(error, closeState);
   }
+  const stop = () => closeState(() => writeAtStop(replica, state, options, dependencies));
+  let closing: Promise<void> | undefined;
   return {
     replica,
     finishTakeover: async () => state.takeover?.finish(),
-    close: () => closeAll(closeState, () => lock?.release()),
+    close: () => (closing ??= closeAll(stop, () => lock?.release())),
   };
 }
 

@@ -349,7 +349,7 @@ export class MemberReplica implements Replica {
     return this.#services.reconfigurer;
   }
 
-  /** Transfers leadership, waits for pending proposals, flushes and closes the components. */
+  /** Transfers leadership, waits for pending proposals, flushes and closes all but the store and the log. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -371,7 +371,6 @@ export class MemberReplica implements Replica {
     await this.#dependencies.scrubber.stop();
     await this.#housekeeping.stop();
     await this.diskProbe.close();
-    await this.#dependencies.log.close();
   }
 
   async #transferLeadership(): Promise<void> {

@@ -52,9 +52,9 @@ describe.runIf(process.platform === "linux")("member/snap/db", () => {
     expect([isLocked(path), isLocked(`${path}.adopted`)]).toEqual([true, false]);
   });
 
-  test("makes a start wait for a tool, and the wait can be aborted", async () => {
+  test.each([false, true])("makes a start wait for a tool (bbolt file: %s)", async (isBbolt) => {
     const { dataDir, path } = newDirectory();
-    await (await Portal.start({ dataDir })).close();
+    await (await Portal.start({ dataDir, flags: { "bbolt-on-stop": `${isBbolt}` } })).close();
     const tool = await hold("flock", "-s", path, "sh", "-c", "echo held; cat");
     const lock = new DatabaseFileLock(dataDir, systemDisk);
     const onWait = (warn: () => void) => Object.assign(Object.create(silentLogger), { warn });

@@ -13,7 +13,11 @@ import type { Flock } from "../../io/lock/flock.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { usedByEtcdError } from "../member/snapshot/adopt-etcd-data.ts";
-import { etcdDatabasePath, isPlaceholder } from "../member/snapshot/db-placeholder.ts";
+import {
+  etcdDatabasePath,
+  isPlaceholder,
+  isWrittenAtStop,
+} from "../member/snapshot/db-placeholder.ts";
 
 const retryMs = 100;
 
@@ -41,14 +45,16 @@ export class DatabaseFileLock {
   }
 
   /**
-   * Locks the file if it exists. Like etcd, this waits for a tool that has the placeholder open.
+   * Locks the file if it exists. Like etcd, this waits for a tool that has Portal's own file open.
    * Rejects if the file is etcd's own database and is locked, because etcd is then still running.
    */
   async acquire(log: Logger, signal: AbortSignal | undefined): Promise<void> {
     for (let attempt = 0; ; attempt++) {
       this.#held = await lockFile(this.#path);
       if (this.#held.isHeld !== false) return;
-      if (!(await isPlaceholder(this.disk, this.#path))) throw usedByEtcdError(this.#memberFolder);
+      const [disk, path] = [this.disk, this.#path];
+      if (!(await isPlaceholder(disk, path)) && !(await isWrittenAtStop(disk, path)))
+        throw usedByEtcdError(this.#memberFolder);
       if (attempt % 100 === 0) log.warn(`waiting for another program to unlock ${this.#path}`);
       await delay(systemClock, retryMs, signal);
       signal?.throwIfAborted();

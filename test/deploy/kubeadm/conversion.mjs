@@ -34,7 +34,7 @@ const variables = {
 /** The node has no CoreDNS Deployment, and its kernel may not publish its configuration. */
 const ignoredChecks = ["CoreDNSMigration", "CoreDNSUnsupportedPlugins", "SystemVerification"];
 const [convert] = commandsOf("Convert a cluster");
-const [stopApiServer, stopPortal, save, restore] = commandsOf("Return to etcd");
+const [stopApiServer, stopPortal, save, restore] = commandsOf("Return to etcd from a snapshot");
 
 export const steps = {
   "kubeadm init creates a cluster on etcd 3.5": async () => {

@@ -162,6 +162,11 @@ export const memberFlags = {
     false,
     "Compact the oldest history before the quota or the disk would refuse a write, and clear the member's NOSPACE alarm. Only live data can then fill the store. Portal only.",
   ),
+  writesBboltOnStop: boolean(
+    "bbolt-on-stop",
+    false,
+    "Write the data to member/snap/db in etcd's format at every clean stop, so that etcd and its tools can open the directory. The stop then takes as long as a snapshot. Portal only.",
+  ),
   flushIntervalMs: zeroMeans(
     defaultFlushIntervalMs,
     duration(

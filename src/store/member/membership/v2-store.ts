@@ -2,6 +2,7 @@
 // panic on a Raft snapshot without that store, and 3.5 keeps its membership there.
 
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
+import { Member } from "../../../wire/generated/rpc.ts";
 import type { Membership } from "./membership.ts";
 
 type Tree = string | { readonly [name: string]: Tree };
@@ -19,6 +20,23 @@ export function encodeV2Store(membership: Membership): Uint8Array {
   const version = membership.clusterVersion;
   const cluster = { members, removed_members: removed, ...(version && { version }) };
   return Buffer.from(JSON.stringify({ Root: nodeOf("", { 0: cluster, 1: {} }) }));
+}
+
+interface V2Node {
+  readonly Value?: string;
+  readonly Children?: Readonly<Record<string, V2Node>> | null;
+}
+
+/** Returns the members in a v2 store, and the ids of the removed ones. Throws if it is malformed. */
+export function decodeV2Store(data: Uint8Array): { members: Member[]; removed: bigint[] } {
+  const root: V2Node = JSON.parse(Buffer.from(data).toString()).Root;
+  const nodesIn = (name: string) => root.Children?.[0]?.Children?.[name]?.Children ?? {};
+  const members = Object.entries(nodesIn("members")).map(([id, { Children }]) => {
+    const fields = Object.values(Children ?? {}).map(({ Value = "" }) => JSON.parse(Value));
+    return Member.fromPartial(Object.assign({ ID: BigInt(`0x${id}`) }, ...fields));
+  });
+  const removed = Object.keys(nodesIn("removed_members")).map((id) => BigInt(`0x${id}`));
+  return { members, removed };
 }
 
 function nodeOf(path: string, tree: Tree): object {

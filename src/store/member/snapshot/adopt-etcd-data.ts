@@ -19,9 +19,15 @@ import type { DatabaseFiles } from "../../storage/database-files.ts";
 import type { WalSnapshot } from "../../wal/format.ts";
 import type { Log, LogReader } from "../loop/log.ts";
 import { voteRecordPath } from "../repair/log/vote-record.ts";
+import { adoptV2Members } from "./adopt-v2-members.ts";
 import { buildDatabase } from "./build-database.ts";
 import { buildNextDatabase, databasePath, indexOf, installNextDatabase } from "./database-swap.ts";
-import { etcdDatabasePath, isPlaceholder, replaceWithPlaceholder } from "./db-placeholder.ts";
+import {
+  etcdDatabasePath,
+  isPlaceholder,
+  isWrittenAtStop,
+  replaceWithPlaceholder,
+} from "./db-placeholder.ts";
 import { Bucket, decodeNumber, MetaRow } from "./schema.ts";
 
 export interface AdoptDependencies {
@@ -47,8 +53,8 @@ export interface Takeover {
 const adoptedName = "db.adopted";
 
 /**
- * Imports etcd's database as `db`, or resolves to undefined if the directory has no etcd database.
- * Call it at startup, before any database is open. `lastSegment` is the path of the newest WAL
+ * Imports etcd's database as `db`, or resolves to undefined if the directory has no etcd database,
+ * or only the unchanged copy that the member wrote at its last stop. Call it at startup, before any database is open. `lastSegment` is the path of the newest WAL
  * segment.
  *
  * Rejects with FAILED_PRECONDITION if etcd is using the directory, and with DATA_LOSS if its
@@ -72,6 +78,7 @@ export async function adoptEtcdData(
   if (lastSegment && (await isLocked(lastSegment))) throw usedByEtcdError(memberFolder);
   const log = logger?.named("node/snapshot/adopt-etcd-data");
   const own = databasePath(memberFolder);
+  if ((await databases.exists(own)) && (await isWrittenAtStop(disk, path))) return undefined;
   const etcdIndex = await withPathInErrors(path, indexOfEtcd(disk, path)).catch(async (error) => {
     // Portal has run here if there is a vote record, so it needs nothing from this file.
     const hasRun = lastSegment && (await disk.exists(voteRecordPath(dirname(lastSegment))));
@@ -94,9 +101,13 @@ export async function adoptEtcdData(
       );
     }
     log?.info("adopting an etcd data directory", { path });
-    await buildNextDatabase(databases, memberFolder, (backend) =>
-      withPathInErrors(path, buildDatabase({ disk, path, backend, clock })),
-    );
+    const logFolder = dirname(lastSegment);
+    // If Portal ran here before etcd, its record no longer describes the log.
+    await disk.remove(voteRecordPath(logFolder));
+    await buildNextDatabase(databases, memberFolder, async (backend) => {
+      await withPathInErrors(path, buildDatabase({ disk, path, backend, clock }));
+      await adoptV2Members(backend, { disk, snapFolder: dirname(path), logFolder });
+    });
     await installNextDatabase(databases, memberFolder);
   }
   let finished: Promise<void> | undefined;

@@ -1,7 +1,8 @@
 // The placeholder at member/snap/db, the path of etcd's database. Portal keeps its data elsewhere.
 //
-// Invariant: the file exists from before the first log entry is written, and is only ever replaced by a rename.
-// It is written after the log is created, so a placeholder without a log is never the remains of a first start.
+// Invariant: the file exists from before the first log entry is written, and is never removed. It is replaced by a
+// rename, except that write-at-stop.ts turns it into a real database in place, and the next start turns it back.
+// It is first written after the log is created, so a placeholder without a log is never the remains of a first start.
 //
 // Four kinds of program look at the file, and its four pages are laid out for them:
 //
@@ -21,10 +22,13 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { isDirectory } from "../../../io/disk/directory-access.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
+import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
-import { firstDataPage, pageSizeBytes } from "../../storage/bbolt/format.ts";
+import { encodeMetaPage, pageSizeBytes } from "../../storage/bbolt/format.ts";
 import { Bucket, MetaRow } from "./schema.ts";
 
+const meta = { pageSizeBytes, freelistPage: 2, rootPage: 3, pageEnd: 4, transactionId: 1n };
+const placeholderBytes = meta.pageEnd * pageSizeBytes;
 const title = "Portal placeholder\n";
 const text = `${title}
 This file holds no data, and a copy of it is not a backup. It shows scripts that
@@ -51,10 +55,35 @@ export function isPlaceholder(disk: Disk, path: string): Promise<boolean> {
   );
 }
 
-/** Writes the placeholder durably, unless there is a file at its path already. */
+/**
+ * Returns true if a stopping member wrote the database at `path`, and no etcd has applied an entry to
+ * it since. Never rejects.
+ */
+export async function isWrittenAtStop(disk: Disk, path: string): Promise<boolean> {
+  let file: BboltFile | undefined;
+  try {
+    file = await BboltFile.open({ disk, path });
+    const written = await file.get(Bucket.meta, Buffer.from(MetaRow.stopIndex));
+    const current = await file.get(Bucket.meta, Buffer.from(MetaRow.consistentIndex));
+    return current !== undefined && written?.equals(current) === true;
+  } catch {
+    return false;
+  } finally {
+    await file?.close();
+  }
+}
+
+/**
+ * Writes the placeholder durably, unless etcd's own database is at its path. It overwrites whatever
+ * a stopping member has written there, which needs no free space.
+ */
 export async function ensurePlaceholder(disk: Disk, memberFolder: string): Promise<void> {
   const path = etcdDatabasePath(memberFolder);
-  if (await isPlaceholder(disk, path)) return;
+  if (await isPlaceholder(disk, path)) {
+    const bytes = await withFile(disk, path, "read", (file) => file.size());
+    return bytes > placeholderBytes ? turnIntoPlaceholder(disk, path) : undefined;
+  }
+  if (await isWrittenAtStop(disk, path)) return turnIntoPlaceholder(disk, path);
   const isTaken = await disk.exists(path);
   // Portal 0.1.0 keeps an empty directory here while it runs, and leaves it behind when it is killed.
   if (isTaken && !(await isDirectory(path))) return;
@@ -95,12 +124,19 @@ async function writePlaceholder(disk: Disk, path: string): Promise<void> {
     await writer.abort().catch(() => {});
     throw error;
   }
-  await withFile(disk, path, "read-write", async (file) => {
+  await turnIntoPlaceholder(disk, path);
+}
+
+/** Each step is durable before the next, so that etcd can never open what Portal takes for the placeholder. */
+function turnIntoPlaceholder(disk: Disk, path: string): Promise<void> {
+  return withFile(disk, path, "read-write-durable", async (file) => {
     const page = Buffer.alloc(pageSizeBytes);
-    await file.write(page, 0, page.length, firstDataPage * pageSizeBytes);
+    // A tool such as `etcdutl defrag` may have left meta pages that name another freelist, or none.
+    const pages = Buffer.concat([encodeMetaPage(meta), page]);
+    await file.write(pages, 0, pages.length, pageSizeBytes);
     page.write(text);
     await file.write(page, 0, page.length, 0);
-    await file.datasync();
+    await file.truncate(placeholderBytes);
   });
 }
 

@@ -25,6 +25,8 @@ export const authTables = ["auth", "authUsers", "authRoles"] as const;
 
 export const MetaRow = {
   consistentIndex: "consistent_index",
+  /** Portal's own row: the consistent index at which a stopping member wrote the file. etcd ignores it. */
+  stopIndex: "portal_stop_index",
   term: "term",
   confState: "confState",
   storageVersion: "storageVersion",

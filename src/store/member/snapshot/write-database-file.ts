@@ -31,6 +31,8 @@ export interface WriteDatabaseFileDependencies {
   readonly signal?: AbortSignal;
   /** Omits the cluster and storage versions. etcd refuses versions that are newer than its own. */
   readonly omitsVersions?: boolean | undefined;
+  /** Overwrites the placeholder at `path`, and marks the file as this member's own (see write-at-stop.ts). */
+  readonly isAtStop?: boolean;
 }
 
 export interface DatabaseFileInfo extends SnapshotInfo {
@@ -52,8 +54,8 @@ export const snapshotWriters: Readonly<
 export async function writeDatabaseFile(
   dependencies: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileInfo> {
-  const { snapshot, disk, path, clock, signal, omitsVersions } = dependencies;
-  const writer = await BboltWriter.create({ disk, path });
+  const { snapshot, disk, path, clock, signal, omitsVersions, isAtStop = false } = dependencies;
+  const writer = await BboltWriter.create({ disk, path, overwrites: isAtStop });
   try {
     const pace = new TimeSlicer(clock, signal);
     const marks = readMetadata(snapshot);
@@ -69,7 +71,7 @@ export async function writeDatabaseFile(
     // A storage version in the file of an etcd 3.5 member would block its upgrade to 3.6.
     const hasVersion = !omitsVersions && membership.clusterVersion !== "3.5.0";
     const version = hasVersion ? storageVersionIn(membership.clusterVersion) : undefined;
-    writeRows(writer.bucket(Bucket.meta), metaRows(marks, point, version));
+    writeRows(writer.bucket(Bucket.meta), metaRows(marks, point, version, isAtStop));
     const { sizeBytes } = await writer.finish();
     return { ...point, sizeBytes, revision: marks.revision, v2Store: encodeV2Store(membership) };
   } catch (error) {
@@ -108,10 +110,12 @@ function metaRows(
   marks: StoreMetadata,
   { index, term, confState }: SnapshotPoint,
   storageVersion: string | undefined,
+  isAtStop: boolean,
 ): Row[] {
   const rows: Row[] = [[Buffer.from(MetaRow.confState), Buffer.from(confStateJson(confState))]];
   if (storageVersion) rows.push([Buffer.from(MetaRow.storageVersion), Buffer.from(storageVersion)]);
   if (index > 0) rows.push([Buffer.from(MetaRow.consistentIndex), encodeUint64(index)]);
+  if (isAtStop) rows.push([Buffer.from(MetaRow.stopIndex), encodeUint64(index)]);
   if (term > 0) rows.push([Buffer.from(MetaRow.term), encodeUint64(term)]);
   const { finishedCompaction: finished, scheduledCompaction: scheduled } = marks;
   const mark = (name: string, revision: number) => {

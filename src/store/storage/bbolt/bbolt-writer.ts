@@ -27,15 +27,21 @@ const defaultChunkBytes = 1024 * 1024;
 
 export interface BboltWriterOptions {
   readonly disk: Disk;
-  /** Path of the file to create. It must not exist yet. */
+  /** Path of the file to create. It must not exist yet, unless `overwrites` is set. */
   readonly path: string;
   /** Size of each write to the file. It must be a multiple of the page size. */
   readonly chunkBytes?: number;
+  /**
+   * Overwrites an existing file that has no valid freelist, and never removes it. The file's old meta
+   * pages may be valid, so the freelist is written last instead. bbolt refuses the file until then.
+   */
+  readonly overwrites?: boolean | undefined;
 }
 
 export class BboltWriter {
   readonly #disk: Disk;
   readonly #path: string;
+  readonly #overwrites: boolean;
   readonly #file: DiskFile;
   readonly #output: ChunkOutput;
   readonly #tree: TreeBuilder;
@@ -47,6 +53,7 @@ export class BboltWriter {
   private constructor(options: BboltWriterOptions, file: DiskFile, output: ChunkOutput) {
     this.#disk = options.disk;
     this.#path = options.path;
+    this.#overwrites = options.overwrites === true;
     this.#file = file;
     this.#output = output;
     this.#tree = new TreeBuilder(output);
@@ -59,12 +66,11 @@ export class BboltWriter {
       chunkBytes > 0 && chunkBytes % pageSizeBytes === 0,
       "chunkBytes must be a multiple of the page size",
     );
-    const file = await options.disk.open(options.path, "create-exclusive");
+    const { disk, path, overwrites } = options;
+    const file = await disk.open(path, overwrites ? "read-write" : "create-exclusive");
     const output = new ChunkOutput(file, firstDataPage * pageSizeBytes, chunkBytes);
-    // An empty freelist saves bbolt from scanning the file for free pages when it opens it.
-    const freelist = Buffer.alloc(pageSizeBytes);
-    writePageHeader(freelist, 0, firstDataPage, PageKind.freelist, 0, 0);
-    output.append(freelist, 0, pageSizeBytes);
+    if (overwrites) output.appendZeros(pageSizeBytes);
+    else output.append(emptyFreelist(), 0, pageSizeBytes);
     return new BboltWriter(options, file, output);
   }
 
@@ -113,6 +119,10 @@ export class BboltWriter {
     await this.#file.datasync();
     await this.#writeMetas(rootPage, sizeBytes / pageSizeBytes);
     await this.#file.datasync();
+    if (this.#overwrites) {
+      await this.#file.write(emptyFreelist(), 0, pageSizeBytes, firstDataPage * pageSizeBytes);
+      await this.#file.datasync();
+    }
     await this.#close();
     return { sizeBytes };
   }
@@ -123,7 +133,7 @@ export class BboltWriter {
     this.#open?.bucket.end();
     await this.#output.settled();
     await this.#close();
-    await this.#disk.remove(this.#path);
+    if (!this.#overwrites) await this.#disk.remove(this.#path);
   }
 
   /**
@@ -155,6 +165,13 @@ export class BboltWriter {
     const entry = typeof root === "number" ? header : Buffer.concat([header, root]);
     this.#buckets.push({ name: open.name, entry });
   }
+}
+
+/** An empty freelist saves bbolt from scanning the file for free pages when it opens it. */
+function emptyFreelist(): Buffer {
+  const page = Buffer.alloc(pageSizeBytes);
+  writePageHeader(page, 0, firstDataPage, PageKind.freelist, 0, 0);
+  return page;
 }
 
 /** Accepts the records of one bucket, until the next bucket starts or the file is finished. */
