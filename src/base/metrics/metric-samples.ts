@@ -1,5 +1,6 @@
 // Parses the plotted metrics from a member's /metrics endpoint, and computes rates and quantiles
-// from two readings. It uses only metric names that etcd and Portal share.
+// from two readings. Except for the causes of pauses, it uses only metric names that etcd and Portal
+// share.
 
 /**
  * A member's activity between two readings. Rates are per second. A field is null if the member did
@@ -21,7 +22,14 @@ export interface MetricSample {
   readonly cpu: number | null;
   readonly keys: number | null;
   readonly watchers: number | null;
+  /**
+   * Seconds of pauses, and slow requests, per second and by cause. Causes that did not occur are
+   * omitted. These are not nested objects, because dashboards of earlier releases accept only numbers.
+   */
+  readonly [field: CauseField]: number;
 }
+
+export type CauseField = `${"paused" | "slow"} ${string}`;
 
 /** An entry of a member's /metrics/history. It covers the minute that ended at `at`. */
 export interface HistorySample extends MetricSample {
@@ -39,7 +47,7 @@ export type Buckets = ReadonlyMap<number, number>;
 
 export interface Reading {
   readonly atMs: number;
-  /** The value of each metric, summed over all labels. */
+  /** The value of each metric, summed over all labels, and of each `CauseField`. */
   readonly values: ReadonlyMap<string, number>;
   readonly reads: Buckets;
   readonly writes: Buckets;
@@ -56,6 +64,10 @@ const scalarMetrics = new Set([
   "process_cpu_seconds_total",
   "process_resident_memory_bytes",
 ]);
+const causeMetrics = new Map([
+  ["portal_pause_seconds_total", "paused"],
+  ["portal_slow_requests_total", "slow"],
+]);
 const requestBuckets = "etcd_server_request_duration_seconds_bucket";
 const fsyncBuckets = "etcd_disk_wal_fsync_duration_seconds_bucket";
 const readTypes = new Set(["Range", "ReadonlyTxn"]);
@@ -63,9 +75,12 @@ const writeTypes = new Set(["Put", "DeleteRange", "Txn"]);
 const sampleLine = /^([a-z_]+)(?:\{([^}]*)\})? (\S+)/;
 
 /** The metric families that `readMetrics` uses. */
-export const sampledFamilies = [...scalarMetrics, requestBuckets, fsyncBuckets].map((name) =>
-  name.replace(/_bucket$/, ""),
-);
+export const sampledFamilies = [
+  ...scalarMetrics,
+  ...causeMetrics.keys(),
+  requestBuckets,
+  fsyncBuckets,
+].map((name) => name.replace(/_bucket$/, ""));
 
 export function readMetrics(text: string, atMs: number): Reading {
   const values = new Map<string, number>();
@@ -75,10 +90,16 @@ export function readMetrics(text: string, atMs: number): Reading {
     new Map<number, number>(),
   ];
   for (const line of text.split("\n")) {
-    if (!line.startsWith("etcd_") && !line.startsWith("process_")) continue;
+    if (!/^(etcd|process|portal)_/.test(line)) continue;
     const [, name = "", labels = "", value = ""] = sampleLine.exec(line) ?? [];
     if (scalarMetrics.has(name)) {
       add(values, name, Number(value));
+    } else if (causeMetrics.has(name)) {
+      add(
+        values,
+        `${causeMetrics.get(name)} ${/cause="([\w-]+)"/.exec(labels)?.[1]}`,
+        Number(value),
+      );
     } else if (name === fsyncBuckets) {
       add(fsyncs, boundOf(labels), Number(value));
     } else if (name === requestBuckets) {
@@ -109,7 +130,9 @@ export function sampleBetween(before: Reading | undefined, now: Reading): Metric
   const isRequests = reads.size + writes.size > 0;
   const perSecond = (buckets: Buckets) =>
     isRequests ? rounded((buckets.get(Number.POSITIVE_INFINITY) ?? 0) / seconds) : null;
+  const causes = [...now.values.keys()].filter((name) => !scalarMetrics.has(name) && rate(name));
   return {
+    ...Object.fromEntries(causes.map((field) => [field, rate(field)])),
     reads: perSecond(reads),
     writes: perSecond(writes),
     readMs99: milliseconds(quantile(reads, 0.99)),

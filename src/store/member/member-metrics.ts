@@ -4,6 +4,7 @@
 
 import { Counter, exponentialBounds, Histogram } from "../../base/metrics/instruments.ts";
 import { ApplyTimes } from "./apply/apply-times.ts";
+import { Pauses } from "./pauses.ts";
 
 export class MemberMetrics {
   /** Time from submitting a batch to the WAL until it is durable. */
@@ -29,6 +30,7 @@ export class MemberMetrics {
   readonly leasesRenewed = new Counter();
   readonly leasesExpired = new Counter();
   readonly applyTimes = new ApplyTimes();
+  readonly pauses = new Pauses();
   readonly leaderChanges = new Counter();
   /** Heartbeats that this leader sent more than one heartbeat interval late. */
   readonly lateHeartbeats = new Counter();

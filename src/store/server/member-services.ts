@@ -4,11 +4,10 @@
 import type { Logger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import type { HistorySample } from "../../base/metrics/metric-samples.ts";
-import { formatDuration } from "../../base/text/durations.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { SlowCallOptions } from "../../rpc/grpc/server/slow-calls.ts";
+import type { GrpcServerOptions } from "../../rpc/grpc/server/server-options.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import type { OpenSession } from "../../rpc/native/native-session.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
@@ -39,6 +38,7 @@ import { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import { registerPlaceholderMetrics } from "../api/metrics/placeholder-metrics.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { registerRuntimeMetrics } from "../api/metrics/runtime-metrics.ts";
+import { SlowRequests } from "../api/metrics/slow-requests.ts";
 import { WatchService } from "../api/watch/watch-service.ts";
 import type { JwtSettings } from "../config/auth-token.ts";
 import { FileReloader } from "../config/file-reloader.ts";
@@ -107,7 +107,8 @@ export function memberServices(
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) =>
     text === EtcdErrors.noSpace.message ? noSpaceCause(replica, config) : undefined;
-  const grpc = new GrpcServer({
+  const slow = new SlowRequests({ pauses: replica.metrics.pauses, clock, log, ended });
+  const grpcOptions: GrpcServerOptions = {
     sharesContext: true,
     admission: inFlight,
     interceptors: [
@@ -119,11 +120,12 @@ export function memberServices(
       ...(rules === undefined ? [] : [rules.guard]),
     ],
     maxReceiveMessageBytes: maxMessageBytes(config),
-    slowCalls: { ...slowCallLog(config.warnUnaryMs, log, clock), observe: times.observe },
+    slowCalls: { thresholdMs: config.warnUnaryMs, report: slow.report, observe: times.observe },
     causeOfFailure,
     onHandlerError: (error, method) =>
       log.named("api/services").error("a handler failed", { method: method.path, error }),
-  });
+  };
+  const grpc = new GrpcServer(grpcOptions, { clock: slow.serverClock });
   const watch = new WatchService(config.watch, { replica, clock, callers });
   const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges) };
   new KvService(replica, kvOptions, callers).register(grpc);
@@ -139,6 +141,7 @@ export function memberServices(
   const health = new HealthService();
   health.register(grpc);
   const registry = memberRegistry(replica, grpc, watch, times, log);
+  slow.register(registry);
   const history = new MetricsHistory({ registry, clock, samples });
   const maxPayloadBytes = maxMessageBytes(config);
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
@@ -216,23 +219,4 @@ function memberRegistry(
   registerRuntimeMetrics(registry);
   registerProcessMetrics(registry, Date.now() / 1000 - process.uptime());
   return registry;
-}
-
-/**
- * Logs a warning for each slow unary call, with its client, method and duration. The request is
- * omitted because keys and values may be confidential.
- */
-function slowCallLog(thresholdMs: number, log: Logger, clock: Clock): SlowCallOptions {
-  const lines = log.named("v3rpc/interceptor");
-  return {
-    thresholdMs,
-    report: (call, tookMs, code) =>
-      lines.warn("request stats", {
-        "start time": new Date(clock.wallNow() - tookMs).toISOString(),
-        "time spent": formatDuration(tookMs),
-        remote: call.peer.address,
-        "response type": call.method.path,
-        "status code": code,
-      }),
-  };
 }

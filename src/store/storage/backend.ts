@@ -195,6 +195,9 @@ export interface Backend {
    */
   noteLatency?(ms: number): void;
 
+  /** Whether the engine's own compactions are running, and whether a commit is waiting for them. */
+  readonly compactionState?: "idle" | "running" | "stalling";
+
   close(): Promise<void>;
 }
 

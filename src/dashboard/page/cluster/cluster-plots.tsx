@@ -2,6 +2,7 @@
 // is plotted per member.
 
 import { useMemo, useState } from "preact/hooks";
+import type { CauseField } from "../../../base/metrics/metric-samples.ts";
 import type { ClusterHistoryView, ClusterTick, MemberSample, MemberView } from "../../api.ts";
 import { Choice } from "../components/controls.tsx";
 import { Plot, type PlotLine } from "../components/plot.tsx";
@@ -14,6 +15,7 @@ import {
   formatRate,
 } from "../lib/format.ts";
 import { type Incremental, useResource } from "../lib/use-resource.ts";
+import { causeLines } from "./cause-lines.ts";
 import { plottedTicks } from "./plotted-ticks.ts";
 
 interface ClusterPlotsProps {
@@ -21,7 +23,7 @@ interface ClusterPlotsProps {
   readonly members: readonly MemberView[];
 }
 
-type Field = keyof MemberSample;
+type Field = Exclude<keyof MemberSample, CauseField>;
 
 const spanLabels = { live: "10 minutes", hour: "Hour", day: "Day" } as const;
 const spansMs = { live: 600_000, hour: 3_600_000, day: 86_400_000 } as const;
@@ -99,6 +101,8 @@ function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) 
   return [
     ["Requests", [aggregate("reads", "reads"), aggregate("writes", "writes")], formatRate, 10],
     ["Write latency", latency, formatMs, 2],
+    ["Pauses (% of the time)", causeLines(ticks, "paused", Math.max), formatPercent, 0.01],
+    ["Slow requests", causeLines(ticks, "slow", (a, b) => a + b), formatRate, 1],
     ["Disk sync, p99", eachMember("fsyncMs99"), formatMs, 2],
     // Lag is computed by polling all members at once, so the members' own history does not include
     // it.

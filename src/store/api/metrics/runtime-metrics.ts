@@ -48,7 +48,7 @@ export function registerRuntimeMetrics(registry: MetricRegistry): void {
   });
   registry.summary(
     "go_gc_duration_seconds",
-    "Always zero: garbage collection pauses are not measured.",
+    "Always zero: see portal_pause_seconds_total.",
     () => ({
       quantiles: [0, 0.25, 0.5, 0.75, 1].map((share) => [share, 0] as const),
       sum: 0,

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { InternalRaftRequest } from "../../../wire/generated/raft_internal.ts";
 import { EntryType } from "../../raft/types.ts";
+import { MemberMetrics } from "../member-metrics.ts";
 import { bytes, turns } from "../testing/member-world.ts";
 import { Applier } from "./applier.ts";
 
@@ -21,7 +22,7 @@ async function queueBehindLoad({ batches, applyMs }: { batches: number; applyMs:
     store: { consistentIndex: 0, prefetcher },
     stateMachine: { apply: () => void clock.advance(applyMs) },
     proposals: { take: ignore },
-    metrics: { applyTimes: { begin: ignore, count: ignore, end: ignore } },
+    metrics: new MemberMetrics(),
     raw: { term: 1 },
     delivery: { admitsEntry: () => true },
     onApplied: ignore,

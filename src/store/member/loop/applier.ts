@@ -47,6 +47,7 @@ import { isUnfinished, type Outcome } from "../apply/outcome.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
 import type { WatchDelivery } from "../maintenance/watch-delivery.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
+import { minPauseMs, type PauseCause } from "../pauses.ts";
 import type { DamageContainment } from "../repair/damage-containment.ts";
 import type { Proposals } from "./proposals.ts";
 
@@ -131,6 +132,9 @@ export class Applier {
    */
   #firstPauseMs = 0;
   #holdEndMs: number | undefined;
+  /** The time at which the queue was last empty, and that at which the last slice began. */
+  #busySinceMs = 0;
+  #sliceStartMs = 0;
   readonly #idleWaiters: (() => void)[] = [];
 
   constructor(options: ApplierOptions, dependencies: ApplierDependencies) {
@@ -164,9 +168,14 @@ export class Applier {
     while (!this.isIdle) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
   }
 
-  #runSlice(ms: number): void {
-    const { clock } = this.#dependencies;
+  /** `waitedFor` is the reason why this slice was deferred, if it was. */
+  #runSlice(ms: number, waitedFor?: PauseCause): void {
+    const { clock, metrics } = this.#dependencies;
     let nowMs = clock.now();
+    if (waitedFor === undefined) this.#busySinceMs = nowMs;
+    else if (nowMs - this.#busySinceMs >= minPauseMs)
+      metrics.pauses.mark(waitedFor, this.#sliceStartMs, nowMs);
+    this.#sliceStartMs = nowMs;
     this.#sliceEndMs = this.isTimeSliced ? nowMs + ms : Number.POSITIVE_INFINITY;
     // A batch can arrive in every turn of the event loop, so a queue would never shrink if a slice
     // applied only one.
@@ -308,20 +317,23 @@ export class Applier {
    * typical batch must not allocate a promise, and a paused entry must be hidden before any other
    * code runs.
    */
-  #scheduleSlice(): void {
+  #scheduleSlice(cause: PauseCause = "apply"): void {
     const { clock, guard, store } = this.#dependencies;
     if (this.#load) {
-      void this.#load.then(() => this.#scheduleSlice());
+      void this.#load.then(() => this.#scheduleSlice("disk-read"));
       this.#load = undefined;
       return;
     }
     const pausedMs = clock.now();
     const slice = () => {
       const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, minSliceMs) : maxSliceMs;
-      this.#runSlice(Math.min(maxSliceMs, ms));
+      this.#runSlice(Math.min(maxSliceMs, ms), cause);
     };
     let pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdPollMs : undefined);
-    if (!this.#steps && store.isBacklogged) pauseMs = backlogPollMs;
+    if (!this.#steps && store.isBacklogged) {
+      pauseMs = backlogPollMs;
+      cause = store.backend.compactionState === "stalling" ? "compaction" : "flush";
+    }
     if (pauseMs === undefined) setImmediate(guard, slice);
     else clock.setTimer(pauseMs, () => guard(slice));
   }

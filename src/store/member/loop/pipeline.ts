@@ -3,6 +3,7 @@
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { SlowDiskHandover } from "../leadership/slow-disk-handover.ts";
+import { minPauseMs } from "../pauses.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
 import { AppliedPoll } from "./applied-poll.ts";
 import { Applier, type ApplierDependencies } from "./applier.ts";
@@ -54,6 +55,7 @@ export function createPipeline(
   const loop: RaftLoop = new RaftLoop({
     ...dependencies,
     retention: options,
+    pauses: metrics.pauses,
     proposals,
     reads,
     poll,
@@ -72,6 +74,7 @@ export function createPipeline(
       sendSnapshot: (message) => snapshots.send(message),
       onLogWritten: (ms, bytes) => {
         metrics.onLogWritten(ms, bytes);
+        if (ms >= minPauseMs) metrics.pauses.mark("wal-sync", clock.now() - ms, clock.now());
         if (bytes > 0) store.backend.noteLatency?.(ms);
       },
       onRunDone: () => drain.check(),
@@ -85,7 +88,9 @@ export function createPipeline(
     clock,
     ticksUntilWork: () => dependencies.raw.ticksUntilWork,
     tick: () => loop.tick(),
-    onTimer: () => {
+    onTimer: (dueMs, nowMs) => {
+      // Unlike the counters of the event loop, this also reveals a process that got no CPU time.
+      metrics.pauses.record("event-loop", dueMs, nowMs);
       loop.run();
       handler.onTimer();
     },

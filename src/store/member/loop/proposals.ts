@@ -93,6 +93,12 @@ export class Proposals {
     return this.#pending;
   }
 
+  /** The time at which the proposal that is expected to be applied next was submitted. */
+  get oldestMs(): number {
+    const next = this.#awaited[this.#next];
+    return next?.proposer === undefined ? Number.POSITIVE_INFINITY : next.startedMs;
+  }
+
   get hasCapacity(): boolean {
     const { maxPendingProposals, maxPendingBytes } = this.#limits;
     const items = Math.max(this.#pending, this.#queue.length);

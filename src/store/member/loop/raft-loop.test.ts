@@ -96,6 +96,7 @@ it("a follower delays its acknowledgements while its apply backlog is too large"
     clock: new ManualClock(),
     retention: { snapshotCatchupEntries: 100, keptBytes: 1000, cachedLogBytes: 1000 },
     catchUps: {},
+    pauses: { record: ignore },
     transport: { send: (sent: Message[]) => acknowledged.push(...sent.map(({ index }) => index)) },
     applier: { isIdle: true, add: (_: unknown, done: () => void) => applying.push(done) },
     proposals: { waiting: 0, dropLeaderProposals: ignore },

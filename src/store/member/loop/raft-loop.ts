@@ -47,6 +47,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { HardState } from "../../raft/types.ts";
 import type { WalRefusedError } from "../../wal/errors.ts";
+import type { Pauses } from "../pauses.ts";
 import type { ReplicaDependencies } from "../replica-options.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
@@ -101,6 +102,7 @@ export interface RaftLoopDependencies
     ReplicaDependencies,
     "raw" | "storage" | "log" | "hardState" | "transport" | "clock" | "catchUps"
   > {
+  readonly pauses: Pauses;
   readonly proposals: Proposals;
   readonly reads: ReadRounds;
   readonly poll: AppliedPoll;
@@ -131,6 +133,7 @@ export class RaftLoop {
   readonly #storage: LogStorage;
   readonly #transport: Transport;
   readonly #clock: Clock;
+  readonly #pauses: Pauses;
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
   readonly #poll: AppliedPoll;
@@ -166,6 +169,7 @@ export class RaftLoop {
     this.#storage = dependencies.storage;
     this.#transport = dependencies.transport;
     this.#clock = dependencies.clock;
+    this.#pauses = dependencies.pauses;
     this.#proposals = dependencies.proposals;
     this.#reads = dependencies.reads;
     this.#poll = dependencies.poll;
@@ -285,6 +289,7 @@ export class RaftLoop {
     if (this.#isStopped || this.#writer.isAtFailpoint) return;
     try {
       const startedMs = this.#clock.now();
+      this.#recordWaits(startedMs);
       for (;;) {
         this.#offerProposals(startedMs);
         this.#offerReads(startedMs);
@@ -315,6 +320,13 @@ export class RaftLoop {
     this.#isStopped = true;
     this.#writer.stop();
     this.#catchUps.endAll();
+  }
+
+  /** In a cluster, a request waits for peers during the time that no local cause explains. */
+  #recordWaits(nowMs: number): void {
+    this.#pauses.record("wal-sync", this.#writer.busySinceMs ?? nowMs, nowMs);
+    if (this.isSingleMember) return;
+    this.#pauses.record("peer", Math.min(this.#proposals.oldestMs, this.#reads.oldestMs), nowMs);
   }
 
   #offerProposals(nowMs: number): void {

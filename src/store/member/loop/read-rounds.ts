@@ -69,6 +69,12 @@ export class ReadRounds {
     return (this.#inFlight ?? this.#confirmed.at(-1))?.number;
   }
 
+  /** The time at which the oldest waiting read arrived. */
+  get oldestMs(): number {
+    const { waiters = this.#queued } = this.#confirmed[0] ?? this.#inFlight ?? {};
+    return waiters[0]?.startedMs ?? Number.POSITIVE_INFINITY;
+  }
+
   /** Queues a read for the next round. Returns false if too many reads are already waiting. */
   add(reader: Reader, nowMs: number): boolean {
     if (this.waiting >= this.#maxWaiters) return false;

@@ -16,8 +16,8 @@ export interface TickerDependencies {
   /** Returns the number of ticks after which the core may have work to do, at least 1. */
   ticksUntilWork(): number;
   tick(): void;
-  /** Called after the ticks of each timer. */
-  onTimer(): void;
+  /** Called after the ticks of each timer, with the time at which the timer was due. */
+  onTimer(dueMs: number, nowMs: number): void;
 }
 
 const maxTicksPerTimer = 5;
@@ -68,8 +68,9 @@ export class Ticker {
     const dependencies = this.#dependencies;
     for (; this.#delivered < this.#planned; this.#delivered++) dependencies.tick();
     if (this.#timer === undefined) return;
+    const dueMs = this.#startMs + this.#planned * this.#tickMs;
     this.#schedule(Math.min(maxTicksPerTimer, Math.ceil(dependencies.ticksUntilWork() / 2)));
-    dependencies.onTimer();
+    dependencies.onTimer(dueMs, this.#startMs);
   };
 
   #schedule(ticks: number): void {

@@ -119,7 +119,9 @@ export class CompactionPacer {
       return false;
     }
     reporter.afterStep();
-    metrics.compactionPauseMs.observe(clock.now() - startedMs);
+    const endedMs = clock.now();
+    metrics.compactionPauseMs.observe(endedMs - startedMs);
+    metrics.pauses.record("compaction", startedMs, endedMs);
     return hasMore;
   }
 }

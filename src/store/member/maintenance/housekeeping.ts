@@ -72,6 +72,11 @@ export class Housekeeping {
     this.#expiryBurst = new ExpiryBurstDetector(options, dependencies);
     this.#compaction = new CompactionPacer(options, dependencies);
     this.#compaction.onFailed = (error) => this.#onCompactionFailed(error);
+    dependencies.metrics.pauses.backgroundJob = () => {
+      if (this.#flushing) return "flush";
+      const isMerging = (this.#store.backend.compactionState ?? "idle") !== "idle";
+      return isMerging || this.#compaction.isRunning ? "compaction" : "none";
+    };
     this.#store.runSteps = (steps) =>
       new TimeSlicer(dependencies.clock).run(steps, () => this.#store.prefetcher.whenResponsive());
   }

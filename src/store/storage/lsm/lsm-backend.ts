@@ -90,6 +90,7 @@ export class LsmBackend implements Backend {
     | undefined;
   #defragmenting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
+  #isStalled = false;
 
   constructor(tuning: Tuning, dependencies: LsmBackendDependencies) {
     this.versions = dependencies.versions;
@@ -257,6 +258,11 @@ export class LsmBackend implements Backend {
     this.#compactor.noteLatency(ms);
   }
 
+  get compactionState(): "idle" | "running" | "stalling" {
+    if (!this.#compactor.isRunning) return "idle";
+    return this.#isStalled ? "stalling" : "running";
+  }
+
   size(): ReturnType<Backend["size"]> {
     const version = this.versions.current;
     if (this.#cachedSize?.version !== version) {
@@ -295,7 +301,10 @@ export class LsmBackend implements Backend {
   }
 
   async #commit(batch: WriteBatch, onVisible: (() => void) | undefined): Promise<void> {
-    await this.#compactor.whenWritable();
+    this.#isStalled = true;
+    await this.#compactor.whenWritable().finally(() => {
+      this.#isStalled = false;
+    });
     await failpoints.beforeStartDBTxn?.reach();
     await this.versions.change(
       async (number) => {

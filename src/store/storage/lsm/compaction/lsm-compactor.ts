@@ -131,6 +131,10 @@ export class LsmCompactor {
     this.#throttle = new Throttle(dependencies.clock);
   }
 
+  get isRunning(): boolean {
+    return this.#busy.size > 0;
+  }
+
   /** Starts any compactions that are due, unless a failure's backoff is still running. */
   maybeSchedule(): void {
     if (this.#backoffTimer === undefined && this.#dependencies.versions.isWritten) this.#startDue();
