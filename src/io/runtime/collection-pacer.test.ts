@@ -4,11 +4,18 @@ import { ManualClock, settle } from "../testing/manual-clock.ts";
 import { paceCollections } from "./collection-pacer.ts";
 
 /** Paces a model of a heap. All sizes are in MiB. */
-function createWorld({ old = 20, jitter = 0, load = 0, finish = () => Promise.resolve() } = {}) {
+function createWorld({
+  old = 20,
+  jitter = 0,
+  load = 0,
+  limit = 4096,
+  finish = () => Promise.resolve(),
+} = {}) {
   const clock = new ManualClock();
   const heap = { objects: 0, shortLived: 0, longLived: 0, peak: 0 };
   const counts = { young: 0, all: 0, trims: 0 };
   const model = {
+    limitBytes: limit * 2 ** 20,
     usedBytes: () => ({
       young: heap.objects * 2 ** 20,
       old: old * 2 ** 20,
@@ -52,8 +59,15 @@ test("bounds the dead buffers of a burst with fewer full collections than V8, an
   expect(counts).toMatchObject({ all: 6, trims: 1 });
 });
 
-test("collects the whole heap at most every 10 s under a light load", async () => {
-  const { counts, write } = createWorld();
+test("collects the whole heap only for 32 MiB of garbage under a light load", async () => {
+  const { heap, counts, write } = createWorld();
+  await write(120, 1000);
+  expect(counts).toEqual({ young: 120, all: 3, trims: 3 });
+  expect(heap.peak).toBeLessThan(38);
+});
+
+test("collects a heap with a small limit every 10 s under a light load", async () => {
+  const { counts, write } = createWorld({ limit: 64 });
   await write(30, 1000);
   expect(counts).toEqual({ young: 30, all: 3, trims: 3 });
 });

@@ -4,6 +4,9 @@
 // scavenges and need a full collection. glibc keeps the freed memory until it is trimmed.
 //
 // Trimming during a burst, or a low mmap threshold, would cost a page fault for every 4 KiB written.
+//
+// A full collection stops the thread for about 10 ms, however little it frees, and competes for the
+// CPU for longer. A lightly loaded member has to run it rarely, or it would determine the p99 latency.
 
 import { repeat } from "../../base/async/repeat.ts";
 import { bufferGrowth } from "../../base/buffer-growth.ts";
@@ -19,6 +22,8 @@ const cycleBytes = 72 * mebibyte;
 /** The cost of a full collection grows with the heap, so the garbage must be this share of it. */
 const minGarbageShare = 0.2;
 const maxGarbageShare = 0.8;
+/** Under a light load, this much garbage may accumulate, unless the heap's limit is small. */
+const quietGarbageBytes = 32 * mebibyte;
 /** A trim, and a full collection for less than the maximum share, happen at most this often. */
 const tidyIntervalMs = 10_000;
 /** V8 scavenges often enough in a process that is busy for this much of an interval. */
@@ -33,6 +38,7 @@ export function paceCollections(
   jitter: number = Math.random(),
 ): Disposable {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
+  const toleratedBytes = Math.min(quietGarbageBytes, heap.limitBytes / 16);
   let youngBytes = 0;
   let busyMs = heap.busyMs();
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
@@ -70,7 +76,9 @@ export function paceCollections(
     if (isBusy && !isDue) return;
     // The memtables that were live throughout a burst are dead now.
     if (hadBurst && isDue) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
-    const garbage = collectYoung();
+    const share = collectYoung();
+    const isTolerated = !hadBurst && !isBusy && share * heap.usedBytes().old < toleratedBytes;
+    const garbage = isTolerated ? 0 : share;
     isTrimDue = isDue && (hadBurst || garbage > minGarbageShare);
     if (isTrimDue) [tidiedMs, hadBurst] = [clock.now(), false];
     if (garbage > (isTrimDue ? minGarbageShare : maxGarbageShare)) void collectAll();

@@ -10,6 +10,7 @@ import { collectConcurrently } from "./collect-garbage.ts";
 import { callLibc } from "./libc.ts";
 
 export interface ProcessHeap {
+  readonly limitBytes: number;
   usedBytes(): { readonly young: number; readonly old: number; readonly buffers: number };
   /** Returns the total time for which the event loop has been busy. */
   busyMs(): number;
@@ -35,6 +36,7 @@ export function processHeap(): ProcessHeap {
     setFlags(`--semi-space-growth-factor=${running > 0 ? 1 : 2}`);
   };
   return {
+    limitBytes: getHeapStatistics().heap_size_limit,
     usedBytes() {
       const { used_heap_size: all, external_memory: buffers } = getHeapStatistics();
       const space = getHeapSpaceStatistics().find((one) => one.space_name === "new_space");
