@@ -26,13 +26,12 @@ export class ClusterGuard implements ServerInterceptor {
   readonly #dependencies: ClusterGuardDependencies;
   /** Open streams that require a leader. */
   readonly #streams = new Set<ServerCallBase>();
-  readonly #timer: Timer;
+  /** Starts with the first such stream. */
+  #timer: Timer | undefined;
   #isClosed = false;
 
   constructor(dependencies: ClusterGuardDependencies) {
     this.#dependencies = dependencies;
-    const { clock, electionTimeoutMs } = dependencies;
-    this.#timer = repeat(clock, electionTimeoutMs, () => this.#failLeaderlessStreams());
   }
 
   readonly begin = (call: ServerCall): CallObserver | undefined => {
@@ -52,11 +51,14 @@ export class ClusterGuard implements ServerInterceptor {
 
   close(): void {
     this.#isClosed = true;
-    this.#timer.cancel();
+    this.#timer?.cancel();
   }
 
   #track(call: ServerCall): CallObserver | undefined {
     if (!(call instanceof ServerCallBase)) return undefined;
+    const { clock, electionTimeoutMs } = this.#dependencies;
+    if (!this.#isClosed)
+      this.#timer ??= repeat(clock, electionTimeoutMs, () => this.#failLeaderlessStreams());
     this.#streams.add(call);
     return { onEnd: () => this.#streams.delete(call) };
   }

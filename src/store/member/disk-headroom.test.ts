@@ -1,7 +1,7 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { DiskReserve } from "../../io/disk/disk-reserve.ts";
 import { writeTextFile } from "../../io/disk/text-file.ts";
-import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { ManualClock, settle } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { PutRequest } from "../../wire/generated/rpc.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -33,6 +33,25 @@ async function start(disk: MemoryDisk, agents: number, freeBytes: number) {
 test("a store without agents keeps no reserve", async () => {
   const { reserve, covers } = await start(new MemoryDisk(1), 0, 1e10);
   expect([reserve.bytes, covers("scheduler/agents/one")]).toEqual([0, false]);
+});
+
+test.each([
+  ["an idle member with ample space", 1e11, 0, 2],
+  ["an idle member with little space", 1e9, 0, 20],
+  ["a member that applies writes", 1e11, 1, 20],
+])("%s measures as often as it needs to", async (_, freeBytes, revisionsPerSecond, expected) => {
+  const clock = new ManualClock();
+  const store = { memtableBytes: 0, backend: {}, currentRevision: 1 };
+  const disk = { freeBytes: vi.fn(async () => freeBytes) };
+  const headroom = new DiskHeadroom({ dataDir: "/data" }, { clock, disk, store: store as never });
+  for (let second = 0; second < 20; second++) {
+    store.currentRevision += revisionsPerSecond;
+    headroom.tick();
+    await settle();
+    clock.advance(1000);
+  }
+  // Each measurement asks for the database's disk and the WAL's.
+  expect(disk.freeBytes).toHaveBeenCalledTimes(2 * expected);
 });
 
 test("a small disk gets a small reserve", async () => {

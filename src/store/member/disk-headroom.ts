@@ -30,6 +30,9 @@ export interface DiskHeadroomDependencies {
 }
 
 const measureMs = 1000;
+/** An idle member measures less often while it has more than `ampleBytes` to spare. */
+const idleMeasureMs = 10_000;
+const ampleBytes = 4 * 1024 * 1024 * 1024;
 /** Space on the WAL's disk for deletes, compactions and elections. */
 const logHeadroomBytes = 1024 * 1024;
 /** An upper estimate of the bytes that a command takes besides its message. */
@@ -56,7 +59,8 @@ export class DiskHeadroom {
   #spareBytes = Number.POSITIVE_INFINITY;
   /** Bytes admitted since the last measurement began. */
   #chargedBytes = 0;
-  #measureAtMs = 0;
+  #measuredMs = Number.NEGATIVE_INFINITY;
+  #measuredRevision = 0;
   #isMeasuring = false;
   /** The largest size of the reserve in this run. */
   #peakReserveBytes: number | undefined;
@@ -108,7 +112,11 @@ export class DiskHeadroom {
 
   /** An idle member measures too, because another program can fill its disk. */
   tick(): void {
-    if (this.#dependencies.clock.now() >= this.#measureAtMs) void this.measure();
+    const { clock, store } = this.#dependencies;
+    const isIdle = this.#chargedBytes === 0 && store.currentRevision === this.#measuredRevision;
+    const canWait = isIdle && !this.shortage && this.#spareBytes > ampleBytes;
+    if (clock.now() - this.#measuredMs >= (canWait ? idleMeasureMs : measureMs))
+      void this.measure();
   }
 
   async measure(): Promise<void> {
@@ -134,7 +142,8 @@ export class DiskHeadroom {
       Math.min(logSpareBytes, dataBytes - factor * headroomBytes) - 2 * pendingBytes;
     this.#chargedBytes -= earlierBytes;
     this.shortage = this.#spareBytes < 0 ? this.#tightest : undefined;
-    this.#measureAtMs = clock.now() + measureMs;
+    this.#measuredMs = clock.now();
+    this.#measuredRevision = store.currentRevision;
     // A damaged database refuses the read.
     await this.#fillReserve().catch(() => undefined);
     this.#isMeasuring = false;

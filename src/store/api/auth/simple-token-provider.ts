@@ -43,7 +43,8 @@ export class SimpleTokenProvider implements TokenProvider {
   readonly #options: SimpleTokenOptions;
   readonly #dependencies: SimpleTokenDependencies;
   readonly #tokens: SimpleTokens;
-  readonly #sweeps: Timer;
+  /** Starts with the first token, so that a member without users does not wake up for it. */
+  #sweeps: Timer | undefined;
   readonly #waiters = new Set<Waiter>();
   #polls: Timer | undefined;
 
@@ -51,10 +52,9 @@ export class SimpleTokenProvider implements TokenProvider {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, maxTokens, manyPerUser });
-    const { auth, clock } = dependencies;
+    const { auth } = dependencies;
     auth.onTokenAssigned = (user, token) => this.#assign(user, token);
     auth.onChanged = (change) => this.#onChanged(change);
-    this.#sweeps = repeat(clock, sweepMs, () => this.#tokens.sweep(clock.now()));
   }
 
   find(token: string): SimpleToken | undefined {
@@ -92,7 +92,7 @@ export class SimpleTokenProvider implements TokenProvider {
     const { auth } = this.#dependencies;
     auth.onTokenAssigned = undefined;
     auth.onChanged = undefined;
-    this.#sweeps.cancel();
+    this.#sweeps?.cancel();
     this.#polls?.cancel();
     for (const waiter of this.#waiters) waiter.resolve();
     this.#waiters.clear();
@@ -102,6 +102,7 @@ export class SimpleTokenProvider implements TokenProvider {
     const { auth, clock } = this.#dependencies;
     const passwordHash = auth.user(user)?.passwordHash ?? "";
     this.#tokens.assign(token, user, passwordHash, clock.now());
+    this.#sweeps ??= repeat(clock, sweepMs, () => this.#tokens.sweep(clock.now()));
     for (const waiter of this.#waiters) if (waiter.token === token) this.#end(waiter);
   }
 
