@@ -35,6 +35,7 @@ const extraSections = [
   "native",
   "node",
   "repair",
+  "tail",
   "writes",
 ];
 /** Benchmarks that are separate programs with their own options. */

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ClusterWorkload } from "../support/cluster-workload.mjs";
 import { elapsedMs, settle } from "../support/measure.mjs";
+import { formatPauses, pauseReader } from "../support/pauses.mjs";
 import { cpuSeconds, memoryMegabytes } from "../support/process-stats.mjs";
 import { formatNumber, p99 } from "../support/report.mjs";
 
@@ -110,6 +111,8 @@ async function hold({ scaled, record, defer }, store, workload, { nodes, minutes
     writes.add(ms);
     recent.add(ms);
   };
+  const readPauses = pauseReader(store.members[0]);
+  await readPauses();
   const [startedMs, durationMs] = [performance.now(), minutes * minuteMs];
   const running = workload.run({ nodes, durationMs, onWrite, onPage: (ms) => pagesMs.push(ms) });
   for (let minute = 1; minute <= minutes; minute++) {
@@ -118,6 +121,8 @@ async function hold({ scaled, record, defer }, store, workload, { nodes, minutes
     rows.push({ writeP99Ms: recent.p99, cores, peakMiB, diskGb: diskGb(store) });
     record(`Minute ${minute}`, rows.at(-1));
     [recent, peakMiB, cpu] = [new Latencies(), 0, cpuSeconds(pid)];
+    const pauses = await readPauses();
+    if (pauses.length > 0) console.log(`large-cluster, minute ${minute}: ${formatPauses(pauses)}`);
     if (!compactions.includes(minute)) continue;
     compactor.kv.compact(revision).catch((error) => workload.noteFailure(error));
     revision = workload.revision;

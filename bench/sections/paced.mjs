@@ -41,9 +41,10 @@ export async function run({ start, scaled, record }) {
 }
 
 /** Creates the objects and watches them. The client uses a follower, as most clients of a cluster do. */
-async function openWorkload(store) {
+export async function openWorkload(store) {
   const { leader, followers } = await store.roles();
-  const client = store.client(followers[0] ?? leader);
+  const member = followers[0] ?? leader;
+  const client = store.client(member);
   for (let first = 0; first < objects; first += objectsPerTxn) {
     const puts = Array.from({ length: objectsPerTxn }, (_, at) => put(first + at));
     await client
@@ -61,6 +62,7 @@ async function openWorkload(store) {
     watchError = error;
   });
   return {
+    member,
     async write() {
       const index = writes++;
       const key = keyOf(index);
@@ -76,20 +78,24 @@ async function openWorkload(store) {
   };
 }
 
-/** Starts writes as a Poisson process, without waiting for earlier ones, and returns a row. */
-async function measurePhase(store, write, perSecond, durationMs) {
+/** Starts writes as a Poisson process, without waiting for earlier ones. Resolves to their latencies. */
+export async function writeAtRandom(write, perSecond, durationMs) {
   const gapMs = () => (-1000 * Math.log(Math.random())) / perSecond;
+  const writes = [];
+  const startedMs = performance.now();
+  for (let atMs = 0; atMs < durationMs; atMs += gapMs()) {
+    const earlyMs = startedMs + atMs - performance.now();
+    if (earlyMs > 0) await sleep(earlyMs);
+    writes.push(elapsedMs(write));
+    writes.at(-1).catch(() => {}); // `Promise.all` reports the failure.
+  }
+  return Promise.all(writes);
+}
+
+async function measurePhase(store, write, perSecond, durationMs) {
   let timesMs;
   const { cpuMicros } = await measure(store, async () => {
-    const writes = [];
-    const startedMs = performance.now();
-    for (let atMs = 0; atMs < durationMs; atMs += gapMs()) {
-      const earlyMs = startedMs + atMs - performance.now();
-      if (earlyMs > 0) await sleep(earlyMs);
-      writes.push(elapsedMs(write));
-      writes.at(-1).catch(() => {}); // `Promise.all` reports the failure.
-    }
-    timesMs = await Promise.all(writes);
+    timesMs = await writeAtRandom(write, perSecond, durationMs);
     return { count: timesMs.length };
   });
   const residentMiB = Math.max(...store.pids.map((pid) => memoryMegabytes(pid).total));

@@ -23,4 +23,7 @@ export async function run({ start, scaled, record }) {
   await sleep(3_000);
   await phase("Idle", () => sleep(scaled(5_000)));
   await phase("20 puts per second", () => drive({ perSecond: 20, durationMs: scaled(8_000) }, put));
+  // V8 compiles code and shrinks the heap for a while after any load.
+  await sleep(scaled(40_000));
+  await phase("Idle after a minute", () => sleep(scaled(15_000)));
 }

@@ -10,7 +10,11 @@ export function median(numbers) {
 }
 
 export function p99(numbers) {
-  return Float64Array.from(numbers).sort()[Math.ceil(numbers.length * 0.99) - 1] ?? Number.NaN;
+  return quantile(numbers, 0.99);
+}
+
+export function quantile(numbers, share) {
+  return Float64Array.from(numbers).sort()[Math.ceil(numbers.length * share) - 1] ?? Number.NaN;
 }
 
 /** Formats a number with three significant digits: 48612.3 as "48,600", and 0.1334 as "0.133". */

@@ -12,6 +12,7 @@ const layouts = {
     ["rate", "per second"],
     ["p50Ms", "p50, ms"],
     ["p99Ms", "p99, ms"],
+    ["p999Ms", "p99.9, ms"],
   ],
   "CPU time per operation": [
     ["cpuMicros", "all threads, µs"],
