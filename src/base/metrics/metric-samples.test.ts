@@ -34,3 +34,16 @@ test("a restarted member has a null rate instead of a negative one", () => {
 test("an empty histogram has no quantile", () => {
   expect(quantile(new Map([[Number.POSITIVE_INFINITY, 0]]), 0.5)).toBeUndefined();
 });
+
+test("pauses and slow requests become numeric fields for the causes that occurred", () => {
+  const causes = (gcSeconds: number, slow: number) => `portal_pause_seconds_total{cause="peer"} 3
+portal_pause_seconds_total{cause="gc"} ${gcSeconds}
+portal_slow_requests_total{cause="wal-sync",during="none"} ${slow}
+portal_slow_requests_total{cause="wal-sync",during="flush"} ${slow}
+`;
+  const sample = sampleBetween(readMetrics(causes(1, 0), 0), readMetrics(causes(1.5, 4), 2_000));
+  expect(Object.entries(sample).filter(([, value]) => value !== null)).toEqual([
+    ["paused gc", 0.25],
+    ["slow wal-sync", 4],
+  ]);
+});
