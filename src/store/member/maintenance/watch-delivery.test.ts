@@ -65,6 +65,33 @@ test("a stalled watcher does not slow down the writers", async () => {
   expect((await underLoad(0, 3000, 50)).turns).toBeLessThanOrEqual(unlimited.turns + 2);
 });
 
+test("a steady stream of events to many watchers is sent in larger responses, until it stops", async () => {
+  const world = new MemberWorld();
+  const { watchHub } = await world.open();
+  onTestFinished(() => world.close());
+  const sentMs: number[] = [];
+  const deliver = () => {
+    if (sentMs.at(-1) !== world.clock.now()) sentMs.push(world.clock.now());
+    return true;
+  };
+  for (let count = 0; count < 1000; count++)
+    watchHub.watch({ ...spec, startRevision: 0 }, Object.assign(new RecordingSink(), { deliver }));
+  /** Puts every 2 ms, and returns the times between the deliveries. */
+  const gapsOfPuts = async (count: number) => {
+    sentMs.length = 0;
+    for (let done = 0; done < count; done++) {
+      await world.put("k", "v");
+      await turns(1);
+      world.clock.advance(2);
+    }
+    await world.pass(100);
+    return sentMs.slice(1).map((ms, at) => Math.round(ms - sentMs[at]!));
+  };
+  const gapsMs = await gapsOfPuts(150);
+  expect([gapsMs[0], gapsMs.at(-1), Math.max(...gapsMs)]).toEqual([10, 30, 30]);
+  expect(await gapsOfPuts(2)).toEqual([10]);
+});
+
 /** Creates a watcher that is 500 steps of history behind. Each step takes 0.1 ms. */
 function farBehind() {
   const [history, clock, sink] = [new ArrayHistory(), new ManualClock(), new RecordingSink()];

@@ -25,6 +25,12 @@ import { DatabaseDamagedError } from "../../storage/errors.ts";
  */
 const pauseMsPerResponse = 0.01;
 const maxPauseMs = 10;
+/**
+ * That pause leaves a client no time for anything but reading responses. While events keep arriving
+ * during the pauses, each pause is therefore longer than the last, up to `maxPauseStretch` times.
+ */
+const pauseGrowth = 1.1;
+const maxPauseStretch = 3;
 
 const catchUpShare = 2;
 const minSliceMs = 0.25;
@@ -70,6 +76,9 @@ export class WatchDelivery {
   /** Whether catching up is waiting for cold history. */
   #isLoading = false;
   #pauseEndMs = 0;
+  #pauseStretch = 1;
+  /** Whether events have had to wait for the current pause to end. */
+  #hasDeferred = false;
   /** When the last slice ended with work left over; undefined if it finished its work. */
   #yieldedMs: number | undefined;
   #pacingBytes = 0;
@@ -140,9 +149,9 @@ export class WatchDelivery {
     if (!hub.needsFlush || nowMs >= this.#pauseEndMs) {
       const before = hub.liveResponses;
       hub.flush(responsesPerFlush);
-      const pauseMs = (hub.liveResponses - before) * pauseMsPerResponse;
-      if (!hub.needsFlush) this.#pauseEndMs = nowMs + Math.min(pauseMs, maxPauseMs);
-    }
+      const responses = hub.liveResponses - before;
+      if (!hub.needsFlush && responses > 0) this.#beginPause(nowMs, responses);
+    } else this.#hasDeferred = true;
     const hasMore = this.#catchUp(nowMs - (this.#yieldedMs ?? nowMs));
     this.#yieldedMs = hasMore ? this.#clock.now() : undefined;
     if (hub.history.isHeld && this.#holdTimer === undefined) this.#checkHoldLater(0);
@@ -152,6 +161,14 @@ export class WatchDelivery {
       this.#isQueued = true;
       this.#clock.setTimer(Math.max(0, this.#pauseEndMs - nowMs), this.#work, { unref: true });
     }
+  }
+
+  #beginPause(nowMs: number, responses: number): void {
+    const stretch = this.#hasDeferred ? this.#pauseStretch * pauseGrowth : 1;
+    this.#pauseStretch = Math.min(stretch, maxPauseStretch);
+    this.#hasDeferred = false;
+    const pauseMs = Math.min(responses * pauseMsPerResponse, maxPauseMs);
+    this.#pauseEndMs = nowMs + pauseMs * this.#pauseStretch;
   }
 
   #checkHoldLater(delayedMs: number): void {
