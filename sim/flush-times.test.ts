@@ -4,10 +4,15 @@ import { Store } from "../src/store/mvcc/store.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
 
 test.each([
-  { limit: "time", flushBytes: 1e9, puts: 24, gapMs: 500 },
+  { limit: "time", flushBytes: 1e9, puts: 124, gapMs: 500 },
   { limit: "size", flushBytes: 400_000, puts: 130, gapMs: 40 },
 ])("members reach the $limit limit of a flush in turn", async ({ flushBytes, puts, gapMs }) => {
-  const cluster = new ScriptedCluster(3, 1, { flushChanges: 1e6, flushBytes });
+  const cluster = new ScriptedCluster(3, 1, {
+    flushChanges: 1e6,
+    flushBytes,
+    // A new segment of the WAL would call for an earlier flush.
+    walSegmentBytes: 1e6,
+  });
   onTestFinished(() => cluster.stop());
   const [leader] = await cluster.start();
   const flush = vi.spyOn(Store.prototype, "flush");

@@ -172,7 +172,7 @@ export const memberFlags = {
     duration(
       "backend-batch-interval",
       0,
-      `Interval between checks for changes to flush to the database. A small batch is flushed after ${flushDelayIntervals} intervals (${formatDuration(flushDelayIntervals * defaultFlushIntervalMs)} by default) without changes, or after ten times as long if changes keep arriving. Until then, the WAL keeps it durable.`,
+      `Interval between checks for changes to flush to the database. A small batch is flushed after ${flushDelayIntervals} intervals (${formatDuration(flushDelayIntervals * defaultFlushIntervalMs)} by default) without changes, or after 60 times as long if changes keep arriving. Until then, the WAL keeps it durable.`,
     ),
   ),
   flushChanges: converted(

@@ -2,18 +2,36 @@ import { expect, test, vi } from "vitest";
 import { stallBackend } from "../../storage/testing/stall-backend.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 
-test("flushes a trickle of writes every ten flush delays, and one delay after it ends", async () => {
+test("flushes a trickle of writes every 60 flush delays, and one delay after it ends", async () => {
   const world = new MemberWorld(1, { flushDelayMs: 1000, snapshotCount: 10_000 });
   const { store } = await world.open();
   await world.pass(2000);
   const flush = vi.spyOn(store, "flush");
-  for (let i = 0; i < 50; i++) {
+  for (let i = 0; i < 140; i++) {
     await world.put("key", String(i));
     await world.pass(500);
   }
-  expect(flush).toHaveBeenCalledTimes(2);
+  expect(flush).toHaveBeenCalledTimes(1);
   await world.pass(1000);
   expect(store.isDirty).toBe(false);
+  await world.close();
+});
+
+test("a compaction that arrives during a flush does not wait for the trickle's next flush", async () => {
+  const world = new MemberWorld(1, { flushDelayMs: 1000, snapshotCount: 10_000 });
+  const { store } = await world.open();
+  await world.pass(2000);
+  await world.put("key", "value");
+  const resume = stallBackend(store.backend);
+  await world.pass(2000);
+  expect(store.isFlushing).toBe(true);
+  await world.compact(2);
+  resume();
+  for (let i = 0; i < 4; i++) {
+    await world.put("key", String(i));
+    await world.pass(500);
+  }
+  expect(store.finishedCompaction).toBe(2);
   await world.close();
 });
 

@@ -23,10 +23,12 @@ import { SpaceReclaimer } from "./space-reclaimer.ts";
  */
 const maxFlushKeys = 4000;
 /**
- * While keys keep changing, a small batch waits for up to this many flush delays. A flush and
- * its share of LSM compaction cost about as much CPU time as ten puts that arrive one by one.
+ * While keys keep changing, a small batch waits for up to this many flush delays. The size limits
+ * bound the time to restart, so this only bounds the age of the changes that the WAL alone holds.
  */
-const maxFlushDelays = 10;
+const maxFlushDelays = 60;
+/** The wait is shorter if it keeps segments of the WAL from being released. */
+const maxReleaseDelays = 10;
 
 export class Housekeeping {
   readonly disk: DiskHealth;
@@ -101,7 +103,8 @@ export class Housekeeping {
       this.#dependencies.watchHub.history.onCompacted?.();
       this.#compaction.begin();
       // A compaction starts only after it has been flushed. Until it finishes, members' hashes at
-      // its revision can differ, so flush now.
+      // its revision can differ, so flush now, or at the first tick after a flush in progress.
+      this.#flushedMs = Number.NEGATIVE_INFINITY;
       this.#flush();
     }
   }
@@ -112,8 +115,10 @@ export class Housekeeping {
     this.disk.tick();
     this.reclaimer?.tick();
     if (this.#store.unapplied) return;
-    const hasWork = this.#store.isDirty || this.#logRelease.isDue(this.#replica.appliedIndex);
-    const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
+    const isReleaseDue = this.#logRelease.isDue(this.#replica.appliedIndex);
+    const hasWork = this.#store.isDirty || isReleaseDue;
+    const maxDelays = isReleaseDue ? maxReleaseDelays : maxFlushDelays;
+    const isDue = (hasWork && this.#isFlushDue(maxDelays)) || this.#isLogLong();
     if ((isDue && !this.#expiryBurst.postponesFlush) || this.disk.hasFlushFailed) this.#flush();
     this.#dependencies.snapshots.removeObsolete();
     this.#leases.run();
@@ -124,7 +129,7 @@ export class Housekeeping {
    * makes changes durable, so a flush can wait. Fewer flushes pack better, and each one costs syncs
    * that delay WAL writes.
    */
-  #isFlushDue(): boolean {
+  #isFlushDue(maxDelays: number): boolean {
     if (this.#isOverFlushThreshold()) return true;
     const { flushDelayMs } = this.#options;
     const nowMs = this.#dependencies.clock.now();
@@ -133,7 +138,7 @@ export class Housekeeping {
       this.#changedMs = nowMs;
     }
     const isQuiet = nowMs - this.#changedMs >= flushDelayMs;
-    return nowMs - this.#flushedMs >= (isQuiet ? 1 : maxFlushDelays - this.#rank) * flushDelayMs;
+    return nowMs - this.#flushedMs >= (isQuiet ? 1 : maxDelays - this.#rank) * flushDelayMs;
   }
 
   #isOverFlushThreshold(): boolean {
