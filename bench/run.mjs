@@ -23,6 +23,7 @@ const defaultSections = [
   "history",
   "upkeep",
   "many-keys",
+  "restore",
   "single-key",
   "failover",
   "replacement",

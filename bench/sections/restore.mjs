@@ -1,0 +1,42 @@
+// Measures a restore: the time from the start of `snapshot restore` until a member serves the data.
+// Each server restores the snapshot that it saved in the first round, with its own tools.
+import assert from "node:assert/strict";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { allKeys } from "../../dist/src/index.js";
+import { binary } from "../../test/interop/binaries.mjs";
+import { capture } from "../support/h2load.mjs";
+import { elapsedMs } from "../support/measure.mjs";
+import { putRandomKeys, putsPerTxn } from "../support/random-keys.mjs";
+
+export const title = "A restore";
+
+export async function run({ server, folder, start, scaled, record }) {
+  const keys = scaled(1_000_000 / putsPerTxn) * putsPerTxn;
+  const isEtcd = server.name === "etcd";
+  const snapshot = (tool, ...words) =>
+    capture(isEtcd ? binary(tool) : server.command.at(-2), ["snapshot", ...words]);
+  const pathOf = (name) => join(folder, `${server.name} ${name}`);
+  const formats = { "a snapshot": [], ...(!isEtcd && { "an archive": ["--archive"] }) };
+  if (!existsSync(pathOf("a snapshot"))) {
+    const store = await start();
+    await putRandomKeys(store.client(), keys);
+    const endpoints = `--endpoints=${store.members[0].endpoint}`;
+    for (const [format, flags] of Object.entries(formats))
+      await snapshot("etcdctl", "save", pathOf(format), endpoints, ...flags);
+    await store.stop();
+  }
+  for (const format of Object.keys(formats)) {
+    const dataDir = pathOf("restored");
+    const restoreMs = await elapsedMs(() =>
+      snapshot("etcdutl", "restore", pathOf(format), `--data-dir=${dataDir}`),
+    );
+    const store = await start({ dataDir });
+    const startMs = store.members[0].process.readyAfterMs;
+    record(`Restoring ${format}, s`, restoreMs / 1000);
+    record(`Restoring ${format} and starting the member, s`, (restoreMs + startMs) / 1000);
+    assert.equal((await store.client().kv.count(allKeys)).count, keys);
+    await store.stop();
+    rmSync(dataDir, { recursive: true });
+  }
+}
