@@ -19,6 +19,7 @@ export function memberStatus(
   const size = store.size();
   // The quota counts these bytes, so a client that compares the size with it must see them too.
   const unflushedBytes = store.memtableBytes - store.longCommandBytes;
+  const dbSizeInUseBytes = size.inUseBytes + unflushedBytes;
   const errors = reportedAlarms(replica).map(({ memberId, type }) => {
     const name = type === AlarmType.noSpace ? "NOSPACE" : "CORRUPT";
     return `memberID:${memberId} alarm:${name} `;
@@ -30,8 +31,8 @@ export function memberStatus(
   return {
     version: etcdServerVersion,
     storageVersion: storageVersionIn(replica.clusterVersion),
-    dbSizeBytes: size.totalBytes + unflushedBytes,
-    dbSizeInUseBytes: size.inUseBytes + unflushedBytes,
+    dbSizeBytes: Math.max(store.backend.fileBytes?.() ?? size.totalBytes, dbSizeInUseBytes),
+    dbSizeInUseBytes,
     quotaBytes,
     leader: raw.leader,
     raftIndex: raw.commit,

@@ -78,7 +78,7 @@ function tokenKind(
   if (keys !== undefined)
     return new JwtTokenProvider({ ...dependencies, signer: new JwtSigner(keys) });
   if (auth.token.kind !== "simple") return noTokenProvider;
-  const appliedIndex = () => replica.status().appliedIndex;
+  const appliedIndex = () => replica.appliedIndex;
   const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
   return new SimpleTokenProvider(options, { ...dependencies, appliedIndex });
 }

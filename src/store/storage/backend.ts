@@ -152,10 +152,16 @@ export interface Backend {
   snapshot(): BackendSnapshot;
 
   /**
-   * Returns the size on disk, and an estimate of the bytes that belong to rows that are neither
-   * overwritten nor deleted.
+   * Returns the size of the last committed state, and an estimate of the bytes that belong to rows
+   * that are neither overwritten nor deleted.
    */
   size(): { readonly totalBytes: number; readonly inUseBytes: number };
+
+  /**
+   * Returns the size of the files. Unlike `size`, it includes files that only a snapshot still reads,
+   * and the output of compactions in progress.
+   */
+  fileBytes?(): number;
 
   /**
    * Returns all reclaimable space to the file system without blocking reads or writes. It may

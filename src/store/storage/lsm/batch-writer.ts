@@ -74,7 +74,7 @@ export class BatchWriter {
     const pace = new TimeSlicer(this.#clock);
     this.#runs = [];
     this.#fileBytes = new Map();
-    this.#file.begin(`${number}-0`);
+    this.#file.begin(`${number}-0`, tuning.writeBytes);
     try {
       for (const part of batch.parts()) {
         if (part !== batch) await pace.rest();
@@ -115,7 +115,7 @@ export class BatchWriter {
       // Each write costs a turn of the event loop. Turns are long on a busy member, so the writer
       // fills its slice first and issues fewer, larger writes.
       else if (file.isOverfull || (file.isFull && pace.isSliceOver)) await file.drain();
-      else if (at > 0) await pace.rest();
+      if (at > 0) await pace.rest();
     }
   }
 

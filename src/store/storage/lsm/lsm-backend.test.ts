@@ -111,31 +111,31 @@ test("reclaim frees the space of the last deletes in a series", async () => {
   expect(countRows(backend)).toBe(950);
 });
 
-test("leaves a little garbage in place, unless the disk is nearly full", async () => {
-  const { backend, databases } = await inMemory({ smallBytes: 1024 });
-  await write(backend, 0, 2000, 1000);
-  await backend.defragment();
-  const [whole] = backend.versions.current.history;
-  await write(backend, 0, 400);
-  backend.reclaim();
-  // Further commits give a compaction the time to finish.
-  for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");
-  expect(backend.versions.current.history).toContain(whole);
-  vi.spyOn(databases, "freeBytes").mockResolvedValue(3_000_000);
-  backend.reclaim();
-  await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_700_000);
-});
-
-test("a series of deletes triggers only one full compaction, at its end", async () => {
+test("leaves a little garbage in place", async () => {
   const { backend } = await inMemory({ smallBytes: 1024 });
   await write(backend, 0, 2000, 1000);
   await backend.defragment();
-  const [whole] = backend.versions.current.history;
+  const files = () => backend.versions.current.history.at(-1)?.segments.map(({ file }) => file);
+  const before = files();
+  await write(backend, 0, 80);
+  backend.reclaim();
+  // Further commits give a compaction the time to finish.
+  for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");
+  expect(files()).toEqual(before);
+});
+
+test("a series of deletes does not rewrite the remaining rows again and again", async () => {
+  const { backend } = await inMemory({ smallBytes: 1024 });
+  await write(backend, 0, 2000, 1000);
+  await backend.defragment();
+  const addBlock = vi.spyOn(FileWriter.prototype, "addBlock");
+  onTestFinished(() => addBlock.mockRestore());
   backend.deferReclaim();
   for (let at = 0; at < 800; at += 20) await write(backend, at, at + 20);
-  expect(backend.versions.current.history).toContain(whole);
   backend.reclaim();
   await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_260_000);
+  const writtenBytes = addBlock.mock.calls.reduce((sum, [, length]) => sum + length, 0);
+  expect(writtenBytes).toBeLessThan(6 * 800_000);
 });
 
 test("does not start the thread for an L0 compaction that only moves SSTables", async () => {
@@ -158,6 +158,7 @@ test("reports the file and offset of corruption found by the thread, and writes 
   const backend = await onDisk();
   backend.onDamage = vi.fn();
   await write(backend, 0, 1000, 2048);
+  await write(backend, 500, 501);
   const file = join(backend.versions.folder, "1-0");
   await writeFile(file, (await readFile(file)).fill(1, 100, 101));
   await expect(backend.defragment()).rejects.toThrow(`${file} is damaged at byte 0`);
@@ -419,6 +420,32 @@ test.each([
     expect(drain.mock.calls.length + 1).toBeLessThanOrEqual(most);
   },
 );
+
+test.each([
+  ["a fast WAL", 0.3, 0, 300_000],
+  ["a slow WAL", 5, 1_000_000, 4_400_000],
+])("sizes the writes of commits and compactions beside %s", async (_, ms, least, most) => {
+  let nowMs = 0;
+  const clock = { ...systemClock, now: () => (nowMs += 0.2) };
+  const backend = await new LsmDatabaseFiles({}, { disk: new MemoryDisk(1), clock }).open("/m/db");
+  onTestFinished(() => backend.close());
+  const sizes: number[] = [];
+  const { drain } = FileWriter.prototype;
+  const spy = vi.spyOn(FileWriter.prototype, "drain").mockImplementation(function (
+    this: FileWriter,
+  ) {
+    sizes.push(this.bufferedBytes);
+    return drain.call(this);
+  });
+  onTestFinished(() => spy.mockRestore());
+  for (let at = 0; at < 200; at++) backend.noteLatency(ms);
+  await write(backend, 0, 800, 4000);
+  await write(backend, 400, 401);
+  await backend.defragment();
+  expect(sizes.length).toBeGreaterThan(3);
+  expect(Math.min(...sizes)).toBeGreaterThan(least);
+  expect(Math.max(...sizes)).toBeLessThan(most);
+});
 
 test("reads a Bloom filter ahead once after many lookups, but not after a single lookup", async () => {
   const { backend } = await inMemory();

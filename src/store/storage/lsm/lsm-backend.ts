@@ -73,6 +73,11 @@ export interface LsmBackendDependencies extends Omit<LsmCompactorDependencies, "
 
 /** Nominal size of the manifest, which `size` adds to the size of the SSTables. */
 const emptyDatabaseBytes = 4096;
+/**
+ * Space that is about to be reclaimed may stand in for this share of the headroom, so that writes
+ * are not refused merely because compactions lag. It is less than the half that a step needs.
+ */
+const maxReclaimableShare = 0.4;
 
 export class LsmBackend implements Backend {
   onDamage: ((error: Error) => void) | undefined;
@@ -251,7 +256,13 @@ export class LsmBackend implements Backend {
   }
 
   headroomBytes(unflushedBytes: number, freeBytes?: number): number {
-    return this.#compactor.headroomBytes(unflushedBytes, freeBytes);
+    const bytes = this.#compactor.headroomBytes(unflushedBytes, freeBytes);
+    const reclaimableBytes = garbageOf(this.versions.current.history) + this.#compactor.outputBytes;
+    return bytes - Math.min(reclaimableBytes, maxReclaimableShare * (bytes - unflushedBytes));
+  }
+
+  fileBytes(): number {
+    return emptyDatabaseBytes + this.versions.files.bytes + this.#compactor.outputBytes;
   }
 
   noteLatency(ms: number): void {
@@ -309,7 +320,7 @@ export class LsmBackend implements Backend {
     await this.versions.change(
       async (number) => {
         failpoints.afterStartDBTxn?.reachSync();
-        const edit = await this.#writer.write(batch, number, this.#compactor.tuning);
+        const edit = await this.#writer.write(batch, number, this.#compactor.commitTuning);
         failpoints.beforeCommit?.reachSync();
         return edit;
       },

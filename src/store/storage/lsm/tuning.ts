@@ -10,6 +10,8 @@ export interface Tuning {
    */
   readonly targetFileBytes: number;
   readonly maxSSTableRows: number;
+  /** Size at which a file's buffer is written and synced. compaction-budget.ts adapts it. */
+  readonly writeBytes: number;
   /**
    * Number of commits in L0 that triggers an L0 compaction, as do twice as many files. Commits stall
    * when six times as many are in L0.
@@ -47,6 +49,7 @@ export const defaultTuning: Tuning = {
   blockBytes: 4096,
   targetFileBytes: 64 * mebibyte,
   maxSSTableRows: 1_000_000,
+  writeBytes: mebibyte,
   l0CompactionCommits: 8,
   smallBytes: 256 * 1024,
   minWastedRows: 100_000,

@@ -7,6 +7,7 @@ export const tinyTuning: Tuning = {
   blockBytes: 128,
   targetFileBytes: 6000,
   maxSSTableRows: 48,
+  writeBytes: 1024 * 1024,
   l0CompactionCommits: 3,
   smallBytes: 200,
   minWastedRows: 500,

@@ -7,8 +7,15 @@
 //
 // Size-tiered compaction alone would leave garbage in old runs and tombstones that slow down scans.
 // Separate rules therefore trigger a full compaction of a table when it has too much garbage, or
-// when scans have wasted too much work. `history` holds nearly all bytes, so it is also cleaned:
-// after a large MVCC compaction, only its SSTables with the most garbage are rewritten.
+// when scans have wasted too much work.
+//
+// `history` holds nearly all bytes, so compacting it at once would double the disk usage. It is
+// cleaned instead, like the log of a log-structured file system. Each cleaning rewrites only the few
+// SSTables with the most garbage, and a full compaction of `history` is a series of cleanings.
+//
+// Cleanings also run ahead of those rules, as far as their credit allows. Each byte of new garbage
+// earns the right to copy two bytes. A fixed threshold would not do. A low one costs ten copies per
+// byte when updates are spread evenly, and a high one wastes space when most garbage is dense.
 
 import { type TableName, tableNames } from "../../backend.ts";
 import {
@@ -21,6 +28,7 @@ import {
   type Version,
 } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
+import { overlayBytesOf } from "./headroom.ts";
 import type { MergeInput, MergeOutput } from "./merge-runs.ts";
 import type { Sparing } from "./spared-sstables.ts";
 
@@ -39,8 +47,12 @@ export interface PickerState {
    * `maxLeftoverShare`.
    */
   readonly due: ReadonlySet<TableName>;
-  /** The garbage that the last compaction of the oldest `history` run left in place. */
-  readonly sparedBytes: number;
+  /** The bytes that cleanings may copy before any threshold is reached. */
+  readonly creditBytes: number;
+  /** The newest output run of the last cleaning, if that cleaning found nothing to rewrite. */
+  readonly cleanRun: SortedRun | undefined;
+  /** Whether the disk is so full that steps have taken over from cleanings. */
+  readonly isTight: boolean;
   /** Whether a series of deletes, such as an MVCC compaction, is in progress. */
   readonly isDeleting: boolean;
   /** Whether the disk has too little free space to let garbage accumulate. */
@@ -57,7 +69,7 @@ const tierRatio = 1.5;
 /**
  * Share of the database's bytes that may be garbage before a full compaction starts. Under random
  * updates, that compaction copies all live data, so this share costs two copied bytes for each
- * byte that is freed. The share for a nearly full disk costs twelve.
+ * byte that is freed. A nearly full disk has a lower share.
  */
 const maxGarbageShare = 1 / 3;
 export const maxScarceShare = 0.08;
@@ -71,11 +83,14 @@ const maxDeferredShare = 0.5;
  * undo a compaction's benefit.
  */
 const maxLeftoverShare = 0.005;
-/** Cleaning waits until the garbage has grown by this share, because it copies all its tombstones. */
-const minGrowthShare = 1 / 8;
-/** Cleaning aims to free more than the new garbage, because it can only estimate what it frees. */
-const cleaningMargin = 1.25;
+/** The bytes that cleanings may copy for each byte of new garbage. */
+export const creditRatio = 2;
+/** Credit is not spent on an SSTable with a smaller share of garbage than this. */
+const minCleanedShare = 0.05;
+/** One cleaning rewrites this share of `history`, which bounds the temporary space that it takes. */
+const cleaningShare = 1 / 32;
 const minTombstoneBytes = 8;
+const maxDriftBytesPerRow = 32;
 
 /**
  * Counts the commits that still have L0 runs. A large commit has several files, named NUMBER-0,
@@ -86,18 +101,18 @@ export function countL0Commits(version: Version): number {
   return new Set([...files.keys()].map((name) => Number.parseInt(name, 10))).size;
 }
 
+export function l0GarbageOf(runs: readonly SortedRun[]): number {
+  return runs.reduce((sum, run) => sum + (run.isFresh ? run.garbageBytes : 0), 0);
+}
+
 export function isL0CompactionDue(state: PickerState): boolean {
   const { version, tuning } = state;
   const l0Runs = allRuns(version).filter((run) => run.isFresh);
   if (countL0Commits(version) >= tuning.l0CompactionCommits) return true;
   if (filesOf(l0Runs).size >= 2 * tuning.l0CompactionCommits) return true;
-  if (
-    exceedsGarbageLimit(
-      l0Runs.reduce((sum, run) => sum + run.garbageBytes, 0),
-      state,
-    )
-  )
-    return true;
+  if (exceedsGarbageLimit(l0GarbageOf(l0Runs), state)) return true;
+  // Cleanings cannot see the deletes in L0, so those must not grow beyond the size of a cleaning.
+  if (l0GarbageOf(version.history) > cleaningBytesOf(version.history, tuning)) return true;
   return tableNames.some((table) => version[table][0]?.isFresh && isSlowToScan(table, state));
 }
 
@@ -112,7 +127,7 @@ export function pickL0Compaction({ version, busy, tuning }: PickerState): TableC
     const runs = version[table];
     if (!runs[0]?.isFresh) return [];
     const end = runs.findIndex((run) => !joins(run));
-    return compactionOf(version, table, end < 0 ? runs : runs.slice(0, end));
+    return withSparing(compactionOf(version, table, end < 0 ? runs : runs.slice(0, end)));
   });
 }
 
@@ -131,33 +146,52 @@ export function pickStep(state: PickerState, sparing: Sparing): TableCompaction[
 
 /** Picks the next compaction of runs outside L0. Returns undefined if none is worthwhile. */
 export function pickCompaction(state: PickerState): TableCompaction | undefined {
-  const fullCompactions = pickFullCompactions(state).sort(
-    (a, b) => garbageOf(b.runs) - garbageOf(a.runs),
+  const fullCompactions = pickFullCompactions(state)
+    .filter(
+      ({ table, runs }) => table !== "history" || !(state.isTight || runs[0] === state.cleanRun),
+    )
+    .sort((a, b) => garbageOf(b.runs) - garbageOf(a.runs));
+  const isOverLimit = exceedsGarbageLimit(
+    garbageOf(fullCompactions.flatMap(({ runs }) => runs)),
+    state,
   );
-  const history = fullCompactions.find(({ table }) => table === "history");
-  if (history && isCleaningDue(history.runs, state)) {
-    const wantedBytes = cleaningMargin * (garbageOf(history.runs) - state.sparedBytes);
-    return { ...history, sparing: { minShare: usualShareOf(state), wantedBytes } };
-  }
-  if (exceedsGarbageLimit(garbageOf(fullCompactions.flatMap(({ runs }) => runs)), state))
-    return fullCompactions[0];
-  return (
+  const full =
+    (isOverLimit ? fullCompactions[0] : undefined) ??
     fullCompactions.find(({ table, runs }) => state.due.has(table) && hasLeftovers(runs, state)) ??
-    fullCompactions.find(({ table }) => isSlowToScan(table, state)) ??
-    pickAnyTier(state)
-  );
+    fullCompactions.find(({ table }) => isSlowToScan(table, state));
+  if (full) return full.table === "history" ? cleaningOf(full, Number.MIN_VALUE, state) : full;
+  const history = fullCompactions.find(({ table }) => table === "history");
+  if (history && isCleaningDue(history.runs, state))
+    return cleaningOf(history, minCleanedShare, state);
+  return pickAnyTier(state);
+}
+
+function cleaningOf(
+  history: TableCompaction,
+  minShare: number,
+  { tuning }: PickerState,
+): TableCompaction {
+  // Every cleaning reads the whole overlay, so it rewrites at least as much of the base.
+  const { runs } = history;
+  const maxChosenBytes = Math.max(cleaningBytesOf(runs, tuning), overlayBytesOf(runs, tuning));
+  return { ...history, sparing: { minShare, maxChosenBytes } };
+}
+
+/** At least two files must fit, and each is a little larger than the target size. */
+function cleaningBytesOf(runs: readonly SortedRun[], tuning: Tuning): number {
+  return Math.max(2.5 * tuning.targetFileBytes, cleaningShare * sumOf(runs, "bytes"));
 }
 
 export function pickAnyTier(state: PickerState): TableCompaction | undefined {
   return tableNames.map((table) => pickTier(table, state)).find((tier) => tier !== undefined);
 }
 
-/** Returns whether runs of `history` have much new garbage, but too little for a full compaction. */
+/** Returns whether these runs of `history` have enough garbage and credit for a cleaning. */
 export function isCleaningDue(runs: readonly SortedRun[], state: PickerState): boolean {
-  const { sparedBytes, isDeleting, due, tuning } = state;
-  const bytes = garbageOf(runs);
-  if (isDeleting || due.has("history") || isWorthFullCompaction(bytes, state)) return false;
-  return bytes - sparedBytes > Math.max(2 * tuning.targetFileBytes, minGrowthShare * sparedBytes);
+  const { creditBytes, tuning } = state;
+  const minBytes = Math.max(tuning.smallBytes, (cleaningShare / 2) * sumOf(runs, "bytes"));
+  if (Math.min(creditBytes, garbageOf(runs)) <= minBytes) return false;
+  return creditBytes > overlayBytesOf(runs, tuning);
 }
 
 /** Returns whether this much garbage is worth copying all live data, however much space is free. */
@@ -193,7 +227,8 @@ export function applyCompaction(
   const { table, runs, isOldest } = compaction;
   const segments = output.flat();
   const freed = sumOf(runs, "bytes") - sumOf([{ segments }], "bytes");
-  const left = runs.reduce((sum, run) => sum + run.garbageBytes, 0) - Math.max(0, freed);
+  let left = runs.reduce((sum, run) => sum + run.garbageBytes, 0) - Math.max(0, freed);
+  if (isOldest && output.length === 2) left += driftCorrection(left, runs, output);
   const garbageBytes =
     isOldest && output.length < 2
       ? 0
@@ -207,6 +242,25 @@ export function applyCompaction(
   return { ...version, [table]: version[table].toSpliced(at, runs.length, ...merged) };
 }
 
+/**
+ * The garbage that a commit estimates for a row differs by a few bytes from what a compaction later
+ * frees. Cleanings may go on for ever without a single output run, which would reset the estimate, so
+ * these errors would add up. The rows of the newer output run give a second estimate, as each shadows
+ * one older row. That one is far off if row sizes vary, so it may only correct the possible error.
+ */
+function driftCorrection(
+  leftBytes: number,
+  runs: readonly SortedRun[],
+  output: MergeOutput,
+): number {
+  const after = output.map((segments) => ({ segments }));
+  const [newer, older] = [after.slice(0, 1), after.slice(1)];
+  const rowBytes = sumOf(older, "bytes") / sumOf(older, "rows");
+  const maxBytes = maxDriftBytesPerRow * (sumOf(runs, "rows") - sumOf(after, "rows"));
+  const bytes = sumOf(newer, "rows") * rowBytes + sumOf(newer, "tombstones") * minTombstoneBytes;
+  return Math.max(-maxBytes, Math.min(maxBytes, Math.round(bytes) - leftBytes));
+}
+
 function pickTier(table: TableName, { version, busy }: PickerState): TableCompaction | undefined {
   let tier: SortedRun[] = [];
   for (const run of version[table]) {
@@ -217,19 +271,20 @@ function pickTier(table: TableName, { version, busy }: PickerState): TableCompac
     }
     if (isFree) tier.push(run);
   }
-  if (tier.length < minTierRuns) return undefined;
-  const sparing = { minShare: maxGarbageShare, wantedBytes: Number.POSITIVE_INFINITY };
-  return { ...compactionOf(version, table, tier), ...(table === "history" && { sparing }) };
+  return tier.length < minTierRuns ? undefined : withSparing(compactionOf(version, table, tier));
+}
+
+/** Spares all large SSTables of `history`, because cleanings decide which are worth rewriting. */
+function withSparing(compaction: TableCompaction): TableCompaction {
+  const sparing = { minShare: Number.POSITIVE_INFINITY, maxChosenBytes: 0 };
+  return compaction.table === "history" ? { ...compaction, sparing } : compaction;
 }
 
 export function exceedsGarbageLimit(bytes: number, state: PickerState): boolean {
   const { version, tuning, isDeleting } = state;
-  const share = isDeleting ? maxDeferredShare : usualShareOf(state);
+  const usualShare = state.isSpaceScarce ? maxScarceShare : maxGarbageShare;
+  const share = isDeleting ? maxDeferredShare : usualShare;
   return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
-}
-
-function usualShareOf({ isSpaceScarce }: PickerState): number {
-  return isSpaceScarce ? maxScarceShare : maxGarbageShare;
 }
 
 /**

@@ -23,9 +23,11 @@ import type { Tuning } from "../tuning.ts";
 import { isWorthMoving } from "./merge-runs.ts";
 import { overlaps } from "./spared-sstables.ts";
 
-/** A file may take this share of the disk, so that a small disk needs little headroom. */
+/**
+ * A file may take this share of the disk, so that a small disk needs little headroom. The output
+ * files of compactions are limited to the same share of the database, which keeps cleanings small.
+ */
 const maxFileShare = 1 / 32;
-const minFileBytes = 2 * 1024 * 1024;
 /**
  * Room for one commit of an MVCC compaction, for its copy in the next step and for the WAL, as a
  * multiple of `smallBytes`.
@@ -47,7 +49,7 @@ export function headroomOf(
   freeBytes: number,
 ): number {
   const segments = baseOf(version.history, tuning);
-  const overlayBytes = sumOf(version.history, "bytes") - sumOf([{ segments }], "bytes");
+  const overlayBytes = overlayBytesOf(version.history, tuning);
   const fileBytes = segments.reduce((max, one) => Math.max(max, one.bytes), tuning.targetFileBytes);
   const totalBytes = sumOf(allRuns(version), "bytes") + unflushedBytes;
   const stepBytes = Math.min(
@@ -75,7 +77,13 @@ export function baseOf(runs: readonly SortedRun[], tuning: Tuning): SSTable[] {
   });
 }
 
-/** Returns the largest file size for a database that can grow to `capacityBytes`. */
-export function maxFileBytesFor(capacityBytes: number): number {
-  return Math.max(minFileBytes, maxFileShare * capacityBytes);
+/** Returns the size of the SSTables that a step cannot spare. */
+export function overlayBytesOf(runs: readonly SortedRun[], tuning: Tuning): number {
+  return sumOf(runs, "bytes") - sumOf([{ segments: baseOf(runs, tuning) }], "bytes");
+}
+
+/** Limits the size of files to a share of `bytes`, but not to less than `minBytes`. */
+export function withFilesFor(tuning: Tuning, bytes: number, minBytes: number): Tuning {
+  const maxBytes = Math.max(minBytes, maxFileShare * bytes);
+  return { ...tuning, targetFileBytes: Math.min(tuning.targetFileBytes, maxBytes) };
 }

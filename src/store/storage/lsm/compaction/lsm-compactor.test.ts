@@ -1,6 +1,7 @@
 // Tests that compactions of a large `history` table copy little and do not block each other.
 
 import { expect, onTestFinished, test, vi } from "vitest";
+import { Random } from "../../../../base/random.ts";
 import { MemoryDisk } from "../../../../io/testing/memory-disk.ts";
 import { WriteBatch } from "../../backend.ts";
 import { tinyTuning } from "../../testing/tiny-tuning.ts";
@@ -98,6 +99,54 @@ test.each([
   await checkAfterRestart();
 });
 
+test.each([
+  ["a few rows", 0.8, 1.3],
+  ["all rows evenly", 0, 1.7],
+])("bounds the peak size and the copying under steady updates of %s", async (_, hot, maxRatio) => {
+  const { backend, write, checkAfterRestart } = await setUp();
+  const { totalBytes } = backend.size();
+  const random = new Random(1);
+  const rowOfKey = range(0, 2400);
+  let [nextRow, peakBytes, copiedBytes] = [2400, 0, 0];
+  const { run } = Merge.prototype;
+  const spy = vi.spyOn(Merge.prototype, "run").mockImplementation(async function (
+    this: Merge,
+    input,
+  ) {
+    const output = await run.call(this, input);
+    peakBytes = Math.max(peakBytes, backend.fileBytes());
+    for (const { file, bytes } of output.flat())
+      if (!filesOf(input.runs).has(file)) copiedBytes += bytes;
+    return output;
+  });
+  onTestFinished(() => spy.mockRestore());
+  // Each round replaces a tenth of the rows, so the rounds write twice the initial size.
+  for (let round = 0; round < 20; round++) {
+    const replaced = range(0, 240).map(() => {
+      const at = random.below(random.chance(hot) ? 24 : 2400);
+      return rowOfKey.splice(at, 1, nextRow++)[0] as number;
+    });
+    await write(range(nextRow - 240, nextRow), 1);
+    backend.deferReclaim();
+    await write(replaced);
+    backend.reclaim();
+    for (let calm = 0; calm < 20; calm = backend.compactionState === "idle" ? calm + 1 : 0)
+      await new Promise(setImmediate);
+  }
+  expect(peakBytes).toBeLessThan(maxRatio * totalBytes);
+  expect(copiedBytes).toBeLessThan(4 * 2 * totalBytes);
+  // The errors in the estimates of garbage have not added up.
+  expect(backend.size().inUseBytes / totalBytes).toBeCloseTo(1, 1);
+  await checkAfterRestart();
+});
+
+test("garbage stands in for a part of the headroom", async () => {
+  const { backend, write } = await setUp();
+  const before = backend.headroomBytes(0);
+  await write(range(0, 2400, 60));
+  expect(backend.headroomBytes(0)).toBeLessThan(before);
+});
+
 test("a tier that includes scattered deletes keeps the SSTables that they shadow", async () => {
   const { write, runs, rewritten, checkAfterRestart } = await setUp();
   await write(range(0, 2400, 48));
@@ -159,4 +208,21 @@ test("a defragmentation frees deleted rows although another L0 compaction become
   });
   await backend.defragment();
   expect(backend.size().totalBytes).toBeLessThan(0.96 * totalBytes);
+});
+
+test("the size of the files includes a compaction's output and what only a snapshot reads", async () => {
+  const { backend, databases, write } = await setUp();
+  const before = backend.fileBytes();
+  await write(range(0, 2400, 40));
+  const snapshot = backend.snapshot();
+  const sizes: number[] = [];
+  vi.spyOn(databases, "freeBytes").mockImplementation(async () => {
+    sizes.push(backend.fileBytes());
+    return 1e9;
+  });
+  await backend.defragment();
+  expect(Math.max(...sizes)).toBeGreaterThan(1.9 * before);
+  expect(backend.fileBytes()).toBeGreaterThan(1.9 * before);
+  snapshot.close();
+  await expect.poll(() => backend.fileBytes()).toBe(backend.size().totalBytes);
 });

@@ -24,7 +24,6 @@ import { DatabaseDamagedError } from "../../errors.ts";
 import { filterBytesFor } from "../format/bloom-filter.ts";
 import {
   allRuns,
-  filesOf,
   garbageOf,
   type SortedRun,
   type SSTable,
@@ -37,10 +36,12 @@ import { CompactionBudget, Throttle } from "./compaction-budget.ts";
 import {
   applyCompaction,
   countL0Commits,
+  creditRatio,
   exceedsGarbageLimit,
   isCleaningDue,
   isL0CompactionDue,
   isWorthFullCompaction,
+  l0GarbageOf,
   maxScarceShare,
   type PickerState,
   pickAnyTier,
@@ -51,7 +52,8 @@ import {
   type TableCompaction,
 } from "./compaction-picker.ts";
 import type { CompactionWorker } from "./compaction-worker.ts";
-import { baseOf, headroomOf, maxFileBytesFor } from "./headroom.ts";
+import { GarbageLedger } from "./garbage-ledger.ts";
+import { headroomOf, withFilesFor } from "./headroom.ts";
 import {
   bytesToCopy,
   type MergeDependencies,
@@ -83,30 +85,32 @@ const minFreeRatio = 2;
 const tightRatio = 2;
 /** Below this multiple of the headroom, steps remove even sparse garbage. */
 const thoroughRatio = 1.5;
+/** The smallest target sizes of files, on a small disk and in a small database. */
+const minFileBytes = 2 * 1024 * 1024;
+const minMergedFileBytes = 4 * minFileBytes;
 const minBackoffMs = 500;
 const maxBackoffMs = 60_000;
 
 export class LsmCompactor {
-  /** The configured tuning, with a smaller file size if the disk is small. */
-  tuning: Tuning;
-  readonly #maxFileBytes: number;
+  /** The tuning for commits, with a smaller file size if the disk is small. */
+  commitTuning: Tuning;
+  /** The tuning for compactions, with a smaller file size if the database is small too. */
+  #tuning: Tuning;
+  readonly #configured: Tuning;
   readonly #dependencies: LsmCompactorDependencies;
   readonly #budget = new CompactionBudget();
   readonly #throttle: Throttle;
   readonly #stop = new AbortController();
   readonly #busy = new Set<SortedRun>();
   readonly #damaged = new WeakSet<SortedRun>();
-  readonly #wasted = new Map<TableName, number>();
-  readonly #due = new Set<TableName>();
-  /** Garbage that full compactions have removed since the last call of `reclaim`. */
-  #compactedGarbageBytes = 0;
-  #sparedBytes = 0;
+  readonly #ledger: GarbageLedger;
   #freeBytes = Number.POSITIVE_INFINITY;
   /**
    * The compactions in progress, except for the L0 compaction. A promise rejects if its compaction
    * fails.
    */
   readonly #compactions = new Set<Promise<void>>();
+  readonly #jobs = new Set<MergeJob>();
   #l0Compaction: Promise<void> | undefined;
   readonly #exclusiveWork = new SerialQueue();
   #isExclusive = false;
@@ -120,13 +124,14 @@ export class LsmCompactor {
   #isStepDue = false;
   #isDeleting = false;
   #isSpaceScarce = false;
+  #isTight = false;
   #wastedSinceSchedule = 0;
   #backoffTimer: Timer | undefined;
   #backoffMs = minBackoffMs;
 
   constructor(tuning: Tuning, dependencies: LsmCompactorDependencies) {
-    this.tuning = tuning;
-    this.#maxFileBytes = tuning.targetFileBytes;
+    this.commitTuning = this.#tuning = this.#configured = tuning;
+    this.#ledger = new GarbageLedger(dependencies.versions.current);
     this.#dependencies = dependencies;
     this.#throttle = new Throttle(dependencies.clock);
   }
@@ -141,9 +146,9 @@ export class LsmCompactor {
   }
 
   noteWaste(table: TableName, rows: number): void {
-    this.#wasted.set(table, (this.#wasted.get(table) ?? 0) + rows);
+    this.#ledger.wasted.set(table, (this.#ledger.wasted.get(table) ?? 0) + rows);
     this.#wastedSinceSchedule += rows;
-    if (this.#wastedSinceSchedule < this.tuning.minWastedRows) return;
+    if (this.#wastedSinceSchedule < this.#tuning.minWastedRows) return;
     this.#wastedSinceSchedule = 0;
     this.maybeSchedule();
   }
@@ -172,17 +177,23 @@ export class LsmCompactor {
   }
 
   headroomBytes(unflushedBytes = 0, freeBytes = this.#freeBytes): number {
-    return headroomOf(this.#dependencies.versions.current, this.tuning, unflushedBytes, freeBytes);
+    return headroomOf(this.#dependencies.versions.current, this.#tuning, unflushedBytes, freeBytes);
+  }
+
+  /** The size of the files that the compactions in progress have written so far. */
+  get outputBytes(): number {
+    return [...this.#jobs].reduce((sum, { writtenBytes }) => sum + (writtenBytes?.[0] ?? 0), 0);
   }
 
   async afterCommit(): Promise<void> {
     this.maybeSchedule();
-    if ((await this.#measure()) < tightRatio * this.headroomBytes()) await this.#runSteps();
+    await this.#measure();
+    if (this.#isTight) await this.#runSteps();
   }
 
   deferReclaim(): void {
     this.#isDeleting = true;
-    this.#due.clear();
+    this.#ledger.due.clear();
   }
 
   /**
@@ -196,16 +207,20 @@ export class LsmCompactor {
     const totalBytes = sumOf(allRuns(versions.current), "bytes");
     this.#isSpaceScarce = (await freeBytes(versions.folder)) < minFreeRatio * totalBytes;
     const state = this.#pickerState();
-    const bytes = this.#compactedGarbageBytes + garbageOf(allRuns(state.version));
-    this.#compactedGarbageBytes = 0;
-    if (!exceedsGarbageLimit(bytes, state) && !isCleaningDue(state.version.history, state)) return;
-    // An L0 compaction in progress may not include the last commit, so wait for it and run another.
-    // `#onFailed` logs any failures.
-    await Promise.allSettled(this.#inProgress);
-    await Promise.allSettled([this.#l0Compaction ?? this.#startL0Compaction()]);
-    this.#compactedGarbageBytes = 0;
-    if (isWorthFullCompaction(bytes, state)) for (const table of tableNames) this.#due.add(table);
-    this.maybeSchedule();
+    const bytes = this.#ledger.newBytes + l0GarbageOf(allRuns(state.version));
+    const creditBytes = state.creditBytes + creditRatio * l0GarbageOf(state.version.history);
+    const isLarge = isWorthFullCompaction(bytes, state);
+    const isOverLimit = exceedsGarbageLimit(garbageOf(allRuns(state.version)), state);
+    if (isLarge || isOverLimit || isCleaningDue(state.version.history, { ...state, creditBytes })) {
+      // An L0 compaction in progress may not include the last commit, so wait for it and run another.
+      // `#onFailed` logs any failures.
+      await Promise.allSettled([this.#l0Compaction]);
+      await Promise.allSettled([this.#l0Compaction ?? this.#startL0Compaction()]);
+      if (isLarge) for (const table of tableNames) this.#ledger.due.add(table);
+      this.#ledger.cleanRun = undefined;
+      this.maybeSchedule();
+    }
+    this.#ledger.newBytes = 0;
   }
 
   /**
@@ -215,6 +230,7 @@ export class LsmCompactor {
   async compactAll(signal: AbortSignal | undefined): Promise<void> {
     try {
       await this.#exclusively(async () => {
+        await this.#measure();
         this.#isL0Deferred = true;
         await (this.#l0Compaction ?? this.#startL0Compaction());
         this.#isL0Deferred = false;
@@ -240,13 +256,16 @@ export class LsmCompactor {
     await this.#dependencies.worker?.close();
   }
 
-  /** Resolves to the free space, and adapts the file size to it. */
+  /** Resolves to the free space, and adapts the tunings to it and to the load. */
   async #measure(): Promise<number> {
-    const { versions, freeBytes } = this.#dependencies;
+    const { versions, freeBytes, clock } = this.#dependencies;
     const bytes = await freeBytes(versions.folder);
     this.#freeBytes = bytes;
-    const maxBytes = maxFileBytesFor(bytes + sumOf(allRuns(versions.current), "bytes"));
-    this.tuning = { ...this.tuning, targetFileBytes: Math.min(this.#maxFileBytes, maxBytes) };
+    const totalBytes = sumOf(allRuns(versions.current), "bytes");
+    const tuning = { ...this.#configured, writeBytes: this.#budget.writeBytesAt(clock.now()) };
+    this.commitTuning = withFilesFor(tuning, bytes + totalBytes, minFileBytes);
+    this.#tuning = withFilesFor(this.commitTuning, totalBytes, minMergedFileBytes);
+    this.#isTight = bytes < tightRatio * this.headroomBytes();
     return bytes;
   }
 
@@ -278,21 +297,17 @@ export class LsmCompactor {
 
   /** Runs one step. Resolves to true if it has rewritten a part of the base, so that more may follow. */
   #step(isThorough = false): Promise<boolean> {
-    const { versions } = this.#dependencies;
     return this.#exclusively(async () => {
       const [freeBytes, headroomBytes] = [await this.#measure(), this.headroomBytes()];
       while (this.#l0Compaction) await Promise.allSettled([this.#l0Compaction]);
       const isShort = isThorough || freeBytes < thoroughRatio * headroomBytes;
-      const base = baseOf(versions.current.history, this.tuning);
       const inputs = pickStep(this.#pickerState(), {
         minShare: isShort ? Number.MIN_VALUE : maxScarceShare,
-        wantedBytes: Number.POSITIVE_INFINITY,
-        maxChosenBytes: (freeBytes - headroomBytes) / 2,
+        maxChosenBytes: Math.max(1, (freeBytes - headroomBytes) / 2),
       });
       // A step may use the headroom, and leaves only a little space for the WAL.
-      await this.#startL0Compaction(inputs, Math.min(freeBytes / 4, 4 * this.tuning.smallBytes));
-      const files = filesOf(versions.current.history);
-      return base.some(({ file }) => !files.has(file));
+      await this.#startL0Compaction(inputs, Math.min(freeBytes / 4, 4 * this.#tuning.smallBytes));
+      return this.#ledger.cleanRun === undefined && inputs[0]?.table === "history";
     });
   }
 
@@ -309,21 +324,19 @@ export class LsmCompactor {
     const runs = Math.max(...Object.values(version).map(({ length }) => length));
     return Math.max(
       runs / maxHealthyRuns,
-      countL0Commits(version) / (2 * this.tuning.l0CompactionCommits),
+      countL0Commits(version) / (2 * this.#tuning.l0CompactionCommits),
     );
   }
 
   #pickerState(): PickerState {
-    const version = this.#dependencies.versions.current;
     return {
-      version,
+      ...this.#ledger,
+      version: this.#dependencies.versions.current,
       busy: { has: (run) => this.#busy.has(run) || this.#damaged.has(run) },
-      wasted: this.#wasted,
-      due: this.#due,
-      sparedBytes: this.#sparedBytes,
+      isTight: this.#isTight,
       isDeleting: this.#isDeleting,
       isSpaceScarce: this.#isSpaceScarce,
-      tuning: this.tuning,
+      tuning: this.#tuning,
     };
   }
 
@@ -358,8 +371,8 @@ export class LsmCompactor {
     const combinedSignal = signal
       ? AbortSignal.any([signal, this.#stop.signal])
       : this.#stop.signal;
-    const hasHistory = compactions.some(({ table }) => table === "history");
-    const spareBytes = hasHistory ? tightRatio * this.headroomBytes() : undefined;
+    const history = compactions.find(({ table }) => table === "history");
+    const spareBytes = history && (history.sparing ? 1 : tightRatio) * this.headroomBytes();
     const done: Promise<void> = this.#start(compactions, spareBytes, combinedSignal, () =>
       this.#compactions.delete(done),
     );
@@ -375,11 +388,7 @@ export class LsmCompactor {
   ): Promise<void> {
     const runs = compactions.flatMap((compaction) => compaction.runs);
     for (const run of runs) this.#busy.add(run);
-    for (const compaction of compactions.filter(({ isOldest, sparing }) => isOldest && !sparing)) {
-      this.#wasted.delete(compaction.table);
-      if (!this.#due.delete(compaction.table))
-        this.#compactedGarbageBytes += garbageOf(compaction.runs);
-    }
+    for (const compaction of compactions) this.#ledger.onStarted(compaction);
     const done = this.#run(compactions, spareBytes, signal)
       .catch(async (error: unknown) => {
         if (error instanceof DatabaseDamagedError) await this.#setAside(error, compactions);
@@ -411,25 +420,26 @@ export class LsmCompactor {
     const { versions } = this.#dependencies;
     let outputs: MergeOutput[] = [];
     await versions.change(async (number) => {
-      outputs = await this.#merge(
-        { folder: versions.folder, number, inputs, spareBytes, tuning: this.tuning },
-        signal,
-      );
+      const writtenBytes = new Float64Array(new SharedArrayBuffer(8));
+      const tuning = this.#tuning;
+      const job = { folder: versions.folder, number, inputs, spareBytes, tuning, writtenBytes };
+      this.#jobs.add(job);
+      outputs = await this.#merge(job, signal).finally(() => this.#jobs.delete(job));
       return (version) =>
         inputs.reduce(
           (next, compaction, at) => applyCompaction(next, compaction, outputs[at] as MergeOutput),
           version,
         );
     });
-    const oldest = outputs[inputs.findIndex((one) => one.isOldest && one.table === "history")];
-    if (oldest) this.#sparedBytes = oldest[1] ? garbageOf(versions.current.history.slice(-2)) : 0;
+    for (const [at, input] of inputs.entries())
+      this.#ledger.onFinished(input, outputs[at] as MergeOutput, versions.current, this.#tuning);
     // The next step needs the space that this one has freed.
-    await versions.removeUnused(inputs[0]?.sparing?.maxChosenBytes !== undefined);
+    await versions.removeUnused(this.#isTight);
   }
 
   async #merge(job: MergeJob, signal: AbortSignal): Promise<MergeOutput[]> {
     const { worker, disk, diskMonitor, freeBytes } = this.#dependencies;
-    const isSmall = bytesToCopy(job) < 4 * this.tuning.smallBytes;
+    const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
     await diskMonitor?.whenResponsive();
     return mergeRuns(job, {

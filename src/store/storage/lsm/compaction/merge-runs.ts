@@ -41,6 +41,8 @@ export interface MergeJob {
   readonly inputs: readonly MergeInput[];
   /** The free space that the job must leave. By default, it is a share of the space at its start. */
   readonly spareBytes?: number | undefined;
+  /** Shared memory in which the job publishes the total size of its output files. */
+  readonly writtenBytes?: Float64Array;
   readonly tuning: Tuning;
 }
 
@@ -128,6 +130,7 @@ export class Merge {
   readonly #freeBytes: MergeDependencies["freeBytes"];
   #spareBytes: number | undefined;
   #filesWritten = 0;
+  #finishedBytes = 0;
   #spared: readonly SSTable[] = [];
 
   constructor(job: MergeJob, { disk, throttle: rest, freeBytes }: MergeDependencies) {
@@ -138,7 +141,7 @@ export class Merge {
     this.#files = new OpenFiles({ folder, indexCacheBytes, dataCacheBytes: 0 }, disk);
     this.#file = new FileWriter(folder, disk);
     this.#writer = new SSTableWriter(this.#file, tuning.blockBytes);
-    this.#file.begin(`${job.number}-0`);
+    this.#file.begin(`${job.number}-0`, tuning.writeBytes);
   }
 
   async run(input: MergeInput): Promise<MergeOutput> {
@@ -214,6 +217,8 @@ export class Merge {
    * disk it may use three quarters of the remaining space, because finishing frees more.
    */
   async #requireFreeSpace(): Promise<void> {
+    // Every write of the output is preceded by this check.
+    if (this.#job.writtenBytes) this.#job.writtenBytes[0] = this.#finishedBytes + this.#file.offset;
     const freeBytes = await this.#freeBytes(this.#job.folder);
     this.#spareBytes ??= this.#job.spareBytes ?? Math.min(maxSpareBytes, freeBytes / 4);
     // Root can still write when no space is reported, so a job that began that way continues.
@@ -248,6 +253,7 @@ export class Merge {
     output.push(sstableOf(this.#writer.finish(), this.#file.offset));
     await this.#requireFreeSpace();
     await (await this.#file.finish()).close();
+    this.#finishedBytes += this.#file.offset;
     this.#file.begin(`${this.#job.number}-${++this.#filesWritten}`);
   }
 }

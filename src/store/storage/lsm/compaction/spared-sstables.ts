@@ -14,10 +14,11 @@ import { compareKeys, sstableIndexOf } from "../read/run-cursor.ts";
 export interface Sparing {
   /** An SSTable is rewritten only if at least this share of its rows is shadowed. */
   readonly minShare: number;
-  /** SSTables are chosen in descending order of that share until they would free this many bytes. */
-  readonly wantedBytes: number;
-  /** Limits the total size of the chosen SSTables. The first one is chosen whatever its size. */
-  readonly maxChosenBytes?: number;
+  /**
+   * SSTables are chosen in descending order of that share, up to this total size. The first one is
+   * chosen whatever its size.
+   */
+  readonly maxChosenBytes: number;
 }
 
 export interface SparingDependencies {
@@ -29,7 +30,7 @@ export interface SparingDependencies {
 /** Resolves to the SSTables to spare, in key order. `runs` are given newest first. */
 export async function chooseSpared(
   runs: readonly SortedRun[],
-  { minShare, wantedBytes, maxChosenBytes = Number.POSITIVE_INFINITY }: Sparing,
+  { minShare, maxChosenBytes }: Sparing,
   { isLargeEnough, countRows }: SparingDependencies,
 ): Promise<SSTable[]> {
   const candidates: { sstable: SSTable; share: number }[] = [];
@@ -41,12 +42,11 @@ export async function chooseSpared(
     }
   }
   const spared: SSTable[] = [];
-  let [freedBytes, chosenBytes] = [0, 0];
+  let chosenBytes = 0;
   for (const { sstable, share } of candidates.sort((a, b) => b.share - a.share)) {
+    const fits = chosenBytes === 0 || chosenBytes + sstable.bytes <= maxChosenBytes;
+    if (share < minShare || !fits) spared.push(sstable);
     chosenBytes += sstable.bytes;
-    const fits = freedBytes === 0 || chosenBytes <= maxChosenBytes;
-    if (share >= minShare && freedBytes < wantedBytes && fits) freedBytes += share * sstable.bytes;
-    else spared.push(sstable);
   }
   return spared.sort(byKey);
 }

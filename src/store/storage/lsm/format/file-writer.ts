@@ -6,15 +6,12 @@ import { copyRange, emptyBytes } from "../../../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { sealBlock, seedOf } from "./block.ts";
 
-/**
- * Size at which the buffer should be written. Each write is synced, and WAL writes queue behind it
- * at the disk, so it is kept small.
- */
-const minWriteBytes = 1024 * 1024;
-const maxWriteBytes = 4 * minWriteBytes;
+const growthBytes = 1024 * 1024;
+const maxWriteBytes = 4 * 1024 * 1024;
 
 export class FileWriter {
   name = "";
+  #writeBytes = 0;
   readonly #disk: Pick<Disk, "open">;
   readonly #folder: string;
   #file: DiskFile | undefined;
@@ -29,7 +26,8 @@ export class FileWriter {
   }
 
   /** Starts the next file. The file is created when its first bytes are written. */
-  begin(name: string): void {
+  begin(name: string, writeBytes = this.#writeBytes): void {
+    this.#writeBytes = writeBytes;
     this.name = name;
     this.#seed = seedOf(name);
     this.#buffered = 0;
@@ -46,7 +44,7 @@ export class FileWriter {
   }
 
   get isFull(): boolean {
-    return this.#buffered >= minWriteBytes;
+    return this.#buffered >= this.#writeBytes;
   }
 
   /**
@@ -61,7 +59,7 @@ export class FileWriter {
   addBlock(block: Buffer, length: number): void {
     const end = this.#buffered + length;
     if (end > this.#buffer.length) {
-      const larger = Buffer.allocUnsafe(end + Math.min(3 * end, minWriteBytes));
+      const larger = Buffer.allocUnsafe(end + Math.min(3 * end, growthBytes));
       this.#buffer.copy(larger, 0, 0, this.#buffered);
       this.#buffer = larger;
     }

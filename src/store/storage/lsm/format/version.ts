@@ -80,7 +80,7 @@ export function allRuns(version: Version): SortedRun[] {
 }
 
 /** Returns the name and size of every file that the runs use. */
-export function filesOf(runs: readonly SortedRun[]): Map<string, number> {
+export function filesOf(runs: readonly Pick<SortedRun, "segments">[]): Map<string, number> {
   const files = new Map<string, number>();
   for (const run of runs)
     for (const { file, fileBytes } of run.segments) files.set(file, fileBytes);

@@ -79,6 +79,10 @@ export class OpenFiles {
     return [...this.#files.keys()];
   }
 
+  get bytes(): number {
+    return [...this.#files.values()].reduce((sum, file) => sum + file.bytes, 0);
+  }
+
   get(name: string): SSTableFile {
     const file = this.#files.get(name);
     assert(file !== undefined, "cannot read a database file that is not open");

@@ -26,7 +26,7 @@ export class SSTableFile {
   isClosed = false;
   readonly path: string;
   readonly handle: DiskFile;
-  readonly #bytes: number;
+  readonly bytes: number;
   readonly #start: number;
   readonly #seed: number;
   /** The results of `rebuildIndexBlock`, by offset. */
@@ -41,7 +41,7 @@ export class SSTableFile {
     this.id = id;
     this.path = path;
     this.handle = handle;
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.#start = start;
     this.#seed = seedOf(basename(path));
     this.#coldReads = coldReads;
@@ -103,7 +103,7 @@ export class SSTableFile {
   }
 
   #readVerified(offset: number, length: number, target: Buffer): Buffer {
-    if (offset + length > this.#bytes)
+    if (offset + length > this.bytes)
       throw this.#damaged(offset, "a block extends beyond the end of the file");
     const bytes = length <= target.length ? target : Buffer.allocUnsafeSlow(length);
     let count: number;
