@@ -66,6 +66,14 @@ test("collects the whole heap only for 32 MiB of garbage under a light load", as
   expect(heap.peak).toBeLessThan(38);
 });
 
+test("does not mistake a light load for a burst if the young generation is tiny", async () => {
+  const { clock, heap, counts, write } = createWorld();
+  clock.advance(5000);
+  await write(120, 1000, 0);
+  expect(counts.all).toBe(3);
+  expect(heap.peak).toBeLessThan(42);
+});
+
 test("collects a heap with a small limit every 10 s under a light load", async () => {
   const { counts, write } = createWorld({ limit: 64 });
   await write(30, 1000);

@@ -40,16 +40,18 @@ export function paceCollections(
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
   const toleratedBytes = Math.min(quietGarbageBytes, heap.limitBytes / 16);
   let youngBytes = 0;
+  let scavengedMs = clock.now();
   let busyMs = heap.busyMs();
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
   const collectYoung = (): number => {
     heap.collectYoung();
     const { old, buffers } = heap.usedBytes();
-    [survivingBytes, youngBytes] = [buffers, 0];
+    [survivingBytes, youngBytes, scavengedMs] = [buffers, 0, clock.now()];
     liveBytes = Math.min(liveBytes, old + buffers);
     return (old + buffers - liveBytes) / old;
   };
+  const isTolerable = (share: number) => share * heap.usedBytes().old < toleratedBytes;
   const collectAll = async (): Promise<void> => {
     allocatedBytes = 0;
     await heap.collectAll().catch(() => {}); // V8 still collects by its own rules.
@@ -63,8 +65,12 @@ export function paceCollections(
     survivingBytes = Math.min(survivingBytes, buffers);
     if (buffers - survivingBytes < Math.max(burstBytes, young)) return;
     allocatedBytes += buffers - survivingBytes;
-    isBurst = hadBurst = true;
-    if (collectYoung() > minGarbageShare && allocatedBytes >= cycleBytes) void collectAll();
+    // A light load gets here too, because its buffers slowly pile up in the old generation.
+    const isSudden = clock.now() - scavengedMs <= intervalMs;
+    if (isSudden) isBurst = hadBurst = true;
+    const share = collectYoung();
+    const isDue = isSudden ? allocatedBytes >= cycleBytes : !isTolerable(share);
+    if (share > minGarbageShare && isDue) void collectAll();
   };
   // The buffers of the current batch would survive a scavenge, so the check waits for its end.
   const onGrowth = (): void => queueMicrotask(check);
@@ -77,8 +83,7 @@ export function paceCollections(
     // The memtables that were live throughout a burst are dead now.
     if (hadBurst && isDue) liveBytes = Math.min(liveBytes, heap.usedBytes().old);
     const share = collectYoung();
-    const isTolerated = !hadBurst && !isBusy && share * heap.usedBytes().old < toleratedBytes;
-    const garbage = isTolerated ? 0 : share;
+    const garbage = !hadBurst && !isBusy && isTolerable(share) ? 0 : share;
     isTrimDue = isDue && (hadBurst || garbage > minGarbageShare);
     if (isTrimDue) [tidiedMs, hadBurst] = [clock.now(), false];
     if (garbage > (isTrimDue ? minGarbageShare : maxGarbageShare)) void collectAll();
