@@ -53,6 +53,8 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
   // plots.
   const names = members.map(({ id, name }) => `${id} ${name || id}`).join("\n");
   const plots = useMemo(() => plotsOf(ticks, names, span === "live"), [ticks, names, span]);
+  // A plot of causes has no lines until one occurs, and never has any on etcd.
+  const shown = plots.filter(([, lines]) => lines.length > 0);
   return (
     <section aria-label="Activity">
       <header class="section-head">
@@ -62,7 +64,7 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
         )}
       </header>
       <div class="plots">
-        {plots.map(([title, lines, format, minYRange]) => (
+        {shown.map(([title, lines, format, minYRange]) => (
           <Plot
             key={title}
             title={title}

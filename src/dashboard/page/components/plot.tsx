@@ -82,7 +82,7 @@ export function Plot({ title, times, lines, format, minYRange, minSpanMs }: Plot
         {isHovered && <time class="plot-time">{formatClock(times[index] as number)}</time>}
         <ul class="plain legend">
           {shown.map(({ label, text }, line) => (
-            <li key={label} class={`line-${line}`}>
+            <li key={label} class={`line-${line % 6}`}>
               {label !== "" && <span class="legend-label">{label}</span>}
               <span class="number">{text}</span>
             </li>
