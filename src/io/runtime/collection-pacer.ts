@@ -39,9 +39,7 @@ export function paceCollections(
 ): Disposable {
   let [survivingBytes, allocatedBytes, liveBytes, tidiedMs] = [0, 0, Infinity, -Infinity];
   const toleratedBytes = Math.min(quietGarbageBytes, heap.limitBytes / 16);
-  let youngBytes = 0;
-  let scavengedMs = clock.now();
-  let busyMs = heap.busyMs();
+  let [youngBytes, scavengedMs, busyMs] = [0, clock.now(), heap.busyMs()];
   let [isBurst, hadBurst, isTrimDue] = [false, false, false];
   /** Returns the possible garbage that remains, as a share of the old generation. */
   const collectYoung = (): number => {

@@ -101,25 +101,20 @@ export function memberServices(
   const { callers } = auth;
   const { http, advertiseClientUrls } = config;
   const crossSite = new CrossSiteGuard({ ...http, advertiseClientUrls }, { replica, callers });
+  const maxPayloadBytes = maxMessageBytes(config);
   const times = new CallTimes(config.extensiveMetrics);
   const inFlight = new InFlight(config.inFlight);
   const rules = limitsFile && fileLimits(limitsFile, replica, callers, dependencies);
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) =>
     text === EtcdErrors.noSpace.message ? noSpaceCause(replica, config) : undefined;
+  const guards = [guard, auth.guard, crossSite, ...(rules ? [rules.guard] : [])];
   const slow = new SlowRequests({ pauses: replica.metrics.pauses, clock, log, ended });
   const grpcOptions: GrpcServerOptions = {
     sharesContext: true,
     admission: inFlight,
-    interceptors: [
-      ...(tracing === undefined ? [] : [tracing.tracer]),
-      ...interceptors,
-      guard,
-      auth.guard,
-      crossSite,
-      ...(rules === undefined ? [] : [rules.guard]),
-    ],
-    maxReceiveMessageBytes: maxMessageBytes(config),
+    interceptors: [...(tracing ? [tracing.tracer] : []), ...interceptors, ...guards],
+    maxReceiveMessageBytes: maxPayloadBytes,
     slowCalls: { thresholdMs: config.warnUnaryMs, report: slow.report, observe: times.observe },
     causeOfFailure,
     onHandlerError: (error, method) =>
@@ -143,7 +138,6 @@ export function memberServices(
   const registry = memberRegistry(replica, grpc, watch, times, log);
   slow.register(registry);
   const history = new MetricsHistory({ registry, clock, samples });
-  const maxPayloadBytes = maxMessageBytes(config);
   const kv = new NativeKv({ replica, callers, limits: rules?.guard });
   const native = { grpc, kv, callers, inFlight, replica, maxPayloadBytes, causeOfFailure };
   return {
