@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Random } from "../random.ts";
-import { runSteps, sortInSteps } from "./steps.ts";
+import { radixSortInSteps, runSteps, sortInSteps } from "./steps.ts";
 
 test.each([0, 1, 1024, 1025, 5000])("sorts %i items stably", (length) => {
   const random = new Random(1n);
@@ -24,4 +24,11 @@ test("the work per step is bounded regardless of the number of items", () => {
     compared = 0;
   }
   expect(compared).toBe(0);
+});
+
+test("a radix sort is stable, and handles every safe integer", () => {
+  const keys = [2 ** 53 - 1, 0, 2048, 2 ** 32, 2047, 0, 2 ** 53 - 2, 2 ** 32 - 1, 2048];
+  const items = Int32Array.from(keys.keys());
+  const sorted = runSteps(radixSortInSteps(items, (at) => keys[at] as number));
+  expect([...sorted]).toEqual([1, 5, 4, 2, 8, 7, 3, 6, 0]);
 });

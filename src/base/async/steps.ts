@@ -34,6 +34,7 @@ export class StepCounter {
 }
 
 const sortedPerStep = 1024;
+const radix = 2048;
 const mergedPerStep = 1024;
 
 /** Sorts stably, in steps. The caller must not use `items` afterwards. */
@@ -81,6 +82,35 @@ export function* sortNumbersInSteps(
         to[at] = (takesFirst ? from[a++] : from[b++]) as number;
         if (work.endsStep()) yield;
       }
+    }
+    [from, to] = [to, from];
+  }
+  return from;
+}
+
+/** Stably sorts `items` by keys that are safe integers and not negative. It may overwrite `items`. */
+export function* radixSortInSteps(
+  items: Int32Array,
+  keyOf: (item: number) => number,
+): Steps<Int32Array> {
+  let from = items;
+  let to: Int32Array = new Int32Array(items.length);
+  const digits = new Uint16Array(items.length);
+  for (let unit = 1, maxKey = 1; unit <= maxKey; unit *= radix) {
+    const starts = new Int32Array(radix + 1);
+    for (let at = 0; at < from.length; at++) {
+      const key = keyOf(from[at] as number);
+      if (key > maxKey) maxKey = key;
+      const digit = (key / unit) & (radix - 1);
+      digits[at] = digit;
+      (starts[digit + 1] as number)++;
+      if (at % mergedPerStep === 0) yield;
+    }
+    for (let digit = 1; digit < radix; digit++)
+      (starts[digit] as number) += starts[digit - 1] as number;
+    for (let at = 0; at < from.length; at++) {
+      to[(starts[digits[at] as number] as number)++] = from[at] as number;
+      if (at % mergedPerStep === 0) yield;
     }
     [from, to] = [to, from];
   }

@@ -227,11 +227,18 @@ export class Reader implements ValueSource {
     return keyValueEnd - keyValueStart;
   }
 
-  /** Announces several reads from the chunk of `location`, so that the first one caches it. */
-  expectSeveralIn({ chunkMain, chunkSub }: Location): void {
-    const chunk = this.#chunk;
-    if (chunk.chunkMain !== chunkMain || chunk.chunkSub !== chunkSub)
-      chunk.reset(emptyBytes, 0, 0, chunkMain, chunkSub);
+  /**
+   * Prepares for reading these versions, which must be in one chunk and in ascending order. Only
+   * they are unpacked, and a read of another version falls back to the backend.
+   */
+  cacheVersions(versions: readonly Location[]): void {
+    const { chunkMain, chunkSub } = versions[0] as Location;
+    writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
+    const stored = this.#backend.view("history", this.#chunkKey);
+    if (!stored || stored.length > maxChunkBytes) return;
+    const bytes = unpackChunk(stored, chunkMain, this.#cachedChunk, versions);
+    if (bytes === stored) this.#cachedChunk.set(stored.subarray(0, stored.length));
+    this.#chunk.reset(this.#cachedChunk, 0, bytes.length, chunkMain, chunkSub);
   }
 
   /** Discards the cached chunk, which may still contain changes that compaction has removed. */
@@ -263,7 +270,7 @@ export class Reader implements ValueSource {
       stored,
       chunkMain,
       this.#cachedChunk,
-      shouldCache ? undefined : location,
+      shouldCache ? undefined : [location],
     );
     if (shouldCache && bytes === stored) this.#cachedChunk.set(stored);
     return chunk

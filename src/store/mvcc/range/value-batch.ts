@@ -11,7 +11,7 @@
 //
 // Batches save 44% of a member's CPU time on the full scan of the `many-keys` benchmark.
 
-import { type Steps, sortNumbersInSteps } from "../../../base/async/steps.ts";
+import { radixSortInSteps, type Steps } from "../../../base/async/steps.ts";
 import { copyRange, emptyBytes } from "../../../base/bytes.ts";
 import type { KeySpan } from "../key-span.ts";
 import { Change } from "../memtable/change.ts";
@@ -86,11 +86,14 @@ export class ValueBatch {
       rest = page.rest;
       yield;
     }
+    let order: Int32Array = new Int32Array(this.#count).map((_, index) => index);
     const locations = this.#locations;
-    const order = yield* sortNumbersInSteps(
-      new Int32Array(this.#count).map((_, index) => index),
-      (a, b) => compareAt(locations, a * locationFields, b * locationFields),
-    );
+    // Sort by sub-revision, and then stably by main revision.
+    for (const field of [1, 0])
+      order = yield* radixSortInSteps(
+        order,
+        (index) => locations[index * locationFields + field] as number,
+      );
     yield* this.#load(order, reader);
   }
 
@@ -157,10 +160,13 @@ export class ValueBatch {
         );
         yield* prefetcher.wait(prefetcher.loadValues(firsts));
       }
-      for (let at = 0; at < versions.length && isValid(); at++) {
+      for (let at = 0, cachedEnd = 0; at < versions.length && isValid(); at++) {
         const version = versions[at] as KeyVersion;
         if (version.main === 0) continue;
-        if (isSameChunk(version, versions[at + 1])) reader.expectSeveralIn(version);
+        let end = at + 1;
+        if (at >= cachedEnd) while (isSameChunk(version, versions[end])) end++;
+        if (end > at + 1) reader.cacheVersions(versions.slice(at, end));
+        cachedEnd = Math.max(cachedEnd, end);
         index = order[from + at] as number;
         work += Math.ceil(reader.loadInto(version, keep) / maxValueBytes);
         if (work < stepKeys / 2) continue;
@@ -185,9 +191,4 @@ export class ValueBatch {
 
 function isSameChunk(a: Location, b: Location | undefined): boolean {
   return a.chunkMain === b?.chunkMain && a.chunkSub === b.chunkSub;
-}
-
-function compareAt(locations: Float64Array, a: number, b: number): number {
-  const order = (locations[a] as number) - (locations[b] as number);
-  return order || (locations[a + 1] as number) - (locations[b + 1] as number);
 }

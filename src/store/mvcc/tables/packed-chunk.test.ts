@@ -40,7 +40,7 @@ test("a packed chunk unpacks to the same bytes, whole or one change at a time", 
         packedChunks++;
         for (const change of memtable.changes.filter((one) => one.chunk.start === chunk.start)) {
           const alone = change.slab.subarray(change.headStart, change.end);
-          expect(unpackChunk(stored, chunk.main, target, change).equals(alone)).toBe(true);
+          expect(unpackChunk(stored, chunk.main, target, [change]).equals(alone)).toBe(true);
         }
       }
     }),

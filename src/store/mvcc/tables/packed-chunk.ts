@@ -109,28 +109,29 @@ export function isPacked(bytes: Buffer, start: number): boolean {
 
 /**
  * Returns a chunk in the plain format that ChunkReader reads. The result is `stored` itself or the
- * front of `target`, which must have `maxChunkBytes` bytes. If `only` is given, changes with other
- * revisions may be omitted.
+ * front of `target`, which must have `maxChunkBytes` bytes. If `only` is given, in ascending order,
+ * changes with other revisions may be omitted.
  */
 export function unpackChunk(
   stored: Buffer,
   chunkMain: number,
   target: Buffer,
-  only?: Revision,
+  only?: readonly Revision[],
 ): Buffer {
   if (!isPacked(stored, 0)) return stored;
   fields.fill(0);
   reader.source = stored;
   reader.at = 1;
-  let [at, main, sub, firstStart] = [0, chunkMain, -1, -1];
+  let [at, main, sub, firstStart, found] = [0, chunkMain, -1, -1, 0];
   while (reader.at < stored.length) {
     readDifferences();
     main += fields[Field.step];
     sub = (fields[Field.step] === 0 ? sub + 1 : 0) + fields[Field.skipped];
     if (firstStart < 0) firstStart = reader.at;
-    if (!only || (only.main === main && only.sub === sub)) {
+    const wanted = only?.[found];
+    if (!wanted || (wanted.main === main && wanted.sub === sub)) {
       at = writeChange(target, at, chunkMain, main, sub, firstStart);
-      if (only) break;
+      if (++found === only?.length) break;
     }
     const ownKeyBytes = fields[Field.keyBytes] - fields[Field.sharedKeyBytes];
     reader.at += ownKeyBytes + fields[Field.valueBytes] + fields[Field.tailBytes];
