@@ -26,7 +26,7 @@ lower_limit() {
 # Sets $heap_flags. The larger young generation holds the newest log entries. Without it, a busy member
 # spends a quarter of its time copying them. The larger initial old generation prevents a full
 # collection after every few megabytes of buffers. Both shrink under a memory limit, by the same rules
-# as in src/io/runtime/heap-flags.ts.
+# as in src/io/runtime/heap-flags.ts, which also explains the last flag.
 choose_heap_flags() {
   limit=4096
   [ -r /proc/self/cgroup ] && while IFS=: read -r _ controller group; do
@@ -45,6 +45,7 @@ choose_heap_flags() {
     *--max?old?space?size=*) ;;
     *) [ "$limit" -eq 4096 ] || heap_flags="$heap_flags --max-old-space-size=$((limit / 2))" ;;
   esac
+  heap_flags="$heap_flags --concurrent-marking-max-worker-num=1"
 }
 
 # Node runs bin/portal rather than portal.cjs, so that process listings show "bin/portal server".

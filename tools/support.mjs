@@ -152,4 +152,8 @@ export function packageCommand(name) {
 }
 
 /** Node's options for a server process. bin/portal.sh uses the same ones and explains them. */
-export const servingFlags = ["--max-semi-space-size=32", "--initial-old-space-size=96"];
+export const servingFlags = [
+  "--max-semi-space-size=32",
+  "--initial-old-space-size=96",
+  "--concurrent-marking-max-worker-num=1",
+];

@@ -1,4 +1,4 @@
-// Sets V8's heap size flags back to their defaults. V8 reads them when it creates a heap, so the main
+// Sets V8's heap flags back to their defaults. V8 reads them when it creates a heap, so the main
 // thread keeps its sizes. Flags that stay set have two costs:
 //
 // - They override the `resourceLimits` of every worker thread.
@@ -9,13 +9,19 @@
 // Under a memory limit, --max-old-space-size stays set despite these costs, because worker threads
 // must respect that limit too.
 
-const sizeFlag = /^--(max-semi|initial-old)-space-size(?==)/;
+const defaults = new Map([
+  ["--max-semi-space-size", 0],
+  ["--initial-old-space-size", 0],
+  ["--concurrent-marking-max-worker-num", 7],
+]);
 
 /** Call this before any chunk is compiled, because the compile cache depends on the flags too. */
 export function resetHeapFlags(require: (name: string) => unknown): void {
   for (const argument of process.execArgv) {
-    const [flag] = sizeFlag.exec(argument) ?? [];
+    const [flag = ""] = argument.split("=");
     // Client commands have no such flags, and do not pay for loading the module.
-    if (flag) (require("node:v8") as typeof import("node:v8")).setFlagsFromString(`${flag}=0`);
+    if (!defaults.has(flag)) continue;
+    const v8 = require("node:v8") as typeof import("node:v8");
+    v8.setFlagsFromString(`${flag}=${defaults.get(flag)}`);
   }
 }

@@ -1,11 +1,14 @@
 import { expect, test } from "vitest";
 import { executableHeapFlags, heapFlags, memoryLimitMiB } from "./heap-flags.ts";
 
+const markingFlag = "--concurrent-marking-max-worker-num=1";
 const sizesAt = (limitMiB: number, nodeOptions?: string) =>
-  heapFlags(limitMiB, nodeOptions).map((flag) => Number(flag.split("=")[1]));
+  heapFlags(limitMiB, nodeOptions)
+    .slice(0, -1)
+    .map((flag) => Number(flag.split("=")[1]));
 
 test("uses fixed sizes and Node's heap limit when memory is ample", () => {
-  const flags = ["--max-semi-space-size=32", "--initial-old-space-size=96"];
+  const flags = ["--max-semi-space-size=32", "--initial-old-space-size=96", markingFlag];
   expect(heapFlags(Number.POSITIVE_INFINITY)).toEqual(flags);
   expect(heapFlags(4096)).toEqual(flags);
 });
@@ -26,6 +29,7 @@ test("the executable overrides its built-in young generation with the user's", (
   expect(executableHeapFlags(256)).toEqual(heapFlags(256));
   expect(executableHeapFlags(4096, "--no-warnings --max_semi_space_size=4")).toEqual([
     "--initial-old-space-size=96",
+    markingFlag,
     "--max-semi-space-size=4",
   ]);
 });

@@ -9,6 +9,11 @@ import { posix } from "node:path";
 
 /** From this limit upwards, Node's default heap size fits. */
 const ampleMiB = 4096;
+/**
+ * By default, four threads mark the heap for a full collection. On a small machine they displace the
+ * main thread for 50 ms. A smaller pool of V8 threads would avoid that too, but slows the compiler.
+ */
+const markingFlag = "--concurrent-marking-max-worker-num=1";
 
 /** Returns the flags for a memory limit. Sizes that `nodeOptions` sets are left to the user. */
 export function heapFlags(limitMiB: number, nodeOptions = ""): string[] {
@@ -18,9 +23,10 @@ export function heapFlags(limitMiB: number, nodeOptions = ""): string[] {
     "initial-old-space-size": Math.min(96, share(8)),
     ...(limitMiB < ampleMiB && { "max-old-space-size": share(2) }),
   };
-  return Object.entries(sizes)
+  const sizeFlags = Object.entries(sizes)
     .filter(([name]) => !nodeOptions.replaceAll("_", "-").includes(`--${name}=`))
     .map(([name, size]) => `--${name}=${size}`);
+  return [...sizeFlags, markingFlag];
 }
 
 /**
