@@ -18,12 +18,12 @@ async function start(capacityBytes: number, segmentBytes = options.segmentBytes)
   const wal = await Wal.create({ ...options, segmentBytes, nodeId: 1n, clusterId: 2n }, { disk });
   let index = 0;
   /** Appends entries, and returns the preallocated bytes after each. */
-  const append = async (count: number) => {
+  const append = async (count: number, entryData = data) => {
     const ahead: number[] = [];
     while (ahead.length < count) {
-      await wal.append([{ term: 1, index: ++index, type: 0, data }], undefined, true);
+      await wal.append([{ term: 1, index: ++index, type: 0, data: entryData }], undefined, true);
       await setImmediate();
-      ahead.push(memory.capacityBytes - (await freeBytes()) - index * data.length);
+      ahead.push(memory.capacityBytes - (await freeBytes()) - index * entryData.length);
     }
     return ahead;
   };
@@ -43,11 +43,12 @@ test("preallocates little on a nearly full disk, also across segments", async ()
   await opened.wal.close();
 });
 
-test("preallocates the whole segment and the next one again once space is freed", async () => {
+test("preallocates the whole segment and the start of the next one again once space is freed", async () => {
   const { memory, wal, append } = await start(16 * mebibyte);
   await append(60);
   memory.capacityBytes = 1024 * mebibyte;
-  expect((await append(30)).at(-1)).toBe(2 * options.segmentBytes - 90 * data.length);
+  const spareBytes = 2.5 * mebibyte;
+  expect((await append(30)).at(-1)).toBe(options.segmentBytes + spareBytes - 90 * data.length);
   await wal.close();
 });
 
@@ -57,5 +58,14 @@ test("preallocates 1 MiB at a time as the log grows", async () => {
   const added = ahead.slice(1).map((bytes, at) => bytes - (ahead[at] as number));
   expect(Math.max(...added)).toBeLessThanOrEqual(mebibyte);
   expect(Math.min(...ahead.slice(170))).toBeGreaterThanOrEqual(4 * mebibyte);
+  await wal.close();
+});
+
+test("preallocates 128 KiB at a time between small appends", async () => {
+  const { wal, append } = await start(1024 * mebibyte, 64 * mebibyte);
+  const ahead = await append(1000, data.subarray(0, 3000));
+  const added = ahead.slice(1).map((bytes, at) => bytes - (ahead[at] as number));
+  expect(Math.max(...added)).toBeLessThanOrEqual(mebibyte / 8);
+  expect(ahead.at(-1)).toBeGreaterThan(2 * mebibyte);
   await wal.close();
 });

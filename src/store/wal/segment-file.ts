@@ -18,16 +18,28 @@ import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 
 const chunkBytes = 1024 * 1024;
+const minStepBytes = 128 * 1024;
+const appendsPerStep = 32;
 /** The number of bytes that are preallocated before a new file is used. */
 const firstFillBytes = 256 * 1024;
 const pageBytes = 4096;
 /** A hole is kept short, because small appends that follow large ones have to fill the rest of it. */
 const maxHoleBytes = 8 * 1024 * 1024;
 /** The file is extended when less than this is preallocated ahead of the log. */
-export const aheadBytes = maxHoleBytes / 2;
+const aheadBytes = maxHoleBytes / 2;
 /** With less free space, zeros stay just ahead of the log, or they would fill a snapshot's reserve. */
 export const minFreeBytes = 256 * 1024 * 1024;
 const zeros = Buffer.alloc(chunkBytes);
+
+/**
+ * Returns how many zeros to write at a time. An append that overlaps such a write waits for it, and a
+ * megabyte takes several times as long as a small append. A busy member has large appends, and saves
+ * syncs with large steps.
+ */
+export function stepBytesFor(averageAppendBytes: number): number {
+  const steps = Math.ceil((appendsPerStep * averageAppendBytes) / minStepBytes);
+  return Math.min(chunkBytes, Math.max(1, steps) * minStepBytes);
+}
 
 export class SegmentFile {
   path: string;
@@ -87,11 +99,11 @@ export class SegmentFile {
    * chunk at a time as the log grows. Zeroing a whole segment at once would slow every append for
    * hundreds of milliseconds. A short log gets less, so that it uses little disk space.
    */
-  fillAhead(position: number, maxBytes: number): void {
+  fillAhead(position: number, maxBytes: number, stepBytes = chunkBytes): void {
     const wantedBytes = this.isSparse ? aheadBytes : Math.min(position, aheadBytes);
     if (this.#zeroedTo - position >= wantedBytes) return;
     const end = this.isSparse ? position + maxHoleBytes : position + wantedBytes;
-    this.#fillTo(Math.min(maxBytes, Math.ceil(end / chunkBytes) * chunkBytes));
+    this.#fillTo(Math.min(maxBytes, Math.ceil(end / stepBytes) * stepBytes));
   }
 
   /**

@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
-import { aheadBytes, SegmentFile } from "./segment-file.ts";
+import { SegmentFile } from "./segment-file.ts";
 
 export class SpareSegment {
   readonly #path: string;
@@ -22,14 +22,14 @@ export class SpareSegment {
   /**
    * Starts preparing the spare file. Does nothing if it was already called since the last `take`.
    */
-  prepare(segmentBytes: number, isSparse: boolean): void {
+  prepare(sizeBytes: number, isSparse: boolean): void {
     if (this.#prepared !== undefined) return;
     const prepared = this.#create().catch(() => undefined);
     this.#prepared = prepared;
     void prepared.then((file) => {
       if (file === undefined) return;
       file.isSparse = isSparse;
-      file.ensure(Math.min(segmentBytes, aheadBytes), 0).catch(() => {
+      file.ensure(sizeBytes, 0).catch(() => {
         // Free the space, because the database needs it more. If removal fails, the next `#create`
         // removes the file.
         if (this.#prepared === prepared) this.#prepared = this.#remove(file).catch(() => undefined);

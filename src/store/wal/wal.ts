@@ -27,7 +27,7 @@ import {
 import { logTornWrite } from "./log-discard.ts";
 import { RecordEncoder } from "./record-encoder.ts";
 import { listSegments, type WalContents, type WalRecovered, type WalTail } from "./recover.ts";
-import { minFreeBytes, SegmentFile } from "./segment-file.ts";
+import { minFreeBytes, SegmentFile, stepBytesFor } from "./segment-file.ts";
 import { SpaceProbe } from "./space-probe.ts";
 import { SpareSegment } from "./spare-segment.ts";
 
@@ -475,8 +475,9 @@ export class Wal {
   #preallocate(): void {
     const tail = this.#tail;
     tail.isSparse = this.#averageAppendBytes >= minSparseAppendBytes;
-    tail.fillAhead(this.#position, this.#segmentBytes);
+    const stepBytes = stepBytesFor(this.#averageAppendBytes);
+    tail.fillAhead(this.#position, this.#segmentBytes, stepBytes);
     if (this.#position < this.#segmentBytes / 2 || this.#closed) return;
-    this.#spare.prepare(this.#segmentBytes, tail.isSparse);
+    this.#spare.prepare(Math.min(this.#segmentBytes, 4 * stepBytes), tail.isSparse);
   }
 }
