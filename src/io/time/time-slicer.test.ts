@@ -28,3 +28,25 @@ test.each([
     expect(slices).toEqual([1, steps, steps]);
   },
 );
+
+test("concurrent jobs share the time that one job would get", async () => {
+  let [nowMs, turnStartMs] = [0, 0];
+  const clock = { now: () => nowMs };
+  const turnsMs: number[] = [];
+  const requests = () => {
+    turnsMs.push(nowMs - turnStartMs);
+    turnStartMs = nowMs;
+    nowMs += 4;
+    if (turnsMs.length < 20) setImmediate(requests);
+  };
+  function* work() {
+    while (turnsMs.length < 20) {
+      nowMs += 0.125;
+      yield;
+    }
+  }
+  setImmediate(requests);
+  await Promise.all([1, 2, 3].map(() => new TimeSlicer(clock).run(work())));
+  expect(turnsMs.at(-1)).toBeGreaterThanOrEqual(7);
+  expect(turnsMs.at(-1)).toBeLessThan(8);
+});

@@ -3,7 +3,8 @@
 //
 // The length of a slice follows the time that other work took during the last yield. On an idle
 // member it is short, because it is all that a request has to wait for. On a busy member it is long
-// enough for the job to keep up.
+// enough for the job to keep up. Jobs that run at the same time share that time. If each took the
+// slices of the others for load, two of them would reach the longest slice on a half-busy member.
 //
 // Use this class for any job that can await. The applier, MVCC compaction and watch catch-up run
 // their own slices from callbacks, and each has its own rule for the length of a slice.
@@ -19,6 +20,11 @@ const minSliceMs = 0.15;
 const maxSliceMs = 8;
 /** Ends a slice even if the clock does not advance, as in tests. */
 const maxStepsPerSlice = 64;
+/** The length of all slices in a turn of the event loop, as a share of the other work in that turn. */
+const share = 0.75;
+
+/** The number of jobs that wait for their next slice. Each simulated member has a clock of its own. */
+const waitingJobs = new WeakMap<object, number>();
 
 export class TimeSlicer {
   readonly #clock: Pick<Clock, "now">;
@@ -58,9 +64,13 @@ export class TimeSlicer {
     if (this.#signal?.aborted) throw cancelled(this.#signal);
     const stoppedMs = this.#clock.now();
     if (stoppedMs < this.#endMs && ++this.#steps < maxStepsPerSlice) return;
+    waitingJobs.set(this.#clock, (waitingJobs.get(this.#clock) ?? 0) + 1);
     await new Promise<void>((resolve) => setImmediate(resolve));
+    const otherJobs = waitingJobs.get(this.#clock)! - 1;
+    waitingJobs.set(this.#clock, otherJobs);
     const nowMs = this.#clock.now();
-    this.#endMs = nowMs + sliceMsAfter(nowMs - stoppedMs);
+    // For each other job, the yield included a slice as long as this one and the work that earned it.
+    this.#endMs = nowMs + sliceMsAfter((nowMs - stoppedMs) / (1 + otherJobs * (1 + share)));
     this.#steps = 0;
     if (this.#signal?.aborted) throw cancelled(this.#signal);
   }
@@ -71,7 +81,7 @@ export class TimeSlicer {
  * than that, or two jobs that alternate would keep lengthening each other's slices.
  */
 export function sliceMsAfter(othersMs: number, minMs = minSliceMs): number {
-  return Math.min(maxSliceMs, Math.max(minMs, 0.75 * othersMs));
+  return Math.min(maxSliceMs, Math.max(minMs, share * othersMs));
 }
 
 function cancelled({ reason }: AbortSignal): StatusError {
