@@ -21,7 +21,7 @@ import {
   type KeyValueHash,
 } from "./history-hash.ts";
 import type { Change, EventBatch } from "./memtable/change.ts";
-import { Flusher } from "./memtable/flusher.ts";
+import { Flusher, type FlusherDependencies } from "./memtable/flusher.ts";
 import type { Prefetcher } from "./prefetcher.ts";
 import type {
   RangeFailure,
@@ -80,7 +80,7 @@ export class Store {
    * Runs the steps of a flush. A member replaces it with a function that yields to the event loop
    * between steps.
    */
-  runSteps: <Result>(steps: Steps<Result>) => Result | Promise<Result> = runSteps;
+  runSteps: FlusherDependencies["runSteps"] = runSteps;
 
   /** Opens a store on a backend, without scanning its keys. */
   static open(options: StoreOptions, { backend }: StoreDependencies): Store {
@@ -463,6 +463,11 @@ export class Store {
 
   get isFlushing(): boolean {
     return this.#flusher.isFlushing;
+  }
+
+  /** Whether a flush is waiting for the one in progress. */
+  get isFlushQueued(): boolean {
+    return this.#flusher.isQueued;
   }
 
   /** Resolves when all flushes requested so far have succeeded or failed. */

@@ -5,6 +5,7 @@
 // and asynchronously. The LSM tree in lsm/ and `MemoryBackend` implement the interface, and the
 // same contract suite tests both.
 
+import type { TimeSlicer } from "../../io/time/time-slicer.ts";
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -277,6 +278,8 @@ export class WriteBatch {
   /** `rows` and `bytes` do not count appended parts. */
   rows = 0;
   bytes = 0;
+  /** Paces the commit, which otherwise takes ordinary time slices. */
+  pace: TimeSlicer | undefined;
   readonly #appended: (() => Iterable<WriteBatch>)[] = [];
 
   put(table: TableName, key: Uint8Array, value: Uint8Array, replacedBytes = -1): void {

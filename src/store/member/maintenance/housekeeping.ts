@@ -1,7 +1,7 @@
 // Background work that a member runs in bounded steps between commands: flushing the memtable,
 // releasing the WAL behind each flush, compacting history and expiring leases.
 
-import { TimeSlicer } from "../../../io/time/time-slicer.ts";
+import { LowPrioritySlicer } from "../../../io/time/low-priority-slicer.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
@@ -29,6 +29,9 @@ const maxFlushKeys = 4000;
 const maxFlushDelays = 60;
 /** The wait is shorter if it keeps segments of the WAL from being released. */
 const maxReleaseDelays = 10;
+/** A routine flush that follows the previous one by this long runs at a low priority. */
+const minQuietMs = 5000;
+const maxLowPriorityMs = 2000;
 
 export class Housekeeping {
   readonly disk: DiskHealth;
@@ -44,6 +47,8 @@ export class Housekeeping {
   /** True if a flush was postponed because a long command had a transaction open. */
   #isFlushPostponed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
+  /** The flush in progress has a low priority until this time. */
+  #lowPriorityEndMs = 0;
   /**
    * This member's position among the voters, from 0 to 4. Each position flushes a little earlier than
    * the one before it, so that flushes rarely slow a whole quorum at once.
@@ -79,8 +84,12 @@ export class Housekeeping {
       const isMerging = (this.#store.backend.compactionState ?? "idle") !== "idle";
       return isMerging || this.#compaction.isRunning ? "compaction" : "none";
     };
-    this.#store.runSteps = (steps) =>
-      new TimeSlicer(dependencies.clock).run(steps, () => this.#store.prefetcher.whenResponsive());
+    this.#store.runSteps = async (steps) => {
+      const pace = new LowPrioritySlicer(dependencies.clock, () => this.#mayFlushSleep());
+      const batch = await pace.run(steps, () => this.#store.prefetcher.whenResponsive());
+      batch.pace = pace;
+      return batch;
+    };
   }
 
   start(): void {
@@ -96,8 +105,8 @@ export class Housekeeping {
     // batch.
     const isDue = this.#isOverFlushThreshold() && !this.disk.hasFlushFailed;
     const isBlockingApply = this.#store.isBacklogged && !this.disk.hasFlushFailed;
-    if (this.#isFlushPostponed || isBlockingApply || (isDue && !this.#expiryBurst.postponesFlush))
-      this.#flush();
+    if (this.#isFlushPostponed || isBlockingApply) this.#flush();
+    else if (isDue && !this.#expiryBurst.postponesFlush) this.#flushRoutinely();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
       this.#dependencies.watchHub.history.onCompacted?.();
@@ -119,7 +128,8 @@ export class Housekeeping {
     const hasWork = this.#store.isDirty || isReleaseDue;
     const maxDelays = isReleaseDue ? maxReleaseDelays : maxFlushDelays;
     const isDue = (hasWork && this.#isFlushDue(maxDelays)) || this.#isLogLong();
-    if ((isDue && !this.#expiryBurst.postponesFlush) || this.disk.hasFlushFailed) this.#flush();
+    if (this.disk.hasFlushFailed) this.#flush();
+    else if (isDue && !this.#expiryBurst.postponesFlush) this.#flushRoutinely();
     this.#dependencies.snapshots.removeObsolete();
     this.#leases.run();
   }
@@ -194,7 +204,21 @@ export class Housekeeping {
       .then(done, done);
   }
 
-  #flush(): void {
+  #flushRoutinely(): void {
+    if (this.#flushing) return;
+    const nowMs = this.#dependencies.clock.now();
+    this.#flush(nowMs - this.#flushedMs >= minQuietMs ? nowMs + maxLowPriorityMs : 0);
+  }
+
+  /** A flush speeds up as soon as another operation waits for it, or a burst of writes begins. */
+  #mayFlushSleep(): boolean {
+    if (this.#dependencies.clock.now() >= this.#lowPriorityEndMs || this.#stopped) return false;
+    const { isFlushQueued, memtableBytes } = this.#store;
+    return !isFlushQueued && memtableBytes < 1.5 * this.#options.flushBytes;
+  }
+
+  #flush(lowPriorityEndMs = 0): void {
+    this.#lowPriorityEndMs = lowPriorityEndMs;
     this.#isFlushPostponed = this.#store.openTxn !== undefined;
     if (this.#flushing || this.#stopped || this.#isFlushPostponed) return;
     this.#flushing = this.#flushNow().finally(() => {
@@ -238,6 +262,7 @@ export class Housekeeping {
    */
   async whenCompacted(): Promise<void> {
     // A flush in progress may have begun before the request, and would keep the next from starting.
+    this.#lowPriorityEndMs = 0;
     await this.#flushing;
     if (this.#compaction.isRunning) {
       // A compaction starts only after it has been flushed.

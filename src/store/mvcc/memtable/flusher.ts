@@ -32,6 +32,10 @@ export class Flusher {
     return this.#pending > 0;
   }
 
+  get isQueued(): boolean {
+    return this.#pending > 1;
+  }
+
   /** Implements `Store.flush`. No write transaction may be open. */
   flush(index: number): Promise<number> {
     const state = this.#state;

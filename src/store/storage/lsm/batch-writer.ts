@@ -71,7 +71,7 @@ export class BatchWriter {
    */
   async write(batch: WriteBatch, number: number, tuning = this.#tuning): Promise<Edit> {
     this.#tuning = tuning;
-    const pace = new TimeSlicer(this.#clock);
+    const pace = batch.pace ?? new TimeSlicer(this.#clock);
     this.#runs = [];
     this.#fileBytes = new Map();
     this.#file.begin(`${number}-0`, tuning.writeBytes);
