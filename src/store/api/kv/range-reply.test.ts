@@ -6,7 +6,8 @@ import { RangeResponse } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import { LongRanges } from "../limits/long-ranges.ts";
+import { FairTaskQueue } from "../limits/fair-task-queue.ts";
+import { type LongRangeLimits, LongRanges } from "../limits/long-ranges.ts";
 import { sendRange } from "./range-reply.ts";
 
 const header = new HeaderEncoder(1n, 2n);
@@ -22,6 +23,11 @@ function put(store: Store, key: string, valueBytes: number): void {
   const txn = store.begin();
   txn.put(Buffer.from(key), Buffer.alloc(valueBytes, key), 0n, false);
   txn.end();
+}
+
+/** The clock stands still by default, so that only the number of steps ends a slice. */
+function longRanges(limits?: LongRangeLimits, now = () => 0): LongRanges {
+  return new LongRanges(limits, new FairTaskQueue(now));
 }
 
 type Options = Parameters<typeof sendRange>[3];
@@ -91,7 +97,7 @@ class Client {
 function send(
   store: Store,
   options: Options,
-  long = new LongRanges(),
+  long = longRanges(),
   writer = new ReplyWriter(),
 ): Client {
   const client = new Client();
@@ -104,7 +110,7 @@ async function ask(
   options: Options,
   writer = new ReplyWriter(),
 ): Promise<RangeResponse> {
-  return RangeResponse.decode(await send(store, options, new LongRanges(), writer).whole);
+  return RangeResponse.decode(await send(store, options, longRanges(), writer).whole);
 }
 
 test("a long range is read in slices at its starting revision", async () => {
@@ -121,8 +127,18 @@ test("a long range is read in slices at its starting revision", async () => {
   expect(new Set(kvs.map((kv) => Buffer.from(kv.key).toString())).size).toBe(5000);
 });
 
+test("a page with slow steps lets other requests through", async () => {
+  const [store, page] = [storeWith(100, 3000), { ...all, limit: 50 }];
+  let nowMs = 0;
+  const [fast, slow] = [longRanges(), longRanges(undefined, () => (nowMs += 2))];
+  const clients = [send(store, page, fast), send(store, page, slow)];
+  expect([fast.count, slow.count]).toEqual([0, 1]);
+  const [atOnce, inSlices] = await Promise.all(clients.map(({ whole }) => whole));
+  expect(inSlices?.equals(atOnce as Buffer)).toBe(true);
+});
+
 test("the buffers of a response are reused only after its receiver has let go of them", async () => {
-  const [store, long, writer] = [storeWith(100, 3000), new LongRanges(), new ReplyWriter()];
+  const [store, long, writer] = [storeWith(100, 3000), longRanges(), new ReplyWriter()];
   const buffersOf = (limit: number, holdsReply: boolean) => {
     const client = Object.assign(new Client(), { holdsReply });
     const [whole, inParts] = [vi.spyOn(client, "reply"), vi.spyOn(client, "replyParts")];
@@ -178,9 +194,9 @@ test("a response over the memory budget is measured, read again and identical", 
   put(store, "key-000100", 1_500_000);
   put(store, "key-004000", 300_000);
   const revision = store.currentRevision;
-  const kept = await send(store, all, new LongRanges(roomy)).whole;
+  const kept = await send(store, all, longRanges(roomy)).whole;
   for (const maxHeldBytes of [0, 1 << 20, 3 << 20]) {
-    const long = new LongRanges({ ...roomy, maxHeldBytes });
+    const long = longRanges({ ...roomy, maxHeldBytes });
     const client = send(store, all, long);
     let mostHeld = 0;
     // The store changes between parts.
@@ -215,7 +231,7 @@ test("matches a plain read for any range, limit and memory budget", async () => 
     async ({ from, to, maxHeldBytes, ...others }) => {
       const name = (i: number): Buffer => Buffer.from(`key-${String(i).padStart(6, "0")}`);
       const options = { key: name(from), rangeEnd: name(to), ...others };
-      const long = new LongRanges({ ...roomy, maxHeldBytes });
+      const long = longRanges({ ...roomy, maxHeldBytes });
       const { kvs, count, more } = RangeResponse.decode(await send(store, options, long).whole);
       const plain = store.range(options);
       if ("error" in plain) throw new Error(plain.error);
@@ -231,7 +247,7 @@ test("matches a plain read for any range, limit and memory budget", async () => 
 
 test("a compaction aborts a paced response, and a cancelled client releases its resources", async () => {
   const store = storeWith(5000, 700);
-  const long = new LongRanges({ ...roomy, maxHeldBytes: 1 << 20 });
+  const long = longRanges({ ...roomy, maxHeldBytes: 1 << 20 });
   const overtaken = send(store, all, long);
   overtaken.onPart = () => {
     overtaken.onPart = undefined;
@@ -257,7 +273,7 @@ test("refuses an unpaced receiver when its response exceeds the memory budget", 
     sendRange(store, header, 7, all, new ReplyWriter(), client as never, long, () => false);
     return client;
   };
-  const long = new LongRanges({ ...roomy, maxHeldBytes: 6 << 20 });
+  const long = longRanges({ ...roomy, maxHeldBytes: 6 << 20 });
   const outcomes = await Promise.allSettled([within(long).whole, within(long).whole]);
   const refusals = outcomes.filter((one) => one.status === "rejected");
   expect(refusals.map(({ reason }) => String(reason))).toEqual([
@@ -268,7 +284,7 @@ test("refuses an unpaced receiver when its response exceeds the memory budget", 
 
 test.skipIf(isShort)("ranges that arrive together are spread over several turns", async () => {
   const store = storeWith(1000, 4000);
-  const long = new LongRanges(roomy);
+  const long = longRanges(roomy);
   const clients = Array.from({ length: 20 }, () => send(store, all, long));
   // The first few ranges use up the turn's 4 MiB read budget, and the others wait.
   expect(long.count).toBeLessThanOrEqual(6);
@@ -280,7 +296,7 @@ test.skipIf(isShort)("ranges that arrive together are spread over several turns"
 
 test("refuses long ranges over the per-client or total limit but serves short ones", async () => {
   const store = storeWith(3000, 500);
-  const few = new LongRanges({ ...roomy, maxPerClient: 2 });
+  const few = longRanges({ ...roomy, maxPerClient: 2 });
   const running = [send(store, all, few), send(store, all, few)];
   await expect(send(store, all, few).whole).rejects.toThrow(
     "portal: limit reached: this client has 2 long ranges in flight (see --limit-client-ranges)",
@@ -288,7 +304,7 @@ test("refuses long ranges over the per-client or total limit but serves short on
   await send(store, { ...all, limit: 10 }, few).whole;
   await Promise.all(running.map(({ whole }) => whole));
   await send(store, all, few).whole;
-  const total = new LongRanges({ ...roomy, maxTotal: 1 });
+  const total = longRanges({ ...roomy, maxTotal: 1 });
   const one = send(store, all, total);
   await expect(send(store, all, total).whole).rejects.toThrow("(see --limit-ranges)");
   await one.whole;
@@ -296,7 +312,7 @@ test("refuses long ranges over the per-client or total limit but serves short on
 
 test("only a sorted range without a limit needs memory for all its keys", async () => {
   const store = storeWith(12_000, 1);
-  const none = new LongRanges({ ...roomy, maxHeldBytes: 0 });
+  const none = longRanges({ ...roomy, maxHeldBytes: 0 });
   await expect(send(store, { ...all, sortOrder: 2, sortTarget: 3 }, none).whole).rejects.toThrow(
     "sort a range that has no limit",
   );
@@ -323,7 +339,7 @@ test("a compaction waits for a range that is being read", async () => {
 });
 
 test.each([1, 200, 2000])("sends no part of a refused response of %i keys", async (keys) => {
-  const [client, long, isRefused] = [new Client(), new LongRanges(), vi.fn(() => true)];
+  const [client, long, isRefused] = [new Client(), longRanges(), vi.fn(() => true)];
   const sends = (["reply", "replyParts", "beginReply"] as const).map((name) =>
     vi.spyOn(client, name),
   );

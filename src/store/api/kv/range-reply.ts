@@ -11,6 +11,7 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import { StatusError } from "../../../base/status.ts";
+import { sliceMsAfter } from "../../../io/time/time-slicer.ts";
 import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors, limitReached } from "../../../wire/errors.ts";
 import {
@@ -38,6 +39,11 @@ const promptBytes = 1024 * 1024;
  */
 const maxShortKeys = 1000;
 const maxShortSteps = 64;
+/**
+ * A slice also ends after this time, or later on a busy member. A step at an old revision of keys
+ * that change often takes ten times as long as a usual one.
+ */
+const minSliceMs = 1;
 /** Maximum size of the trailing fields `more` (2 bytes) and `count` (11 bytes). */
 const maxTailBytes = 13;
 
@@ -87,6 +93,7 @@ class RangeReply {
   #load: PendingLoad;
   /** Number of steps that ended early to wait. They do not make a range long. */
   #waits = 0;
+  #pausedMs: number | undefined;
   /**
    * Bytes reserved from the shared budget for the buffered parts. `#sortedBytes` is the same for
    * the rows of a sorted range.
@@ -121,9 +128,11 @@ class RangeReply {
   /** Reads one slice and schedules the next. */
   read(): void {
     const isFirst = !this.#isLong;
+    const startedMs = this.#long.turns.now();
+    const endMs = startedMs + sliceMsAfter(startedMs - (this.#pausedMs ?? startedMs), minSliceMs);
     let steps = 1;
     let hasMore = this.#step();
-    for (; hasMore && !this.#mayPause(steps); steps++) hasMore = this.#step();
+    for (; hasMore && !this.#mayPause(steps, endMs); steps++) hasMore = this.#step();
     if (isFirst) this.#long.chargeRead(steps, this.#readKeys, this.#readBytes);
     if (this.#state === "over") return;
     if (!hasMore) this.#finish();
@@ -153,8 +162,9 @@ class RangeReply {
    * Returns whether to yield now. Only a range that holds a slot may yield. Without a slot, a short
    * range is read to its end and a long one is refused.
    */
-  #mayPause(steps: number): boolean {
-    if (steps < stepsPerSlice && !this.#load) return false;
+  #mayPause(steps: number, endMs: number): boolean {
+    this.#pausedMs = this.#long.turns.now();
+    if (steps < stepsPerSlice && !this.#load && this.#pausedMs < endMs) return false;
     const refusal = this.#enter();
     if (refusal === undefined) return true;
     const isShort = steps - this.#waits < maxShortSteps && this.#readKeys <= maxShortKeys;

@@ -7,7 +7,7 @@ const turnMs = 4;
 const laterMs = 10;
 
 export class FairTaskQueue {
-  readonly #now: () => number;
+  readonly now: () => number;
   #waiting: (() => void)[] = [];
   #isScheduled = false;
   readonly #later: (() => void)[] = [];
@@ -15,7 +15,7 @@ export class FairTaskQueue {
 
   /** `now` returns the time in fractional milliseconds. */
   constructor(now: () => number = () => performance.now()) {
-    this.#now = now;
+    this.now = now;
   }
 
   /** Queues a task, which never runs synchronously. The task may queue its own continuation. */
@@ -70,11 +70,11 @@ export class FairTaskQueue {
     this.#isScheduled = false;
     const tasks = this.#waiting;
     this.#waiting = [];
-    const endMs = this.#now() + turnMs;
+    const endMs = this.now() + turnMs;
     let done = 0;
     while (done < tasks.length) {
       (tasks[done++] as () => void)();
-      if (this.#now() >= endMs) break;
+      if (this.now() >= endMs) break;
     }
     // Tasks that were queued during this run go behind those that have not run yet.
     if (done < tasks.length) this.#waiting = tasks.slice(done).concat(this.#waiting);

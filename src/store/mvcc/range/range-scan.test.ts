@@ -95,3 +95,16 @@ test("counts a queue without scanning the keys deleted from its head", () => {
   expect([...scan.read(() => {})].length).toBeLessThan(10);
   expect(scan.count).toBe(10);
 });
+
+test("reads a page of an old revision in small steps, and little beyond its limit", () => {
+  const scan = store.scan({ ...prefix, limit: 500, revision: keys }) as RangeScan;
+  let [emitted, total] = [0, 0];
+  const steps = scan.read(() => emitted++);
+  while (emitted < 500) {
+    rows = 0;
+    steps.next();
+    total += rows;
+    expect(rows).toBeLessThan(150);
+  }
+  expect(total).toBeLessThan(600);
+});

@@ -109,7 +109,7 @@ export class RangeScan {
       return;
     }
     const wanted = sortTarget ? state.stepKeys : Math.max(minFirstPageKeys, this.#remaining + 1);
-    const first = yield* this.#readPage(span, Math.min(wanted, state.stepKeys));
+    const first = yield* this.#readPage(span, Math.min(wanted, this.#maxPageKeys));
     const needsSeparateCount = first.rest && (limit || sortTarget);
     const counting = needsSeparateCount ? countKeys(state, span, this.revision) : undefined;
     if (sortTarget) {
@@ -119,6 +119,16 @@ export class RangeScan {
     yield* this.#emitAll(visit);
     if (counting && (sortTarget || this.#page?.rest)) this.count = yield* counting;
     if (this.more && !sortTarget && !hasFilters(this.#options)) this.#noteRemaining(span);
+  }
+
+  /**
+   * The later pages of a paged list are read at an old revision, which takes several times as long
+   * if the keys change often. They therefore take smaller steps.
+   */
+  get #maxPageKeys(): number {
+    const { stepKeys, flushedRevision } = this.#state;
+    const isOldPage = this.revision < flushedRevision && this.#remaining <= stepKeys;
+    return isOldPage && !this.#options.sortTarget ? Math.ceil(stepKeys / 4) : stepKeys;
   }
 
   /** Leaves the count for the request that asks for the next page. */
@@ -187,7 +197,9 @@ export class RangeScan {
       if (pages % pagesBeforeBatch === 0) this.#batch ??= this.#newBatch(page);
       if (this.#batch?.needsFill)
         yield* this.#batch.fill(page.rest, this.#remaining, (span) => this.#pageOf(span, stepKeys));
-      page = yield* this.#readPage(page.rest, stepKeys);
+      // The pages grow even if the limit is near, because filters and deleted keys may leave them empty.
+      const wanted = Math.max(this.#remaining + 1, minFirstPageKeys * 4 ** pages);
+      page = yield* this.#readPage(page.rest, Math.min(wanted, this.#maxPageKeys));
     }
   }
 
