@@ -17,7 +17,7 @@ export async function run({ start, scaled, record }) {
     "Put, 1,000 clients": `put --conns=100 --clients=1000 --total=${scaled(40_000)} ${keys}`,
     "Txn of 4 puts, 100 clients": `txn-put --conns=10 --clients=100 --total=${scaled(15_000)} --txn-ops=4 ${keys}`,
     "Lease keep-alive, 100 clients": `lease-keepalive --conns=10 --clients=100 --total=${scaled(40_000)}`,
-    "Watch events, 1,000 watchers on 100 keys": `watch --conns=10 --clients=10 --streams=10 --watch-per-stream=100 --watched-key-total=100 --put-total=${scaled(5_000)}`,
+    "Watch events, 1,000 watchers": `watch --conns=10 --clients=10 --streams=10 --watch-per-stream=100 --watched-key-total=100 --put-total=${scaled(5_000)}`,
   };
   for (const [row, words] of Object.entries(rows)) {
     const args = [`--endpoints=${store.members[0].endpoint}`, ...words.split(" ")];

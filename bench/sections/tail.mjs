@@ -1,7 +1,7 @@
 // Measures the slowest writes of a quiet cluster, with the workload of paced.mjs. Each load runs for
 // five minutes on each server, after a warm-up. The section takes about 70 minutes.
 //
-// The two servers take turns of a minute, so that both meet the same changes in the machine's speed.
+// The two servers take turns of five seconds, so that both meet the same changes in the machine's speed.
 // The one that waits still gets a trickle of writes. Otherwise it could put off its flushes and its
 // garbage collections until it is idle, where they would slow the other server's writes instead.
 import { inTurn } from "../support/measure.mjs";
@@ -16,8 +16,8 @@ export const maxRounds = 1;
 
 const sizes = { "One member": 1, "Three members": 3 };
 const rates = [20, 100, 300];
-const turns = 5;
-const turnMs = 60_000;
+const turns = 60;
+const turnMs = 5_000;
 const warmUpMs = 30_000;
 const trickleMs = 400;
 
@@ -43,20 +43,20 @@ async function measureLoad({ server, start, scaled, record, defer }, row, size, 
   const takeTurn = async (durationMs) => {
     isWaiting = false;
     await trickled;
-    await readPauses();
     const before = totalCpuSeconds();
     const timesMs = await writeAtRandom(write, perSecond, scaled(durationMs));
     const seconds = totalCpuSeconds() - before;
-    const pauses = await readPauses();
-    if (pauses.length > 0) console.log(`tail, ${server.name}, ${row}: ${formatPauses(pauses)}`);
     isWaiting = true;
     return { timesMs, seconds };
   };
   await inTurn(() => takeTurn(warmUpMs));
+  await readPauses();
   const taken = [];
   while (taken.length < turns) taken.push(await inTurn(() => takeTurn(turnMs)));
   clearInterval(trickle);
   await trickled;
+  const pauses = await readPauses();
+  if (pauses.length > 0) console.log(`tail, ${server.name}, ${row}: ${formatPauses(pauses)}`);
   const timesMs = taken.flatMap((turn) => turn.timesMs);
   record(row, {
     p50Ms: median(timesMs),
