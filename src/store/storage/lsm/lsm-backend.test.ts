@@ -124,6 +124,25 @@ test("leaves a little garbage in place", async () => {
   expect(files()).toEqual(before);
 });
 
+test("leaves evenly spread garbage in place, unless the disk is nearly full", async () => {
+  const { backend, databases } = await inMemory({ smallBytes: 1024, targetFileBytes: 50_000 });
+  await write(backend, 0, 2000, 1000);
+  await backend.defragment();
+  const deletes = new WriteBatch();
+  for (let at = 0; at < 2000; at += 5) deletes.delete("history", key(at));
+  await backend.commit(deletes);
+  const garbageShare = async () => {
+    backend.reclaim();
+    // Further commits give the compactions the time to start.
+    for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");
+    await expect.poll(() => backend.compactionState).toBe("idle");
+    return 1 - backend.size().inUseBytes / backend.size().totalBytes;
+  };
+  expect(await garbageShare()).toBeGreaterThan(0.09);
+  vi.spyOn(databases, "freeBytes").mockResolvedValue(3_000_000);
+  expect(await garbageShare()).toBeLessThanOrEqual(0.08);
+});
+
 test("a series of deletes does not rewrite the remaining rows again and again", async () => {
   const { backend } = await inMemory({ smallBytes: 1024 });
   await write(backend, 0, 2000, 1000);
