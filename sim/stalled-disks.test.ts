@@ -140,7 +140,8 @@ describe.each(seeds)("seed %i", (seed) => {
     const [sick, alsoSick, well] = await start(3, seed);
     alsoSick.speed.hungPath = "/tables";
     repeatCall(200, () => put(alsoSick));
-    await pass(12_000);
+    // The member notices at its first flush, which a trickle of writes postpones for a minute.
+    await pass(62_000);
     sick.speed.hungPath = "/";
     expect(await pass(3000, isReplaced(sick))).toBe(true);
     expect(leader()).toBe(well);

@@ -35,6 +35,7 @@ class World {
   readonly #reads = new Set<Steps>();
   readonly #watches: { start: string; from: number; seen: string[]; isCompacted: boolean }[] = [];
   readonly #events: { key: string; main: number; line: string }[] = [];
+  readonly #compactions = new Set<number>();
   #index = 0;
 
   constructor(seed: number, backend: Backend) {
@@ -69,6 +70,7 @@ class World {
       if (random.chance(0.1)) {
         const revision = Math.max(1, store.currentRevision - random.below(3));
         expect(store.compact(revision)).toEqual(this.#model.compact(revision));
+        this.#compactions.add(revision);
       }
       for (let i = 0; i < 3; i++) await this.#others();
       checkTables(store.backend);
@@ -78,11 +80,24 @@ class World {
     this.#hub.flush();
     await store.close();
     for (const { start, from, seen, isCompacted } of this.#watches) {
-      const due = this.#events
-        .filter(({ key, main }) => key >= start && main >= from)
-        .map(({ line }) => line);
-      expect(seen).toEqual(isCompacted ? due.slice(0, seen.length) : due);
+      const events = this.#events.filter(({ key, main }) => key >= start && main >= from);
+      const due = this.#lasting(events.map(({ line }) => line));
+      const kept = this.#lasting(seen);
+      expect(kept).toEqual(isCompacted ? due.slice(0, kept.length) : due);
     }
+  }
+
+  /**
+   * Omits what a compaction may remove from its own revision: the previous values, and the events of
+   * a key that changed twice. The API allows no such transaction.
+   */
+  #lasting(lines: readonly string[]): string[] {
+    return lines.flatMap((line) => {
+      const [key, main, type] = line.split(",");
+      if (!this.#compactions.has(Number(main))) return line;
+      const changes = this.#events.filter((one) => one.key === key && one.main === Number(main));
+      return changes.length > 1 ? [] : [key, main, type].join();
+    });
   }
 
   *#write(): Steps {

@@ -109,7 +109,7 @@ export class Store {
    */
   adopt(backend: Backend): void {
     assert(!this.#txn.isOpen, "cannot adopt a database during a write transaction");
-    assert(!this.isFlushing, "cannot adopt a database during a flush");
+    assert(this.pendingFlushes === 0, "cannot adopt a database during a flush");
     const metadata = readMetadata(backend);
     assert(
       metadata.consistentIndex >= this.#state.consistentIndex,
@@ -461,13 +461,8 @@ export class Store {
     return refusal ? Promise.reject(refusal) : this.#flusher.flush(index);
   }
 
-  get isFlushing(): boolean {
-    return this.#flusher.isFlushing;
-  }
-
-  /** Whether a flush is waiting for the one in progress. */
-  get isFlushQueued(): boolean {
-    return this.#flusher.isQueued;
+  get pendingFlushes(): number {
+    return this.#flusher.pending;
   }
 
   /** Resolves when all flushes requested so far have succeeded or failed. */

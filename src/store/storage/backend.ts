@@ -5,11 +5,11 @@
 // and asynchronously. The LSM tree in lsm/ and `MemoryBackend` implement the interface, and the
 // same contract suite tests both.
 
-import type { TimeSlicer } from "../../io/time/time-slicer.ts";
 import { assert } from "../../base/assert.ts";
 import { emptyBytes } from "../../base/bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
+import type { TimeSlicer } from "../../io/time/time-slicer.ts";
 import { BatchRows, type RowSlot } from "./batch-rows.ts";
 import type { Row, ValueView } from "./row.ts";
 

@@ -24,7 +24,7 @@ test("a compaction that arrives during a flush does not wait for the trickle's n
   await world.put("key", "value");
   const resume = stallBackend(store.backend);
   await world.pass(2000);
-  expect(store.isFlushing).toBe(true);
+  expect(store.pendingFlushes).toBe(1);
   await world.compact(2);
   resume();
   for (let i = 0; i < 4; i++) {

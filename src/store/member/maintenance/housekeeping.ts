@@ -213,8 +213,8 @@ export class Housekeeping {
   /** A flush speeds up as soon as another operation waits for it, or a burst of writes begins. */
   #mayFlushSleep(): boolean {
     if (this.#dependencies.clock.now() >= this.#lowPriorityEndMs || this.#stopped) return false;
-    const { isFlushQueued, memtableBytes } = this.#store;
-    return !isFlushQueued && memtableBytes < 1.5 * this.#options.flushBytes;
+    const { pendingFlushes, memtableBytes } = this.#store;
+    return pendingFlushes === 1 && memtableBytes < 1.5 * this.#options.flushBytes;
   }
 
   #flush(lowPriorityEndMs = 0): void {

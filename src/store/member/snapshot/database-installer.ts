@@ -77,7 +77,7 @@ export class DatabaseInstaller {
       await this.#runExclusive(completeDatabasePart(databases, memberFolder));
       await record();
       const next = await openNextDatabase(databases, memberFolder);
-      while (store.isFlushing) await store.whenFlushed();
+      while (store.pendingFlushes > 0) await store.whenFlushed();
       const old = store.backend;
       store.adopt(next);
       onReplaced(old);

@@ -18,22 +18,15 @@ export interface FlusherDependencies {
 }
 
 export class Flusher {
+  /** The number of flushes that are in progress or queued. */
+  pending = 0;
   readonly #state: StoreState;
   readonly #dependencies: FlusherDependencies;
   readonly #queue = new SerialQueue();
-  #pending = 0;
 
   constructor(state: StoreState, dependencies: FlusherDependencies) {
     this.#state = state;
     this.#dependencies = dependencies;
-  }
-
-  get isFlushing(): boolean {
-    return this.#pending > 0;
-  }
-
-  get isQueued(): boolean {
-    return this.#pending > 1;
   }
 
   /** Implements `Store.flush`. No write transaction may be open. */
@@ -43,8 +36,8 @@ export class Flusher {
     const covered = state.immutable.at(-1)?.index ?? state.consistentIndex;
     assert(index >= covered, "the index of a flush must not decrease");
     if (!state.active.isEmpty || index > covered) state.rotate(index);
-    this.#pending++;
-    return this.#queue.run(() => this.#drain().finally(() => this.#pending--));
+    this.pending++;
+    return this.#queue.run(() => this.#drain().finally(() => this.pending--));
   }
 
   whenIdle(): Promise<void> {

@@ -135,10 +135,13 @@ test("heals after one entry has stalled every member", async () => {
     },
   }));
   const txn = TxnRequest.encode(TxnRequest.fromPartial({ success })).finish();
+  const { onOffer } = cluster;
+  cluster.onOffer = () => Promise.reject(new Error("refused"));
   await expect(propose([CommandField.txn, txn])).rejects.toMatchObject({
     code: Status.UNAVAILABLE,
   });
   await cluster.until(() => members.every(({ serving }) => serving?.repairParts.containment.stall));
+  cluster.onOffer = onOffer;
   await expectHealed();
   for (const { replica } of members)
     expect(dump(replica).find(({ key }) => key === "key9")).toMatchObject({ version: 3 });
