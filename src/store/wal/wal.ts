@@ -335,7 +335,11 @@ export class Wal {
   }
 
   async #write(batch: Batch): Promise<void> {
-    const { entries = [], hardState = this.#deferredState, snapshot, isAtomic = false } = batch;
+    const { entries = [], snapshot, isAtomic = false } = batch;
+    let { hardState = this.#deferredState } = batch;
+    // Recovery takes a commit index that decreases for damage.
+    const commit = this.#hardState?.commit ?? 0;
+    if (hardState && hardState.commit < commit) hardState = { ...hardState, commit };
     const records = this.#records;
     // Only a completed segment can be released, so segments are short on a nearly full disk.
     const isLarge = this.#position >= Math.max(measuredBytes, this.#freeBytes / 4);

@@ -3,12 +3,14 @@
 
 import { expect, test } from "vitest";
 import { encodeUint64 } from "../../../base/bytes.ts";
+import { recordingLogger } from "../../../base/testing/recording-logger.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { decodeMetaPage, encodeMetaPage, type Meta } from "../../storage/bbolt/format.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
+import { recover } from "../../wal/recover.ts";
 import { lastSnapshotRecord } from "../repair/database/log-reach.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { RepairCluster } from "../testing/repair-cluster.ts";
@@ -54,6 +56,36 @@ test("every stop leaves the current data, a snapshot record and one .snap file",
   }
   await world.close();
 });
+
+test("the whole log stays readable if its last entries changed nothing", async () => {
+  const world = await openWithData();
+  await world.pass(500);
+  await world.delete("missing");
+  const { appliedIndex } = world.replica;
+  await world.close();
+  const { recovered } = await recover(world.disk, "/data/member/wal", undefined);
+  expect(recovered.hardState?.commit).toBe(appliedIndex);
+  await world.open();
+  expect(world.get("b")).toBe(value);
+  await world.close();
+});
+
+test.each([
+  [1_000_000, []],
+  [60_000, [expect.stringContaining("--quota-backend-bytes")]],
+])(
+  "with a quota of %d bytes, a stop warns if etcd would refuse writes",
+  async (quotaBytes, hints) => {
+    const world = new MemberWorld(1, { writesBboltOnStop: true, quotaBytes });
+    const { logger, lines } = recordingLogger();
+    world.logger = logger;
+    await world.open();
+    for (let at = 0; at < 15; at++) await world.put(`key${at}`, "v".repeat(2100));
+    await world.close();
+    const warnings = lines("etcd needs a larger quota for this database");
+    expect(warnings.map(({ hint }) => hint)).toEqual(hints);
+  },
+);
 
 test("a tool that opened the file while the member ran reads the database", async () => {
   const world = await openWithData();

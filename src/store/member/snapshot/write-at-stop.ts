@@ -29,6 +29,8 @@ import type { MemberReplica } from "../replica.ts";
 import { ensurePlaceholder, etcdDatabasePath, isPlaceholder } from "./db-placeholder.ts";
 import { type DatabaseFileInfo, writeDatabaseFile } from "./write-database-file.ts";
 
+const maxQuotaShare = 0.8;
+
 /**
  * Call it after the replica has closed, and before its log and store do. Never rejects, because the
  * member's own data is complete. A failure is logged and leaves the placeholder.
@@ -55,12 +57,18 @@ export async function writeAtStop(
     const written = writeDatabaseFile({ snapshot, disk, path, clock, isAtStop: true });
     const info = await written.finally(() => snapshot.close());
     await log.saveSnapshot({ ...info, confState: encodeConfState(info.confState) });
-    // etcd ignores a record beyond the commit index, which Portal otherwise writes lazily.
+    // etcd ignores a record beyond the commit index, which Portal otherwise writes lazily. The WAL
+    // keeps a higher one, which it has if the last entries changed nothing.
     const { term, vote } = replica.raftStatus();
     await log.append([], { term, vote, commit: info.index }, true);
     await writeSnapFile(disk, join(memberFolder, "snap"), info);
     const took = formatDuration(clock.now() - startedMs);
     lines?.info("wrote the database in etcd's format", { path, revision: info.revision, took });
+    // bbolt's pages can take twice the space, and etcd's quota limits the size of the file.
+    if (info.sizeBytes > maxQuotaShare * replica.status().quotaBytes) {
+      const hint = `before you start etcd here, set --quota-backend-bytes=${2 * info.sizeBytes} or more on all members, or etcd may refuse writes`;
+      lines?.warn("etcd needs a larger quota for this database", { size: info.sizeBytes, hint });
+    }
   } catch (error) {
     const hint =
       "no data is lost, but only Portal can open the directory until its next clean stop";
