@@ -80,6 +80,8 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   protected readonly core: ServerCore;
   protected readonly head: CallHead;
   messageCompressed = false;
+  receivedBytes = 0;
+  sentBytes = 0;
   account: CallAccount | undefined = undefined;
   /** Request bytes charged to `account`, which are released when the call ends. */
   protected countedBytes = 0;
@@ -225,6 +227,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const { stats } = this;
     stats.messagesSent += messages;
     stats.bytesSent += bytes;
+    this.sentBytes += bytes;
     this.stream.session.messagesSent += messages;
   }
 
@@ -232,6 +235,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     const { stats } = this;
     stats.messagesReceived++;
     stats.bytesReceived += bytes;
+    this.receivedBytes += bytes;
     this.stream.session.messagesReceived++;
   }
 
@@ -271,13 +275,16 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
     }
     this.#phase = "answered";
     this.#settle(code, message);
-    if (this.startedMs < 0) return true;
+    if (this.startedMs >= 0) this.#checkDuration(code);
+    return true;
+  }
+
+  #checkDuration(code: StatusCode): void {
     try {
       this.core.slow?.check(this, this.startedMs, code);
     } catch (error) {
       this.failUnexpected(error);
     }
-    return true;
   }
 
   /**
@@ -435,6 +442,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
 
   #notifyCancelled(code: StatusCode, reason: string): void {
     this.#settle(code, reason);
+    if (this.startedMs >= 0) this.#checkDuration(code);
     this.#extras?.abort?.abort(new StatusError(code, reason));
     this.onCancelled();
   }

@@ -7,6 +7,7 @@ import type { ServerCall } from "../types.ts";
 
 export interface SlowCallOptions {
   readonly thresholdMs: number;
+  /** Called for a slow call when it is answered or cancelled. */
   readonly report: (call: ServerCall, tookMs: number, code: StatusCode) => void;
   /**
    * Called for every answered unary call regardless of its duration, for example to record metrics.
@@ -48,7 +49,7 @@ export class SlowCalls {
   check(call: ServerCall, startedMs: number, code: StatusCode): void {
     const { thresholdMs, report, observe } = this.#options;
     const nowMs = thresholdMs < exactBelowMs ? this.#clock.now() : this.now();
-    observe?.(call, nowMs - startedMs, code);
+    if (!call.cancelled) observe?.(call, nowMs - startedMs, code);
     if (nowMs - startedMs > thresholdMs) report(call, nowMs - startedMs, code);
   }
 }

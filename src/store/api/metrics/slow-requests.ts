@@ -7,6 +7,7 @@ import type { StatusCode } from "../../../base/status.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
 import { eventLoopProbe, observeCollections } from "../../../io/runtime/process-pauses.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
+import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type { ServerCall } from "../../../rpc/grpc/types.ts";
 import { type PauseCause, type Pauses, pauseCauses } from "../../member/pauses.ts";
 
@@ -62,6 +63,10 @@ export class SlowRequests {
       this.#counts.set(series, (this.#counts.get(series) ?? 0) + 1);
       log.named("v3rpc/interceptor").warn("request stats", {
         ...fields,
+        ...(call instanceof ServerCallBase && {
+          "request size": call.receivedBytes,
+          "response size": call.sentBytes,
+        }),
         cause,
         ...(during !== "none" && { during }),
         pauses: parts.map(([name, ms]) => `${name} ${formatDuration(ms)}`).join(", "),
