@@ -30,3 +30,14 @@ test("the log names the leader and the member's ids in etcd's words", async () =
   expect(log).toMatch(/"raft\.node: ([0-9a-f]+) elected leader \1 at term 2"/);
   expect(log).toMatch(/"published local member to cluster through raft","local-member-id":"\w+"/);
 });
+
+test("etcdctl combines the endpoints before and after a command, whereas portal takes the later ones", async () => {
+  const { url } = await start();
+  const rowsOf = async (...tool: string[]) => {
+    const { io, out } = testIo();
+    const [first, second] = [url, `${url}/`].map((one) => `--endpoints=${one}`) as [string, string];
+    await runCommandLine([...tool, first, "endpoint", "status", second], io);
+    return out().trimEnd().split("\n").length;
+  };
+  expect([await rowsOf("etcdctl"), await rowsOf()]).toEqual([2, 1]);
+});

@@ -93,6 +93,9 @@ export class CommandRun {
     for (let level: Command | null = command; level; level = level.parent) {
       levels.unshift(level.opts());
     }
+    // Unlike `portal`, etcdctl combines the endpoints before and after a command's name.
+    const endpoints = levels.flatMap((level) => (level.endpoints as string[] | undefined) ?? []);
+    if (cli.io.isEtcdTool && endpoints.length > 0) levels.push({ endpoints });
     const globals = await withAdminLogin(resolveGlobalOptions(levels, cli.io.env));
     // `kubectl exec -it` gives etcdctl a terminal even in a pipe.
     const isForPerson = cli.io.stdout.isTTY === true && !cli.io.isEtcdTool;
