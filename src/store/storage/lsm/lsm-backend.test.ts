@@ -8,6 +8,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { isShort } from "../../../../test/support/length.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status } from "../../../base/status.ts";
+import { recordingLogger } from "../../../base/testing/recording-logger.ts";
 import { installation } from "../../../io/installation.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
@@ -141,6 +142,21 @@ test("leaves evenly spread garbage in place, unless the disk is nearly full", as
   expect(await garbageShare()).toBeGreaterThan(0.09);
   vi.spyOn(databases, "freeBytes").mockResolvedValue(3_000_000);
   expect(await garbageShare()).toBeLessThanOrEqual(0.08);
+});
+
+test("a defragmentation that falls back to steps logs no warning", async () => {
+  const { logger, lines } = recordingLogger();
+  const databases = new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(1), logger });
+  const backend = await databases.open("/m/db");
+  onTestFinished(() => backend.close());
+  await write(backend, 0, 200, 1000);
+  await write(backend, 0, 4);
+  await backend.defragment();
+  await write(backend, 4, 8);
+  vi.spyOn(databases, "freeBytes").mockResolvedValue(1.5 * backend.headroomBytes(0));
+  await backend.defragment();
+  expect(backend.size().inUseBytes).toBeGreaterThan(0.995 * backend.size().totalBytes);
+  expect(lines("LSM compaction failed and will be retried")).toEqual([]);
 });
 
 test("a series of deletes does not rewrite the remaining rows again and again", async () => {

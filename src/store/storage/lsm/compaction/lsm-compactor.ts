@@ -481,8 +481,9 @@ export class LsmCompactor {
   #onFailed(error: unknown): void {
     const { clock, logger } = this.#dependencies;
     if (this.#backoffTimer !== undefined) return;
-    if (isNoSpace(error)) void this.#runSteps();
-    if (!(error instanceof DatabaseDamagedError))
+    // Steps need less space, so only their failure is worth a warning.
+    if (isNoSpace(error) && !this.#isStepping) void this.#runSteps();
+    else if (!(error instanceof DatabaseDamagedError))
       logger.warn("LSM compaction failed and will be retried", { error });
     const retry = () => {
       this.#backoffTimer = undefined;
