@@ -5,8 +5,10 @@
 // constants as written. esbuild does neither. Nothing is minified, so stack traces stay readable.
 
 import { readFileSync } from "node:fs";
+import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { build } from "rolldown";
+import { esmExternalRequirePlugin } from "rolldown/plugins";
 import { root } from "../support.mjs";
 import { bindImports } from "./bind-imports.mjs";
 import { groupedBy } from "./chunk-groups.mjs";
@@ -97,8 +99,11 @@ export function bundleLibrary(options) {
     worker: "src/scheduler/worker/index.ts",
     guard: "src/scheduler/agent/guard-process.ts",
   };
+  // `ws` requires built-in modules. Rolldown's own `require` needs `import.meta.url`, which is
+  // undefined once a user has bundled the library as CommonJS.
+  const plugins = [...options.plugins, esmExternalRequirePlugin({ external: builtinModules })];
   return bundle(
-    { input: inputsOf([...entries, ...threads, ...agentPrograms]), ...options },
+    { input: inputsOf([...entries, ...threads, ...agentPrograms]), ...options, plugins },
     {
       format: "esm",
       entryFileNames: "[name].js",
