@@ -118,7 +118,7 @@ test("leaves a little garbage in place", async () => {
   await backend.defragment();
   const files = () => backend.versions.current.history.at(-1)?.segments.map(({ file }) => file);
   const before = files();
-  await write(backend, 0, 80);
+  await write(backend, 0, 400);
   backend.reclaim();
   // Further commits give a compaction the time to finish.
   for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");

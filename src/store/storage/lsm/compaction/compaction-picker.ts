@@ -189,7 +189,8 @@ export function pickAnyTier(state: PickerState): TableCompaction | undefined {
 /** Returns whether these runs of `history` have enough garbage and credit for a cleaning. */
 export function isCleaningDue(runs: readonly SortedRun[], state: PickerState): boolean {
   const { creditBytes, tuning } = state;
-  const minBytes = Math.max(tuning.smallBytes, (cleaningShare / 2) * sumOf(runs, "bytes"));
+  // Less than a file's worth would not repay the start of the compaction thread.
+  const minBytes = Math.max(tuning.targetFileBytes, (cleaningShare / 2) * sumOf(runs, "bytes"));
   if (Math.min(creditBytes, garbageOf(runs)) <= minBytes) return false;
   return creditBytes > overlayBytesOf(runs, tuning);
 }
