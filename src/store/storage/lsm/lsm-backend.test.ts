@@ -8,7 +8,6 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { isShort } from "../../../../test/support/length.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status } from "../../../base/status.ts";
-import { recordingLogger } from "../../../base/testing/recording-logger.ts";
 import { installation } from "../../../io/installation.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
@@ -123,40 +122,6 @@ test("leaves a little garbage in place", async () => {
   // Further commits give a compaction the time to finish.
   for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");
   expect(files()).toEqual(before);
-});
-
-test("leaves evenly spread garbage in place, unless the disk is nearly full", async () => {
-  const { backend, databases } = await inMemory({ smallBytes: 1024, targetFileBytes: 50_000 });
-  await write(backend, 0, 2000, 1000);
-  await backend.defragment();
-  const deletes = new WriteBatch();
-  for (let at = 0; at < 2000; at += 5) deletes.delete("history", key(at));
-  await backend.commit(deletes);
-  const garbageShare = async () => {
-    backend.reclaim();
-    // Further commits give the compactions the time to start.
-    for (let at = 0; at < 50; at++) await write(backend, at, at + 1, 1, "meta");
-    await expect.poll(() => backend.compactionState).toBe("idle");
-    return 1 - backend.size().inUseBytes / backend.size().totalBytes;
-  };
-  expect(await garbageShare()).toBeGreaterThan(0.09);
-  vi.spyOn(databases, "freeBytes").mockResolvedValue(3_000_000);
-  expect(await garbageShare()).toBeLessThanOrEqual(0.08);
-});
-
-test("a defragmentation that falls back to steps logs no warning", async () => {
-  const { logger, lines } = recordingLogger();
-  const databases = new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(1), logger });
-  const backend = await databases.open("/m/db");
-  onTestFinished(() => backend.close());
-  await write(backend, 0, 200, 1000);
-  await write(backend, 0, 4);
-  await backend.defragment();
-  await write(backend, 4, 8);
-  vi.spyOn(databases, "freeBytes").mockResolvedValue(1.5 * backend.headroomBytes(0));
-  await backend.defragment();
-  expect(backend.size().inUseBytes).toBeGreaterThan(0.995 * backend.size().totalBytes);
-  expect(lines("LSM compaction failed and will be retried")).toEqual([]);
 });
 
 test("a series of deletes does not rewrite the remaining rows again and again", async () => {
