@@ -299,6 +299,21 @@ test("ignores flags and variables when a configuration file is given", async () 
   }
 });
 
+test("applies the flags for one recovery beside a configuration file", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "portal-config-"));
+  try {
+    const path = join(folder, "etcd.yaml");
+    await writeFile(path, "name: filed\n");
+    const argv = ["--config-file", path, "--rejoin", "--accept-log-loss", "--name=other"];
+    const { loggableSettings, warnings } = await parse(argv);
+    const expected = await parse(["--name=filed", "--rejoin", "--accept-log-loss"]);
+    expect(loggableSettings).toEqual(expected.loggableSettings);
+    expect(warnings).toContain(`--name ignored: the settings come from ${path}`);
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+});
+
 test("suggests the nearest flag name, or none if all are too different", () => {
   expect(nearest("lisen-client-urls", flagNames)).toBe("listen-client-urls");
   expect(nearest("qqqqqq", flagNames)).toBeUndefined();

@@ -40,6 +40,12 @@ const deprecationWarnings: Readonly<Partial<Record<FlagName, string>>> = {
 };
 
 /**
+ * These flags are meant for a single start, so they apply beside a configuration file instead of
+ * being written into it. etcd has neither, so its command lines keep their meaning.
+ */
+const recoveryFlags: ReadonlySet<string> = new Set(["rejoin", "accept-log-loss"]);
+
+/**
  * Builds the configuration from `argv`, which holds only flags, and the environment. As in etcd, a
  * configuration file replaces both. Returns "help" or "version" if the command line asks for one.
  * Throws a ConfigError for invalid settings.
@@ -60,12 +66,12 @@ export async function parseServerConfig(
   if (path !== "") {
     const { readConfigFile } = await import("./sources/config-file.ts");
     const file = readConfigFile(path, deferred);
-    texts = file.texts;
+    const given = [...commandLine.texts];
+    texts = new Map([...file.texts, ...given.filter(([name]) => recoveryFlags.has(name))]);
     warnings.push(...file.warnings);
-    if (commandLine.texts.size > 0) {
-      const names = [...commandLine.texts.keys()].map((name) => `--${name}`).join(", ");
-      warnings.push(`${names} ignored: the settings come from ${path}`);
-    }
+    const names = given.flatMap(([name]) => (recoveryFlags.has(name) ? [] : `--${name}`));
+    if (names.length > 0)
+      warnings.push(`${names.join(", ")} ignored: the settings come from ${path}`);
   } else {
     const variables = parseEnvironment(environment, commandLine.texts, deferred);
     warnings.push(...variables.warnings);
