@@ -7,12 +7,12 @@ import { nearest } from "../../base/text/edit-distance.ts";
 import { ConfigError } from "./config-error.ts";
 import { flagNames } from "./flags/flag-table.ts";
 import { parseListenUrl, parseListenUrls } from "./listen-url.ts";
-import { type Program, parseServerConfig, type ServerConfig } from "./server-config.ts";
+import { type ParsedConfig, type Program, parseServerConfig } from "./server-config.ts";
 
 async function parse(
   argv: string[],
   options: { program?: Program; environment?: Record<string, string> } = {},
-): Promise<{ config: ServerConfig; warnings: readonly string[] }> {
+): Promise<ParsedConfig> {
   const parsed = await parseServerConfig(
     options.program ?? "etcd",
     argv,
