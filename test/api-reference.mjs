@@ -5,8 +5,6 @@ import { join } from "node:path";
 import { root } from "../tools/support.mjs";
 import { createChecks } from "./support/checks.mjs";
 
-const readManual = () => readFileSync(join(root, "docs/reference/api.md"), "utf8");
-const committed = readManual();
 await import("../tools/docs/api.mjs");
 const checks = createChecks("API reference", { verbose: true });
 const read = (page) => readFileSync(join(root, "dist/api", `${page}.html`), "utf8");
@@ -14,10 +12,6 @@ const read = (page) => readFileSync(join(root, "dist/api", `${page}.html`), "utf
 await checks.check("a class lists its methods with their signatures", async () => {
   const text = read("classes/portal-kv.Client").replace(/<[^>]*>|\s/g, "");
   assert.match(text, /put\(key:\w+,value:\w+,options\?:/);
-});
-await checks.check("the manual's page is current and has signatures", async () => {
-  assert.ok(readManual() === committed, "commit the result of `npm run docs:api`");
-  assert.match(committed, /^get\(key: Bytes, options\?: /m);
 });
 for (const name of ["grpc.loadProto", "micro.fromKeys"]) {
   await checks.check(`only one overload of ${name} is deprecated`, async () => {

@@ -1,4 +1,4 @@
-// Imports the example files in docs/scheduler/migrate.md and checks the documented output.
+// Imports the example files in the pages on other supervisors, and checks the documented output.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,9 @@ import { testIo } from "../src/cli/testing/test-io.ts";
 import { Portal } from "../src/portal.ts";
 
 test("importing each example file prints the documented output", async () => {
-  const page = readFileSync(new URL("../docs/scheduler/migrate.md", import.meta.url), "utf8");
+  const page = ["../docs/apps/migrate.md", "../docs/reference/importers.md"]
+    .map((path) => readFileSync(new URL(path, import.meta.url), "utf8"))
+    .join("");
   const examples = [
     ...page.matchAll(/```\w+\n\W+ (\S+)\n(.*?)```\n\n```\n\$ portal (.*?)\n(.*?)```/gs),
   ];

@@ -1,5 +1,5 @@
-// Runs the self-contained programs in examples/, and the JavaScript blocks of the Node client and
-// gRPC guides. A block's `// ->` comments state its expected output. The examples that need a server
+// Runs the self-contained programs in examples/, and the JavaScript blocks of the guides for
+// Node. A block's `// ->` comments state its expected output. The examples that need a server
 // are tested in store-examples.process.test.ts.
 
 import { execFile } from "node:child_process";
@@ -31,7 +31,7 @@ test("examples/cluster.mjs keeps its data after the leader stops", async () => {
   expect(await runExample("cluster.mjs")).toBe("members: m1,m2,m3\nstill here\nstill here\n");
 });
 
-test.each([["docs/clients/node.md", 6]])(
+test.each([["docs/store/node.md", 6]])(
   "%s prints the documented output",
   async (name, minBlocks) => {
     const portal = await portalKv.Portal.start({ memory: true });
@@ -51,17 +51,18 @@ test.each([["docs/clients/node.md", 6]])(
 );
 
 test.each([
-  ["README", 6],
-  ["proto-files", 3],
-])("docs/grpc/%s.md prints the documented output", async (subject, minLines) => {
-  const page = readFileSync(join(root, `docs/grpc/${subject}.md`), "utf8");
-  const project = join(folder, subject);
-  for (const name of ["node_modules", "proto"]) {
-    mkdirSync(join(project, name), { recursive: true });
+  ["libraries/grpc.md", 6],
+  ["start/first-app.md", 2],
+])("docs/%s prints the documented output", async (name, minLines) => {
+  const page = readFileSync(join(root, "docs", name), "utf8");
+  const project = join(folder, name);
+  for (const directory of ["node_modules", "proto"]) {
+    mkdirSync(join(project, directory), { recursive: true });
   }
   symlinkSync(root, join(project, "node_modules/portal-kv"));
+  symlinkSync(join(root, "node_modules/zod"), join(project, "node_modules/zod"));
   const [, path, proto] = /^```proto\n\/\/ (\S+)\n(.*?)^```$/ms.exec(page) ?? [];
-  writeFileSync(join(project, path as string), proto as string);
+  if (path !== undefined) writeFileSync(join(project, path), proto as string);
   // The blocks form one program.
   const program = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map((match) => match[1]).join("\n");
   writeFileSync(join(project, "page.mjs"), program);

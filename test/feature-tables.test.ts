@@ -20,10 +20,8 @@ test("every test cited in the toolkit's feature tables exists", () => {
   }
 });
 
-test("every feature in docs/grpc/features.md cites an existing test", () => {
+test("every feature of the gRPC library cites an existing test", () => {
   const page = readFileSync(join(docs, "../src/rpc/grpc/README.md"), "utf8");
-  const features = (text: string) => text.match(/^\| [^|]+/gm);
-  expect(features(page)).toEqual(features(readFileSync(join(docs, "grpc/features.md"), "utf8")));
   const rows = [...page.matchAll(/ \| (`(?:src|test)\/[^|]*) \|$/gm)];
   expect(rows.length).toBeGreaterThan(30);
   for (const [, shownBy = ""] of rows) {

@@ -1,4 +1,4 @@
-// Tests each way of generating typed services from a .proto file that docs/grpc/generated-code.md
+// Tests each way of generating typed services from a .proto file that docs/libraries/grpc.md
 // describes. The page's files are written to a new project, compiled in strict mode and run.
 
 import { execFile } from "node:child_process";
@@ -35,8 +35,7 @@ export async function check(): Promise<void> {
 test.each(["With ts-proto", "With protoc-gen-es"])(
   "%s: the example generates, compiles and runs",
   async (heading) => {
-    const page = readFileSync(join(root, "docs/grpc/generated-code.md"), "utf8");
-    const introduction = readFileSync(join(root, "docs/grpc/README.md"), "utf8");
+    const page = readFileSync(join(root, "docs/libraries/grpc.md"), "utf8");
     const project = join(folder, heading.replaceAll(" ", "-"));
     const write = (name: string, text: string) => {
       mkdirSync(dirname(join(project, name)), { recursive: true });
@@ -45,7 +44,7 @@ test.each(["With ts-proto", "With protoc-gen-es"])(
     const section = [heading, "Use the generated code"]
       .map((title) => page.slice(page.indexOf(`# ${title}`)).split(/^##/m)[0])
       .join("");
-    const [, proto] = /^```proto\n(.*?)^```$/ms.exec(introduction) ?? [];
+    const [, proto] = /^```proto\n(.*?)^```$/ms.exec(page) ?? [];
     write("proto/greeter.proto", proto as string);
     for (const [, text, name] of section.matchAll(/^```\w+\n((?:#|\/\/) (\S+)\n.*?)^```$/gms)) {
       write(name as string, text as string);

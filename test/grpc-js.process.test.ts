@@ -1,5 +1,5 @@
 // Tests each way of replacing @grpc/grpc-js with portal-kv/grpc-js that
-// docs/grpc/migrate-from-grpc-js.md describes.
+// docs/libraries/grpc-js.md describes.
 import { exec } from "node:child_process";
 import {
   cpSync,
@@ -43,7 +43,7 @@ function run(name: string, program: string, flags = ""): Promise<string> {
 }
 
 test("the page's commands print the documented output", async () => {
-  const page = readFileSync(join(root, "docs/grpc/migrate-from-grpc-js.md"), "utf8");
+  const page = readFileSync(join(root, "docs/libraries/grpc-js.md"), "utf8");
   const steps = [...page.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)];
   expect(steps).toHaveLength(4);
   for (const [, command = "", printed] of steps) expect(await type(command)).toBe(printed);

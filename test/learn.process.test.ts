@@ -11,7 +11,7 @@ import { expect, test } from "vitest";
 import { codeBlocks } from "./support/code-blocks.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const blocks = codeBlocks(readFileSync(join(root, "docs/start/tutorial.md"), "utf8"));
+const blocks = codeBlocks(readFileSync(join(root, "docs/internals/tutorial.md"), "utf8"));
 const outputs = new Map(
   blocks
     .filter(({ language }) => language === "console")

@@ -4,6 +4,7 @@ import { dirname, join, relative, sep } from "node:path";
 import { expect, test } from "vitest";
 
 const root = dirname(import.meta.dirname);
+const pagePath = /\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g;
 const anchorsByPath = new Map<string, Set<string>>();
 
 test("no link between the documents is dead", () => {
@@ -18,6 +19,17 @@ test("the manual's index links to every page", () => {
   const index = proseOf("docs/README.md");
   const pages = documentsIn("docs").map((page) => relative("docs", page).replaceAll(sep, "/"));
   expect(pages.filter((page) => !index.includes(`](${page})`))).toEqual(["README.md"]);
+});
+
+test("every page that the source, a tool or a deployment names exists", () => {
+  const named = ["deploy", "examples", "proto", "src", "tools"].flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
+      .filter((name) => /(\.(m?[jt]s|cjs|proto|ya?ml|service|txt|tpl)|Dockerfile)$/.test(name))
+      .filter((name) => !/node_modules|\.test\./.test(name))
+      .flatMap((name) => readFileSync(join(root, folder, name), "utf8").match(pagePath) ?? []),
+  );
+  expect(named.length).toBeGreaterThan(20);
+  expect(named.filter((page) => !resolves(".", page))).toEqual([]);
 });
 
 function documentsIn(folder: string): string[] {

@@ -5,7 +5,7 @@
 // prerequisites, causes the failures that the page describes, repeats a command while the cluster
 // is settling, and copies IDs from one command's output into the next command.
 //
-// To run one page: npm test -- test/operate -t operate/tls.md
+// To run one page: npm test -- test/operate -t operate/security.md
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -40,72 +40,52 @@ const helpers = `
 
 const member = "portal server &\nhealthy";
 const agent = "portal agent --name node-1 --stop-workers &";
+const withAgent = `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`;
 /** The example cluster, started exactly as its page shows. */
 const cluster = `${scriptsOf("operate/cluster.md", 3)}\nhealthy`;
 const stopCluster = "stop m1.yaml; stop m2.yaml; stop m3.yaml";
+const hasCanary =
+  "retry sh -c 'portal get canary --consistency=s --endpoints=127.0.0.1:2403 | grep -x here'";
 
 const scenarios: Readonly<Record<string, Scenario>> = {
+  "apps/workers.md": {
+    setUp: withAgent,
+    finish: "stop node-1",
+  },
   "operate/backup.md": {
-    setUp: `${member}; portal put greeting hello`,
+    setUp: `${cluster}; portal put greeting hello`,
+    before: [["mv m1", `portal put greeting overwritten; ${stopCluster}`]],
   },
   "operate/cluster.md": {
     setUp: "",
     before: [["portal put greeting", "healthy; stop m3.yaml KILL"]],
-    finish: "start m3.yaml; healthy",
-  },
-  "operate/configuration.md": {
-    setUp: "",
-    before: [["--config-file ansi.yaml", "printf 'data-dir: donn\\351es\\n' > ansi.yaml"]],
-    finish: `test "$(stat -c %a one one/member | uniq)" = 700
-      stop one.yaml; tail -1 background.log | grep 'Portal has stopped'`,
+    finish: `start m3.yaml; healthy
+      test "$(stat -c %a m1 m1/member | uniq)" = 700
+      stop m1.yaml; logged 'Portal has stopped'`,
   },
   "operate/disk-space.md": {
     setUp: `${member}; portal put greeting hello`,
   },
   "operate/members.md": {
     setUp: `${cluster}; portal put canary here; stop m3.yaml KILL`,
-    finish: `test "$(portal get canary --consistency=s --endpoints=127.0.0.1:2383 --print-value-only)" = here`,
+    before: [["--rejoin", `${hasCanary}; stop m3.yaml KILL; rm -r m3`]],
+    finish: hasCanary,
   },
-  "operate/rate-limits.md": {
-    setUp: "",
-    before: [["portal put /jobs/1", "healthy"]],
-  },
-  "operate/reset.md": {
-    setUp: `${member}; portal put greeting hello; stop listen-client-urls`,
-    before: [["portal get", member]],
-    finish: `test "$(portal get --prefix '' --count-only)" = 0`,
-  },
-  "operate/restore.md": {
-    setUp: `${cluster}; portal put greeting hello
-      mkdir backups; portal snapshot save backups/yesterday.db --endpoints=127.0.0.1:2381
-      portal put greeting overwritten`,
-    before: [["mv m1", stopCluster]],
-  },
-  "operate/secure-cluster.md": { setUp: "" },
-  "operate/tls.md": {
+  "operate/security.md": {
     setUp: "",
     before: [
-      ["portal put greeting", "retry portal endpoint health --cert=ann.pem --key=ann.key"],
-      ["/CN=server -keyout", "cp server.pem old.pem"],
+      ["/CN=m1 -keyout", "cp m1.pem old.pem"],
       [
-        "-revoke bob.pem",
-        `openssl s_client -connect 127.0.0.1:2379 -cert ann.pem -key ann.key < /dev/null > shown.pem
-        test "$(openssl x509 -in shown.pem)" = "$(cat server.pem)"
-        test "$(cat old.pem)" != "$(cat server.pem)"
-        portal get greeting --cert=bob.pem --key=bob.key`,
+        "/v3/auth/authenticate",
+        `openssl s_client -connect 127.0.0.1:2401 < /dev/null > shown.pem
+        test "$(openssl x509 -in shown.pem)" = "$(cat m1.pem)"
+        test "$(cat old.pem)" != "$(cat m1.pem)"`,
       ],
     ],
-    // The member keeps the old CA while the file is half written.
-    finish: `cp ca.pem whole.pem; head -c 300 whole.pem > ca.pem
-      portal get greeting --cacert=whole.pem --cert=ann.pem --key=ann.key
-      ! portal get greeting --cacert=whole.pem --command-timeout=2s
-      logged 'ca.pem is (cut off|truncated)'
-      logged 'tls: peer did not return a certificate'
-      logged 'serial [0-9a-f]+ revoked'`,
   },
   "operate/troubleshooting.md": {
     setUp: `${cluster}; stop m2.yaml KILL; stop m3.yaml KILL
-      retry sh -c 'curl -s http://127.0.0.1:2381/health | grep "NO LEADER"'`,
+      retry sh -c 'curl -s http://127.0.0.1:2401/health | grep "NO LEADER"'`,
     before: [
       // A timeout that was scaled up for a busy machine would let the server time out first.
       ["portal put greeting", "scaled=$PORTAL_COMMAND_TIMEOUT; PORTAL_COMMAND_TIMEOUT=5s"],
@@ -120,7 +100,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ],
       [
         "--endpoints=127.0.0.1:2379",
-        `stop quota; ${scriptsOf("operate/tls.md", 4)}
+        `stop quota; ${scriptsOf("reference/tls.md", 4)}
         retry curl -s --cacert ca.pem --cert ann.pem --key ann.key https://127.0.0.1:2379/health`,
       ],
       [
@@ -139,15 +119,29 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       for m in m1 m2 m3; do stop $m.yaml; start $m.yaml; healthy; done`,
     finish: `wait $puts; cat puts.txt; test "$(grep -cx OK puts.txt)" = 40`,
   },
-  "scheduler/README.md": {
-    setUp: `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`,
+  "reference/limits.md": {
+    setUp: "",
+    before: [["portal put /jobs/1", "healthy"]],
+  },
+  "reference/tls.md": {
+    setUp: "",
+    before: [
+      ["portal put greeting", "retry portal endpoint health --cert=ann.pem --key=ann.key"],
+      ["-revoke bob.pem", "portal get greeting --cert=bob.pem --key=bob.key"],
+    ],
+    // The member keeps the old CA while the file is half written.
+    finish: `cp ca.pem whole.pem; head -c 300 whole.pem > ca.pem
+      portal get greeting --cacert=whole.pem --cert=ann.pem --key=ann.key
+      ! portal get greeting --cacert=whole.pem --command-timeout=2s
+      logged 'ca.pem is (cut off|truncated)'
+      logged 'tls: peer did not return a certificate'
+      logged 'serial [0-9a-f]+ revoked'`,
+  },
+  "start/quickstart.md": {
+    setUp: withAgent,
     before: [["app/version.js", "while curl -sf 127.0.0.1:8080; do sleep 0.2; done &\nload=$!"]],
     // The loop ends at the first failed request, and then there is nothing to kill.
     finish: "kill $load; stop node-1",
-  },
-  "start/quickstart.md": {
-    setUp: `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`,
-    finish: "stop node-1",
   },
 };
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { codeBlocks } from "./support/code-blocks.ts";
 
-const pages = ["README", "docs/start/tutorial"];
+const pages = ["README", "docs/internals/tutorial"];
 
 function readPage(name: string): string {
   return readFileSync(fileURLToPath(new URL(`../${name}`, import.meta.url)), "utf8");

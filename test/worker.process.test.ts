@@ -169,10 +169,10 @@ test("a process that its agent has not released exits with the agent", async () 
   await vi.waitFor(async () => expect(await groupMembers(pid)).toEqual([]), patience);
 });
 
-test("the examples in docs/scheduler/writing-workers.md print the documented output", async () => {
+test("the examples in docs/apps/workers.md print the documented output", async () => {
   const portal = await Portal.start({ memory: true });
   cleanups.push(() => portal.close());
-  const page = readFileSync(join(root, "docs/scheduler/writing-workers.md"), "utf8");
+  const page = readFileSync(join(root, "docs/apps/workers.md"), "utf8");
   const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
   expect(blocks.length).toBeGreaterThan(3);
   for (const [, code = ""] of blocks) {

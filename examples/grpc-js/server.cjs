@@ -1,4 +1,4 @@
-// An inventory server written for grpc-js. docs/grpc/migrate-from-grpc-js.md migrates it to Portal.
+// An inventory server written for grpc-js. docs/libraries/grpc-js.md migrates it to Portal.
 const grpc = require("@grpc/grpc-js");
 const { loadSync } = require("@grpc/proto-loader");
 

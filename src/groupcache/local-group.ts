@@ -2,7 +2,7 @@
 // and applies sets and removals.
 //
 // Invariant: a value that may be stale is never cached. Every change detaches the key's loads and
-// fetches in flight, so their results are discarded. docs/services/groupcache.md describes the resulting
+// fetches in flight, so their results are discarded. docs/libraries/cache.md describes the resulting
 // guarantees.
 
 import { isUtf8 } from "node:buffer";

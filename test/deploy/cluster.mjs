@@ -1,4 +1,4 @@
-// Follows docs/scheduler/servers.md on servers under real systemd, with certificates from Pebble.
+// Follows docs/apps/servers.md on servers under real systemd, with certificates from Pebble.
 // While the site has visitors and a schedule, each server loses its power, one is cut off from the
 // others, one is replaced, and all are upgraded.
 import assert from "node:assert/strict";

@@ -1,4 +1,4 @@
-// Follows docs/scheduler/backups.md under real systemd, with SeaweedFS as the S3 server. A server is
+// Follows docs/apps/data.md under real systemd, with SeaweedFS as the S3 server. A server is
 // destroyed and restored, and an app leaves a server that is cut off and later returns.
 import assert from "node:assert/strict";
 import { cpSync, realpathSync } from "node:fs";

@@ -1,4 +1,4 @@
-// Follows docs/scheduler/production.md under real systemd, with certificates from Pebble. Django,
+// Follows docs/apps/server.md under real systemd, with certificates from Pebble. Django,
 // Express and Next.js apps are deployed and rolled back under load, and Portal is upgraded under them.
 // The laptop is a user without privileges, who has only a deploy token.
 import assert from "node:assert/strict";

@@ -11,9 +11,9 @@ import * as groupcache from "../../src/groupcache/index.ts";
 import * as portalKv from "../../src/index.ts";
 import * as micro from "../../src/micro/index.ts";
 
-const docs = fileURLToPath(new URL("../../docs/services", import.meta.url));
+const docs = fileURLToPath(new URL("../../docs/libraries", import.meta.url));
 
-test.each(["README.md", "events.md", "groupcache.md", "access.md", "inspect.md", "state.md"])(
+test.each(["toolkit.md", "events.md", "cache.md"])(
   "the examples in %s print the documented output",
   async (name) => {
     await using portal = await portalKv.Portal.start({ memory: true });

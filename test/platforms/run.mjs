@@ -1,5 +1,5 @@
 // Runs Portal on platforms other than Node on Linux x64. Each part installs what it needs. See
-// docs/reference/platforms.md.
+// docs/platforms.md.
 //
 //     npm run test:platforms [-- [--download] PART ...]
 import { runParts } from "../support/run-parts.mjs";

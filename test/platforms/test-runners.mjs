@@ -42,8 +42,8 @@ export async function run({ checks, folder }) {
 
 /** Writes the manual's example for Vitest, and for Jest with the change that the manual names. */
 function writeExamples({ folder }) {
-  const page = readFileSync(join(root, "docs/clients/testing.md"), "utf8");
-  const [, example] = /^```js\n(.*?)^```$/ms.exec(page);
+  const page = readFileSync(join(root, "docs/store/frameworks.md"), "utf8");
+  const [, example] = /^```ts\n(.*?)^```$/ms.exec(page);
   const [, forJest] = /`(const \{ Portal \} = require.*?)`/.exec(page);
   writeFileSync(join(folder, "manual.spec.mjs"), example);
   writeFileSync(join(folder, "manual.spec.cjs"), example.replace(/(^import .*\n)+/m, forJest));

@@ -11,16 +11,13 @@ const imports = [
   'import { z } from "zod";',
 ];
 /** Pages whose blocks are independent of each other, by program name. */
-const independentBlockPages = { "client-guide.mjs": "clients/node.md" };
+const independentBlockPages = { "client-guide.mjs": "store/node.md" };
 /** Pages whose blocks together form one program, by program name. */
 const singleProgramPages = {
-  "groupcache-guide.mjs": "services/groupcache.md",
-  "grpc-guide.mjs": "grpc/README.md",
-  "micro-guide.mjs": "services/README.md",
-  "events-guide.mjs": "services/events.md",
-  "micro-access-guide.mjs": "services/access.md",
-  "micro-inspect-guide.mjs": "services/inspect.md",
-  "micro-state-guide.mjs": "services/state.md",
+  "groupcache-guide.mjs": "libraries/cache.md",
+  "grpc-guide.mjs": "libraries/grpc.md",
+  "micro-guide.mjs": "libraries/toolkit.md",
+  "events-guide.mjs": "libraries/events.md",
 };
 
 /** Writes one program for each page into `folder`, and returns the programs' file names. */
@@ -41,7 +38,7 @@ export function writeGuidePrograms(folder) {
     write(name, `The program of docs/${page}.`, [withEndpoint]);
   }
   mkdirSync(join(folder, "proto"), { recursive: true });
-  writeFileSync(join(folder, "proto/greeter.proto"), blocksOf("grpc/README.md", "proto")[0]);
+  writeFileSync(join(folder, "proto/greeter.proto"), blocksOf("libraries/grpc.md", "proto")[0]);
   return Object.keys({ ...independentBlockPages, ...singleProgramPages });
 }
 

@@ -11,7 +11,7 @@ import { measureStretch } from "./stretch.ts";
 
 const bin = fileURLToPath(new URL("../../bin", import.meta.url));
 /** Ports of the single member, of the example cluster's clients and peers, and of a worker. */
-const documentedPorts = [2379, 2380, 2381, 2382, 2383, 2391, 2392, 2393, 8080];
+const documentedPorts = [2379, 2380, 2401, 2402, 2403, 2391, 2392, 2393, 8080];
 /** Only a command that hangs reaches this limit, even on a slow machine. */
 const commandTimeoutMs = 600_000;
 const endMarker = /\n--- failed: (\w+) ---\n/;
@@ -83,8 +83,8 @@ export class ManualShell {
   #adapt(script: string): string {
     return script
       .replace(/portal server(?:.|\\\n)*?(?= &$)/gm, withListenUrls)
-      .replace(/\b23[89]\$n\b/g, (port) => `\${ports[${port}]}`)
-      .replace(/\b(?:23\d\d|8080)\b/g, (port) => {
+      .replace(/\b(?:239|240)\$n\b/g, (port) => `\${ports[${port}]}`)
+      .replace(/\b(?:23\d\d|240\d|8080)\b/g, (port) => {
         const free = this.#ports[documentedPorts.indexOf(Number(port))];
         if (free === undefined) throw new Error(`Port ${port} is not in documentedPorts.`);
         return `${free}`;

@@ -4,7 +4,7 @@ import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { gatewayFlags } from "../../dist/src/cli/server/gateway-command.js";
 import { grpcProxyFlags } from "../../dist/src/cli/server/grpc-proxy-flags.js";
 import { statefulSetFlags } from "../../dist/src/cli/server/statefulset-command.js";
-import { code, prose, sentence, table } from "./markdown.mjs";
+import { code, list, prose, sentence, table } from "./markdown.mjs";
 
 /** These commands parse their own command lines, so the tree has only placeholders for them. */
 const ownFlags = {
@@ -16,36 +16,39 @@ const ownFlags = {
 export async function blocks() {
   const program = await mainCommand(new Cli({ env: {}, stdout: {}, stderr: {} }, []));
   const commands = subcommandsOf(program);
+  const groups = commands.filter((command) => subcommandsOf(command).length > 0);
+  const single = commands.filter((command) => !groups.includes(command));
   return [
     "# Commands",
-    "This page lists every command and option of `portal`. Run `portal COMMAND --help` for examples, or see [the command line guide](../clients/command-line.md).",
-    commands.map((command) => `[${command.name()}](#portal-${command.name()})`).join(" · "),
+    "This page lists every command of `portal` with the names of its options. `portal COMMAND --help` explains them and has examples. The\noptions of `portal server` are [the server flags](flags.md).",
     "## Global options",
     "Every client command accepts these options at any position. Each also has two environment variables, such as `PORTAL_ENDPOINTS` and\n`ETCDCTL_ENDPOINTS`. An option overrides the first variable, which overrides the second.",
-    ...optionTable(program),
-    ...commands.flatMap((command) => section(command, ["portal"])),
+    optionTable(program),
+    "## portal",
+    list(single.flatMap((command) => itemsOf(command, []))),
+    ...groups.flatMap((group) => [`## portal ${group.name()}`, list(itemsOf(group, []))]),
   ];
 }
 
-function section(command, parents) {
+/** Returns one list item for a command, or for each of its subcommands. */
+function itemsOf(command, parents) {
   const words = [...parents, command.name()];
-  const path = words.join(" ");
   const children = subcommandsOf(command);
-  const aliases = command.aliases().map((alias) => `Alias: ${code(alias)}.`);
-  const usage = children.length > 0 ? [] : [`${code(`${path} ${command.usage()}`.trim())}<br>`];
-  return [
-    `${"#".repeat(words.length)} ${path}`,
-    [...usage, descriptionOf(command, path), ...aliases].join("\n"),
-    ...(path in ownFlags ? flagTable(ownFlags[path]) : optionTable(command)),
-    ...children.flatMap((child) => section(child, words)),
+  if (children.length > 0) return children.flatMap((child) => itemsOf(child, words));
+  const flags = ownFlags[`portal ${words.join(" ")}`];
+  const options = flags
+    ? Object.values(flags).map(({ name }) => `--${name}`)
+    : visibleOptionsOf(command).map((option) => option.long);
+  const usage = [
+    ...words,
+    command
+      .usage()
+      .replace(/ ?\[(?:options|flags)\]/, "")
+      .trim(),
   ];
-}
-
-function descriptionOf(command, path) {
-  const [summary, description] = [command.summary(), command.description()];
-  if (path === "portal server") return `${sentence(summary)} See [Server flags](flags.md).`;
-  const text = path in ownFlags ? summary : description || summary;
-  return text.split("\n\n").map(sentence).join(" ");
+  const [summary] = (command.summary() || command.description()).split("\n\n");
+  const names = options.map(code).join(", ");
+  return [`${code(usage.join(" ").trim())}: ${sentence(summary)} ${names}`.trim()];
 }
 
 function subcommandsOf(command) {
@@ -53,25 +56,15 @@ function subcommandsOf(command) {
   return command.commands.filter((child) => visible.includes(child));
 }
 
-/** Subcommands hide the global options, so those appear only once. */
-function optionTable(command) {
-  const help = command.createHelp();
-  const argumentRows = command.registeredArguments
-    .filter((argument) => argument.description !== "")
-    .map((argument) => [code(argument.name()), prose(help.argumentDescription(argument))]);
-  const optionRows = command.options
-    .filter((option) => !option.hidden)
-    .map((option) => [code(option.flags), prose(help.optionDescription(option))]);
-  const rows = [...argumentRows, ...optionRows];
-  const heading = argumentRows.length > 0 ? "Argument or option" : "Option";
-  return rows.length === 0 ? [] : [table([heading, "Description"], rows)];
+function visibleOptionsOf(command) {
+  return command.options.filter((option) => !option.hidden);
 }
 
-function flagTable(flags) {
-  const rows = Object.values(flags).map(({ name, defaultText, help }) => [
-    code(`--${name}`),
-    code(defaultText),
-    prose(help),
+function optionTable(command) {
+  const help = command.createHelp();
+  const rows = visibleOptionsOf(command).map((option) => [
+    code(option.flags),
+    prose(help.optionDescription(option)),
   ]);
-  return [table(["Flag", "Default", "Description"], rows)];
+  return table(["Option", "Description"], rows);
 }

@@ -11,9 +11,9 @@ import {
 import { EtcdErrors } from "../../dist/src/wire/errors.js";
 import { code, table } from "./markdown.mjs";
 
-const introduction = `A failed call has a gRPC status code and a message. [The Node client](../clients/node.md) rejects with a \`PortalError\`, which adds a
+const introduction = `A failed call has a gRPC status code and a message. [The Node client](../store/node.md) rejects with a \`PortalError\`, which adds a
 stable \`reason\`. Branch on the reason instead of the message. [Troubleshooting](../operate/troubleshooting.md) has remedies, and
-[Durability](../concepts/durability.md) explains whether a failed write may have been applied.`;
+[Guarantees](../store/guarantees.md#writes) explains whether a failed write may have been applied.`;
 
 const clientErrors = [
   [new LeaseLostError(0n, ""), "The lease expired, was revoked or could not be renewed in time."],

@@ -7,8 +7,8 @@ import { environmentName } from "../../dist/src/store/config/sources/arguments.j
 import { code, prose, table } from "./markdown.mjs";
 
 const introduction = `This page lists the flags of \`portal server\` and \`bin/etcd\`. You can also set each flag with the environment variable
-below its name, or with a key in the YAML file of \`--config-file\` (\`ETCD_CONFIG_FILE\`). If that file is set, all other flags and
-variables are ignored. [Configuration](../operate/configuration.md) explains the syntax, and [Commands](commands.md) has the options of the other commands.`;
+below its name, or with a key in the YAML file of \`--config-file\` (\`ETCD_CONFIG_FILE\`). [That file](store.md#configuration-files) replaces
+the variables and all other flags, except \`--rejoin\` and \`--accept-log-loss\`.`;
 
 export function blocks() {
   const legacyRows = Object.entries(legacyFlags).map(([name, flag]) => [

@@ -6,6 +6,11 @@ export function table(headings, rows) {
   return [line(headings), `|${"---|".repeat(headings.length)}`, ...rows.map(line)].join("\n");
 }
 
+/** Formats a bulleted list. The items must already be Markdown. */
+export function list(items) {
+  return items.map((item) => `- ${item}`).join("\n");
+}
+
 /** Formats a code span, or returns an empty string for empty text. */
 export function code(text) {
   return text === "" ? "" : `\`${text}\``;

@@ -1,6 +1,6 @@
 // Generates docs/reference/metrics.md from the metrics that the components register.
 import { backupMetrics } from "../../dist/src/operations/backup/backup-metrics.js";
-import { code, sentence, table } from "./markdown.mjs";
+import { code, list, sentence } from "./markdown.mjs";
 import { libraryFamilies, serverFamilies } from "./metric-families.mjs";
 
 /** A member's metric is listed in the first section whose pattern matches its name. */
@@ -25,43 +25,41 @@ export async function blocks() {
   const sharedPrefixes = new Set(shared.map(({ name }) => code(name.replace(/_.*/, "_*"))));
   return [
     "# Metrics",
-    "This page lists every Prometheus metric except [the scheduler's](../scheduler/alerts.md#metrics). [Monitoring](../operate/monitoring.md) explains which ones to alert on.",
+    "This page lists every Prometheus metric except [the scheduler's](rest.md#metrics). [Monitoring](../operate/monitoring.md) explains which ones to alert on.",
     "## Member",
     "A member serves these metrics at `/metrics`. A metric with labels appears once it has a sample.",
     ...memberSections.flatMap(([title]) => {
       const families = live.filter((family) => sectionOf(family) === title);
-      return families.length === 0 ? [] : [`### ${title}`, familyTable(families)];
+      return families.length === 0 ? [] : [`### ${title}`, familyList(families)];
     }),
     "### Placeholders",
     "These metrics never change. They exist so that dashboards and alerts written for etcd find their series.",
-    familyTable(member.filter(isPlaceholder)),
+    familyList(member.filter(isPlaceholder)),
     "## gRPC proxy",
     `The proxy relays a member's metrics at \`/metrics\` and serves its own at \`/proxy/metrics\`. Those are the metrics below, and the\nproxy's own ${[...sharedPrefixes].join(", ")} counters and gauges.`,
-    familyTable(ownOfProxy),
+    familyList(ownOfProxy),
     "## Backups",
     "[`portal backup --every`](../operate/backup.md#monitor-backups) serves these metrics at the address in `--listen-metrics`.",
-    familyTable(
+    familyList(
       backupMetrics(() => ({}))
         .families()
         .map((family) => ({ ...family, labels: [] })),
     ),
     "## Service toolkit",
-    "The `metrics()` middleware of [`portal-kv/micro`](../services/README.md) adds these metrics to a prom-client registry.",
-    familyTable(micro),
+    "The `metrics()` middleware of [`portal-kv/micro`](../libraries/toolkit.md) adds these metrics to a prom-client registry.",
+    familyList(micro),
     "## Shared cache",
-    "[`portal-kv/groupcache`](../services/groupcache.md) adds these metrics to a prom-client registry.",
-    familyTable(groupcache),
+    "[`portal-kv/groupcache`](../libraries/cache.md) adds these metrics to a prom-client registry.",
+    familyList(groupcache),
   ];
 }
 
-function familyTable(families) {
-  const rows = families
+function familyList(families) {
+  const items = families
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
-    .map(({ name, type, labels, help }) => [
-      code(name),
-      type,
-      labels.map(code).join(", "),
-      sentence(help),
-    ]);
-  return table(["Metric", "Type", "Labels", "Description"], rows);
+    .map(({ name, type, labels, help }) => {
+      const series = labels.length === 0 ? name : `${name}{${labels.join(",")}}`;
+      return `${code(series)} (${type}): ${sentence(help)}`;
+    });
+  return list(items);
 }

@@ -58,7 +58,7 @@ test.each([
   ["src/scheduler/agent/guard-process.ts", "test/cluster/agent.process.test.ts"],
   ["src/groupcache/local-group.ts", "test/store-examples.process.test.ts"],
   ["src/dashboard/page/gone.css", "test/dashboard/page.process.test.ts"],
-  ["docs/operate/tls.md", "test/operate.process.test.ts"],
+  ["docs/operate/security.md", "test/operate.process.test.ts"],
   ["examples/service.mjs", "test/micro/killed-instance.process.test.ts"],
   ["bin/etcd", "src/cli/server/etcd-launcher.process.test.ts"],
   ["test/released/1/surface.txt", "test/released/surface.process.test.mjs"],

@@ -1,5 +1,5 @@
 // The entry point "portal-kv/grpc". It exports gRPC servers and clients, .proto loading, and the
-// standard health, reflection and channelz services. See docs/grpc/README.md.
+// standard health, reflection and channelz services. See docs/libraries/grpc.md.
 
 // For applications
 

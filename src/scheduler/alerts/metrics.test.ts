@@ -37,6 +37,6 @@ test("reports crashing services, failed jobs, blocked schedules and agents", asy
 test("the manual lists every metric, and the example rules use only those", async () => {
   const namesIn = (text: string) => [...new Set(text.match(/\bportal_[a-z_]+/g))].sort();
   const names = namesIn(await read(new PlanWorld()));
-  expect(namesIn(file("docs/scheduler/alerts.md"))).toEqual(names);
+  expect(namesIn(file("docs/reference/rest.md"))).toEqual(names);
   expect(names).toEqual(expect.arrayContaining(namesIn(file("examples/worker/alert-rules.yaml"))));
 });

@@ -1,4 +1,4 @@
-// The names of all keys that the scheduler uses. docs/scheduler/keys.md lists the writer and
+// The names of all keys that the scheduler uses. docs/internals/scheduler-keys.md lists the writer and
 // contents of each.
 
 const root = "scheduler/";

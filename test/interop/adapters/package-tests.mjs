@@ -54,7 +54,7 @@ const typeScript = `
 
 export function packageTests() {
   test("the manual's examples print the documented output", async () => {
-    const page = readFileSync(join(root, "docs/clients/adapters.md"), "utf8");
+    const page = readFileSync(join(root, "docs/store/frameworks.md"), "utf8");
     const program = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code).join("\n");
     const documented = [...program.matchAll(/\/\/ -> (.*\n)/g)].map(([, line]) => line);
     expect(await runNode({ "page.mjs": program }, "page.mjs")).toBe(documented.join(""));

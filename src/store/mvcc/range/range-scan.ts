@@ -1,6 +1,6 @@
 // Reads one range in steps at a fixed revision, regardless of writes between the steps. It follows
 // etcd's rules for the count, the order and the limit, except for the bugs that
-// docs/concepts/differences-from-etcd.md lists. When ordered by key, in either direction, it stops
+// docs/store/differences-from-etcd.md lists. When ordered by key, in either direction, it stops
 // at the limit and holds only one page in memory, and possibly a `ValueBatch`.
 
 import type { Steps } from "../../../base/async/steps.ts";

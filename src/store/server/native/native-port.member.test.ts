@@ -156,9 +156,9 @@ test("returns an error in place of each invalid request, and keeps serving", asy
   expect(texts(replies.slice(-1))).toEqual(["3 \n\x01k\x12\x06before"]);
 });
 
-test("docs/clients/native-protocol.md shows the actual bytes on the wire", async () => {
+test("docs/reference/native-protocol.md shows the actual bytes on the wire", async () => {
   const page = await readFile(
-    new URL("../../../../docs/clients/native-protocol.md", import.meta.url),
+    new URL("../../../../docs/reference/native-protocol.md", import.meta.url),
     "utf8",
   );
   const lines = [...page.matchAll(/^(to|from) the server +([0-9a-f ]+)$/gm)];
@@ -174,9 +174,9 @@ test("docs/clients/native-protocol.md shows the actual bytes on the wire", async
   }
 });
 
-test("docs/clients/native-protocol.md lists every message type", async () => {
+test("docs/reference/native-protocol.md lists every message type", async () => {
   const page = await readFile(
-    new URL("../../../../docs/clients/native-protocol.md", import.meta.url),
+    new URL("../../../../docs/reference/native-protocol.md", import.meta.url),
     "utf8",
   );
   for (const [name, type] of Object.entries(MessageType)) {
