@@ -247,6 +247,18 @@ test("takes one CPU profile at a time, and serves /debug/vars", async () => {
   expect(vars["raft.status"]).toMatchObject({ raftState: "StateLeader" });
 });
 
+test("/debug/vars masks the passwords on the command line", async ({ onTestFinished }) => {
+  const { argv } = process;
+  onTestFinished(() => {
+    process.argv = argv;
+  });
+  const flags = ["--discovery-password", "hunter2", "--discovery-user=ann:hunter2"];
+  process.argv = ["portal", ...flags, "--discovery-endpoints=http://ann:hunter2@host"];
+  const { cmdline } = (await (await fetch(`${url}/debug/vars`)).json()) as { cmdline: string[] };
+  expect(cmdline).toHaveLength(process.argv.length);
+  expect(cmdline.join()).not.toContain("hunter2");
+});
+
 async function keysUnder(prefix: string): Promise<number> {
   const key = Buffer.from(prefix);
   const rangeEnd = Buffer.from(prefix.replace(/\/$/, "0"));

@@ -17,6 +17,7 @@ import { profileEndpoints } from "../api/http/profile-endpoints.ts";
 import { registerDiskStall } from "../api/metrics/member-metrics.ts";
 import type { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
+import { loggableArguments } from "../config/flags/loggable-settings.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 import type { MemberGate } from "./member-gate.ts";
@@ -48,7 +49,7 @@ export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
     refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
     extraEndpoints: new Map([
-      [debugVarsPath, debugVarsEndpoint(replica)],
+      [debugVarsPath, debugVarsEndpoint(replica, () => loggableArguments(process.argv))],
       ["/metrics/history", dependencies.history.endpoint],
       ...administration,
     ]),

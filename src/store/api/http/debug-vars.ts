@@ -1,5 +1,5 @@
 // The /debug/vars endpoint, which publishes the same variables as etcd for scripts that read them.
-// Credentials in URLs on the command line are masked.
+// It needs no login, so the command line must not reveal a secret.
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { readProcessStats } from "../../../io/runtime/process-stats.ts";
@@ -8,13 +8,14 @@ import { type Endpoint, getOnly, reply } from "./endpoint.ts";
 
 export const debugVarsPath = "/debug/vars";
 
-export function debugVarsEndpoint(replica: Replica): Endpoint {
+/** `commandLine` returns the arguments of the process, with the values of secret flags masked. */
+export function debugVarsEndpoint(replica: Replica, commandLine: () => string[]): Endpoint {
   return getOnly(() => {
     const id = replica.memberId;
     const { leader, raftIndex, raftTerm, appliedIndex } = replica.status();
     const memory = getHeapStatistics();
     const values = {
-      cmdline: process.argv.map(withoutSecret),
+      cmdline: commandLine().map(withoutSecret),
       file_descriptor_limit: readProcessStats().maxDescriptors ?? 0,
       memstats: {
         Alloc: memory.used_heap_size + memory.external_memory,
@@ -44,10 +45,7 @@ export function debugVarsEndpoint(replica: Replica): Endpoint {
   });
 }
 
-/**
- * Masks the credentials in a URL. Other flags, such as `--auth-token=jwt,priv-key=...`, name files
- * and hold no secrets.
- */
+/** Masks the credentials in a URL. */
 function withoutSecret(argument: string): string {
   return argument.replaceAll(/\/\/[^/@\s]*@/g, "//***@");
 }
