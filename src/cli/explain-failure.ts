@@ -35,11 +35,11 @@ export async function explainFailure(
   if (!(error instanceof PortalError)) return error;
   if (error.reason === "noSpace") {
     const cause = causeOf(error.cause);
-    // Any other cause names its own remedy.
-    if (cause)
-      return hasFullDisk({ errors: [cause] })
-        ? new OperationError(error.message, fullDiskHint)
-        : error;
+    if (cause) {
+      // Any other cause names its own remedy.
+      const hint = hasFullDisk({ errors: [cause] }) ? fullDiskHint : undefined;
+      return new OperationError(error.message, hint);
+    }
     const status = await client?.maintenance.status().catch(() => undefined);
     return new OperationError(error.message, noSpaceHint(status));
   }
