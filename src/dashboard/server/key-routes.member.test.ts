@@ -19,6 +19,15 @@ const get = async <Body>(path: string, query: Record<string, string | number> = 
   return body as Body;
 };
 
+test("a key that is too long for the dashboard is refused with a remedy", async () => {
+  const { status, body } = await dashboard.request(
+    "GET",
+    url("/api/key", { key: "k".repeat(70_000) }),
+  );
+  expect(status).toBe(400);
+  expect(JSON.stringify(body)).toContain("use the command line");
+});
+
 test("lists keys level by level, with counts and pagination, for folders of any size", async () => {
   const names = [
     ...Array.from({ length: 700 }, (_, index) => `big/${String(index).padStart(4, "0")}/x`),

@@ -11,7 +11,9 @@ import { viewOfValue } from "../value-view.ts";
 import { invalidRequest } from "./request-error.ts";
 
 /** A key in a request, before `keyOf` decodes it. */
-export const keySchema = z.string().max(64 * 1024);
+export const keySchema = z
+  .string()
+  .max(64 * 1024, "it is too long for the dashboard, so use the command line");
 
 export function valueView(value: Uint8Array, maxBytes: number): ValueView {
   return viewOfValue(value, (bytes) => Buffer.from(bytes).toString("base64"), maxBytes);

@@ -54,7 +54,7 @@ export function failureOf(reply: ErrorReply | undefined, status: number): Reques
       code: "too-large",
       message:
         "The key or prefix is too long for the dashboard, or this site has too many cookies.",
-      hint: "Use the command line for keys of several kilobytes.",
+      hint: "Use the command line for very long keys.",
     });
   }
   const { code = "failed", message = `The server responded with status ${status}.` } = reply ?? {};
