@@ -1,4 +1,4 @@
-# docs/operate/kubernetes.md explains these values. values.schema.json validates them.
+# values.schema.json validates these values, and docs/operate/kubernetes.md shows how to use the chart.
 
 # The number of members, from 1 to 9. An odd number tolerates as many failures as the next even one.
 replicas: 3

@@ -33,7 +33,8 @@ export interface ServerOptions {
    */
   readonly checkReplies?: boolean;
   /**
-   * Maximum number of in-flight calls. Further calls are rejected with UNAVAILABLE. Default 10,000.
+   * Maximum number of in-flight calls. Further calls are rejected with UNAVAILABLE. The default is
+   * 10,000, which is also the limit of every transport.
    */
   readonly callsMax?: number;
 }

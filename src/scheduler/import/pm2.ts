@@ -90,7 +90,7 @@ export function importPm2(source: Source): Imported {
     drafts,
     notes: [
       ...(top.deploy ? ["ignored: deploy (`portal worker deploy` copies code to machines)"] : []),
-      ...(top.static ? ["ignored: static (Portal has no file server)"] : []),
+      ...(top.static ? ["ignored: static (a site serves files with `site.static`)"] : []),
     ],
   };
 }

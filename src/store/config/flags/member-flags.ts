@@ -225,7 +225,7 @@ export const maintenanceFlags = {
   corruptCheckMs: duration(
     "corrupt-check-time",
     0,
-    "Interval between corruption checks that compare all members' data. Each check reads the whole database. 0s disables them.",
+    "Interval between corruption checks that compare all members' data. 0s disables them.",
   ),
   compactHashCheckMs: duration(
     "compact-hash-check-time",
