@@ -61,6 +61,16 @@ afterEach(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
+test("a round warns if users have changed since the full backup", async () => {
+  const target = join(folder, "backups");
+  await ok("backup", target);
+  expect((await run("backup", target)).err).not.toContain("users or roles");
+  await portal.client.auth.roleAdd("app");
+  expect((await run("backup", target)).err).toMatch(/users or roles .*portal backup full/s);
+  await ok("backup", "full", target);
+  expect((await run("backup", target)).err).not.toContain("users or roles");
+});
+
 describe.each(["directory", "S3"])("in %s", (kind) => {
   const target = () => (kind === "S3" ? prefix : join(folder, "backups"));
   const backUp = (...words: string[]) => ok("backup", target(), ...words);

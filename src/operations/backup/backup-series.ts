@@ -90,6 +90,7 @@ export class BackupSeries {
   /** The last full backup that was read again, because a test or a comparison failed. */
   #suspected: string | undefined;
   #mayHaveUploads = true;
+  #warnedAuthRevision = 0;
   /** The full backup that was verified for a deletion that has not finished. */
   #verified: { path: string; sha256: string; timeMs: number } | undefined;
 
@@ -205,8 +206,22 @@ export class BackupSeries {
     if (!taken && this.currentFull === undefined)
       await this.#context.report({ kind: "none", revision: base.since });
     if (taken?.verdict.kind === "undecided") this.#audit.isDisputed ||= taken.verdict.isDisputed;
+    this.#warnOfAuthChange(chain, taken?.end.authRevision ?? (await authRevisionOf(source.client)));
     const revision = taken?.end.revision ?? base.since;
     return this.#record(timeMs, { full: chain.full, revision }, (taken?.end ?? base).isConfirmed);
+  }
+
+  /**
+   * Only a full backup holds users and roles. A change does not start one automatically, because a
+   * few changes in a row would then displace all older chains under --keep.
+   */
+  #warnOfAuthChange({ full }: Chain, authRevision: number): void {
+    if (authRevision <= Math.max(full.authRevision, this.#warnedAuthRevision)) return;
+    this.#warnedAuthRevision = authRevision;
+    this.#context.note(
+      `warning: users or roles have changed since ${full.path}, and a restore would undo those changes`,
+      "run `portal backup full` on this location to save them",
+    );
   }
 
   #record(timeMs: number, current: CurrentChain, isConfirmed?: boolean): CurrentChain {
