@@ -90,10 +90,12 @@ function addRestore(cli: Cli, group: Command): Command {
     summary: "Create a data directory from a snapshot or a stopped member's data",
     details: [
       "The restored member belongs to a new cluster, whose members are listed in --initial-cluster. Restore each of them from",
-      "the same snapshot, then start it with the --name and --data-dir that you used for the restore.",
+      "the same snapshot, then start it with the --name and --data-dir that you used for the restore. With --config-file, the",
+      "cluster's ID also depends on the snapshot, so members with different data cannot form one cluster.",
     ].join(" "),
     examples: [
       "portal snapshot restore backup.db --data-dir ./restored",
+      "portal snapshot restore backup.db --config-file m1.yaml",
       "portal snapshot restore backup.db --name m1 --data-dir ./m1 \\\n" +
         "      --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380 \\\n" +
         "      --initial-advertise-peer-urls http://10.0.0.1:2380",
@@ -105,7 +107,13 @@ function addRestore(cli: Cli, group: Command): Command {
     "--skip-hash-check",
     "accept a file without a SHA-256, such as one copied from etcd's data directory",
   );
-  return addRestoreFlags(command);
+  const configFile = new Option(
+    "--config-file <file>",
+    "take the name, directories, peer URLs and members from the member's configuration file",
+  );
+  return addRestoreFlags(
+    command.addOption(configFile.conflicts(["name", "initialAdvertisePeerUrls"])),
+  );
 }
 
 /**

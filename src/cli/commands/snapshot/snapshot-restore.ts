@@ -13,22 +13,17 @@ import { parseMemberUrls } from "../../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../../backup/directory-source.ts";
 import { withLoggedProgress } from "../../progress-bar.ts";
 import { type CommandRun, singleArgument } from "../command-run.ts";
+import { flagsFromConfig, type MemberFlags } from "./restore-config.ts";
 
-export interface RestoreFlags {
-  readonly dataDir?: string;
-  readonly walDir?: string;
-  readonly name: string;
-  readonly initialCluster?: string;
-  readonly initialClusterToken: string;
-  readonly initialAdvertisePeerUrls: string;
+export interface RestoreFlags extends MemberFlags {
   readonly skipHashCheck?: boolean;
   readonly skipSpaceCheck?: boolean;
   readonly skipIfRestored?: boolean;
-  readonly bumpRevision: number;
   readonly markCompacted?: boolean;
 }
 
 export interface SnapshotRestoreFlags extends RestoreFlags {
+  readonly configFile?: string;
   readonly fromWalDir?: string;
   readonly skipWal?: boolean;
 }
@@ -39,7 +34,8 @@ export async function restoreSnapshot(
   flags: SnapshotRestoreFlags,
 ): Promise<void> {
   const path = singleArgument(args, "snapshot restore requires exactly one argument");
-  const options = restoreOptions(flags, { path });
+  const configured = flags.configFile && (await flagsFromConfig(flags.configFile, path, flags));
+  const options = restoreOptions({ ...flags, ...configured }, { path });
   if (await skipRepeatedRestore(run, options)) return;
   const member = await stoppedMemberAt(path, { walDir: flags.fromWalDir, skipWal: flags.skipWal });
   const source: string | RestoreSource = member

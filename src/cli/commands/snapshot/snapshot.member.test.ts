@@ -100,6 +100,62 @@ describe("restore", () => {
     await portal.close();
   });
 
+  describe("with --config-file", () => {
+    const members = "m1=https://127.0.0.1:2391,m2=https://127.0.0.1:2392";
+
+    async function restore(snapshot: string, n: number, settings: object = {}, ...flags: string[]) {
+      const home = await mkdtemp(join(folder, "configured-"));
+      const config = {
+        name: `m${n}`,
+        "data-dir": join(home, "data"),
+        "wal-dir": join(home, "wal"),
+        "initial-advertise-peer-urls": `https://127.0.0.1:239${n}`,
+        "initial-cluster": members,
+        ...settings,
+      };
+      await writeFile(join(home, "m.yaml"), JSON.stringify(config));
+      const result = await run("restore", snapshot, `--config-file=${home}/m.yaml`, ...flags);
+      return { ...result, home, cluster: /of cluster (\w+)/.exec(result.out)?.[1] };
+    }
+
+    test("members of one snapshot form one new cluster, in the configured directories", async () => {
+      const [one, two] = [await restore(saved, 1), await restore(saved, 2)];
+      expect(one).toMatchObject({ exitCode: 0, err: "", cluster: two.cluster });
+      expect(await readdir(join(one.home, "data"))).toEqual(["member"]);
+      expect((await readdir(join(one.home, "wal"))).join()).toContain(".wal");
+      const withOldToken = await run(
+        ...["restore", saved, "--name=m1", `--data-dir=${one.home}/old`],
+        ...[`--initial-cluster=${members}`, "--initial-advertise-peer-urls=https://127.0.0.1:2391"],
+      );
+      expect(withOldToken.out).toMatch(new RegExp(`of cluster (?!${one.cluster})`));
+    });
+
+    test("members with different data get different cluster IDs", async () => {
+      await using portal = await open(join(folder, "other"));
+      const other = join(folder, "other.db");
+      await run("save", other, `--endpoints=${portal.endpoints}`);
+      const restored = [
+        await restore(saved, 1),
+        await restore(other, 2),
+        await restore(saved, 2, {}, "--bump-revision=5", "--mark-compacted"),
+      ];
+      expect(restored.map(({ exitCode }) => exitCode)).toEqual([0, 0, 0]);
+      expect(new Set(restored.map(({ cluster }) => cluster)).size).toBe(3);
+    });
+
+    test("refuses settings and sources that do not identify the member or its data", async () => {
+      const discovery = { "initial-cluster": "", "discovery-srv": "example.com" };
+      expect((await restore(saved, 1, discovery)).err).toContain("in --initial-cluster");
+      expect((await restore(saved, 1, { "data-dir": "" })).err).toContain("pass --data-dir");
+      expect((await restore(saved, 1, {}, "--name=m2")).err).toContain("cannot be used with");
+      expect((await restore(join(folder, "first"), 1)).err).toContain("portal snapshot save");
+      expect((await restore("/nowhere/a", 1)).err).toContain("no such file");
+      expect((await run("restore", saved, "--config-file=/nowhere/a")).err).toContain(
+        "cannot read",
+      );
+    });
+  });
+
   test.each([
     [["restore"], 128, "requires exactly one argument"],
     [["restore", "a", "--bump-revision=1"], 128, "--mark-compacted required"],

@@ -6,7 +6,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 
-const hashBytes = 32;
+export const hashBytes = 32;
 /** A database's size is a multiple of this, so the remainder shows whether a hash is appended. */
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
