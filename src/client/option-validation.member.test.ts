@@ -21,6 +21,7 @@ test.each<[string, () => unknown]>([
   ["token of put must be", () => client.put("kept", "2", js({ token: false }))],
   ["instead of the key", () => client.delete("kept", js({ prefix: true }))],
   ['"end" is not', () => client.delete(js({ from: "a", end: "b" }))],
+  ["not the name of a file", () => new Client({ endpoints: "a:1", tls: { ca: "ca.pem" } })],
   ["use startRevision", () => client.watch("kept", js({ revision: 1 }))],
   ["ttlMs must be a finite number", () => client.lease(js({ ttl: 5 }))],
   ["is an await missing", () => client.lock("l", js({ lease: Promise.resolve() }))],

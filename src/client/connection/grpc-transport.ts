@@ -17,6 +17,7 @@ import {
   MaintenanceDefinition,
   WatchDefinition,
 } from "../../wire/generated/rpc.ts";
+import { invalidArgument } from "../errors.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { Failover } from "./failover.ts";
 
@@ -43,10 +44,11 @@ const backoff = { initialMs: 50, maxMs: 1_000 } as const;
 
 /**
  * Creates a transport that connects on its first call. Throws a `PortalError` with INVALID_ARGUMENT
- * if an endpoint is malformed.
+ * if an endpoint or the CA is malformed.
  */
 export function connectTransport(options: TransportOptions): Transport {
   const endpoints = options.endpoints.map((text) => parseEndpoint(text));
+  if (options.tls) requirePemCa(options.tls);
   const isSecure = options.tls !== undefined || endpoints.some((endpoint) => endpoint.secure);
   const targets = endpoints.map(channelTarget);
   const channelOptions = {
@@ -69,6 +71,14 @@ export function connectTransport(options: TransportOptions): Transport {
   });
   // The stubs need only `start` and `close` of a channel.
   return { ...transportOver(failover as unknown as Channel), failover };
+}
+
+/** Node ignores text that is not PEM, and then trusts no server. */
+function requirePemCa({ ca, rejectUnauthorized }: TlsOptions): void {
+  if (rejectUnauthorized === false || typeof ca !== "string" || /^$|-----BEGIN/.test(ca)) return;
+  throw invalidArgument(
+    "Cannot create a client: tls.ca takes a certificate in PEM format, not the name of a file. Pass readFileSync(path)",
+  );
 }
 
 /** Lists the members, which needs a quorum but no permission and reads no keys. */
