@@ -67,7 +67,7 @@ export async function printLogs(
     const search = check(logsQuerySchema.shape.search, flags.search, "--search");
     const range = rangeOf(flags, Date.now());
     const { sources, choice } = app
-      ? await findAppLogs(store, app, { process, agent, follow })
+      ? await findAppLogs(store, app, { process, agent, follow, search, ...range })
       : { sources: await findLogs(store, name, { slot, agent }), choice: { slot, agent } };
     // Visitors can influence a log, and a terminal obeys sequences that set its clipboard or type text.
     const decoder = run.cli.io.stdout.isTTY ? new StringDecoder() : undefined;

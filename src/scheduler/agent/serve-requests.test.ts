@@ -2,6 +2,7 @@
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync, statSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { text } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { isShort } from "../../../test/support/length.ts";
@@ -269,6 +270,37 @@ test("an app's logs can be limited to a process, and have only a schedule's last
   expect(await slotsOf()).toEqual(["0", "at-2"]);
   expect([await slotsOf("web"), await slotsOf("nightly")]).toEqual([["0"], ["at-2"]]);
   await expect(slotsOf("mailer")).rejects.toThrow('has no process "mailer"');
+});
+
+test("a search or a range of an app's logs includes ended instances and earlier runs", async () => {
+  const { store, signal, append, tail } = open();
+  const client = store.client();
+  const runs = Array.from({ length: 60 }, (_, at) => `at-${at + 1}`);
+  for (const [at, slot] of ["1", ...runs].entries()) {
+    append(`${slot}/log`, `oops in ${slot}\n`);
+    tail(slot, "one", { end: "well", at: at * 1_000 });
+  }
+  const slotsOf = async (range: object) =>
+    (await findAppLogs(client, "demo", { follow: false, ...range })).sources.map((it) => it.slot);
+  expect(await slotsOf({ all: true })).toEqual(["0", "1", ...runs]);
+  expect(await slotsOf({ since: 59_000 })).toEqual(["0", "at-59", "at-60"]);
+  const search = async (follow: boolean) => {
+    const options = { search: "oops", lines: 100, follow, signal };
+    const { sources, choice } = await findAppLogs(client, "demo", options);
+    return readWorkerLogs(client, sources, { ...choice, ...options });
+  };
+  expect((await text(await search(false))).match(/oops/g)).toHaveLength(61);
+
+  // Only the newest logs can be followed, and they must leave room for the instances that start.
+  let seen = "";
+  append("2/log", "oops in a new instance\n");
+  for await (const chunk of await search(true)) {
+    seen += Buffer.from(chunk).toString();
+    if (seen.includes("new instance")) break;
+    if (seen.includes("oops in at-60"))
+      store.commit([], [{ put: keys.claim("demo", "2"), value: '{"agent":"one"}' }]);
+  }
+  expect(seen).toContain("and 12 more instances");
 });
 
 test("reports for each instance whether it received a signal", async () => {

@@ -11,21 +11,25 @@ import {
   readLogSources,
   selectLogs,
 } from "./log-sources.ts";
+import { type LogOptions, readsHistory } from "./read-log.ts";
+
+interface AppLogQuery extends Pick<LogOptions, "follow" | "all" | "since" | "search"> {
+  /** A name from portal.yaml, or that of a worker. */
+  readonly process?: string | undefined;
+  readonly agent?: string | undefined;
+}
 
 /**
  * Returns the logs that `portal worker logs` shows for each worker, but only the last finished run
- * of a schedule. `process` is a name from portal.yaml or that of a worker. The returned choice
- * also selects the instances that start later.
+ * of a schedule. With `all`, `since` or `search`, it adds every retained log that may have a line
+ * in that range. The returned choice also selects the instances that start later.
  */
 export async function findAppLogs(
   store: Store,
   app: string,
-  {
-    process,
-    agent,
-    follow,
-  }: { process?: string | undefined; agent?: string | undefined; follow: boolean },
+  query: AppLogQuery,
 ): Promise<{ readonly sources: LogSource[]; readonly choice: LogChoice }> {
+  const { process, agent, follow, since = 0 } = query;
   const workers = workersOfApp(await readClusterState(store), app);
   if (workers.length === 0) throw noSuchApp(app);
   const names = [`${app}.${process}`, process, process === "web" ? app : undefined];
@@ -42,7 +46,10 @@ export async function findAppLogs(
     const own = all.filter((source) => isChosen(source, choice));
     const isPastRun = ({ slot, isGone }: LogSource) => isGone && slot.startsWith("at-");
     const lastRun = own.findLast(isPastRun);
-    const shown = selectLogs(own).filter((it) => !isPastRun(it) || it === lastRun);
+    const latest = selectLogs(own).filter((it) => !isPastRun(it) || it === lastRun);
+    // Only the final tail of a log is known to be newer than all of its lines.
+    const isInRange = ({ tail }: LogSource) => !tail?.end || tail.at >= since;
+    const shown = own.filter((it) => latest.includes(it) || (readsHistory(query) && isInRange(it)));
     // A deploy reuses these slots. Following them now avoids printing their old lines then.
     const idle = own.filter(
       (it) =>

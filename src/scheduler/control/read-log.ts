@@ -83,6 +83,11 @@ export async function* readTimedLines(
   for await (const lines of linesOf(chunks, "")) yield lines.flatMap(parse);
 }
 
+/** Whether a query reaches further back than the last lines of each log. */
+export function readsHistory({ all, since, search }: Partial<LogOptions>): boolean {
+  return Boolean(all || search) || since !== undefined;
+}
+
 async function* matchingLines(chunks: AsyncIterable<Uint8Array>, search: string) {
   for await (const lines of linesOf(chunks, search)) {
     if (lines.length > 0) yield Buffer.from(lines.join(""));

@@ -12,7 +12,7 @@ import type { KeyChange, Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 import { type LogEntry, LogMerger, maxLogs } from "./log-merger.ts";
 import { isChosen, type LogChoice, type LogSource } from "./log-sources.ts";
-import { type LogOptions, readLog, readTimedLines } from "./read-log.ts";
+import { type LogOptions, readLog, readsHistory, readTimedLines } from "./read-log.ts";
 
 export interface WorkerLogOptions extends Omit<LogOptions, "stderr" | "times">, LogChoice {
   /** Whether each line is prefixed with its time. */
@@ -41,7 +41,7 @@ export async function* readWorkerLogs(
   options: WorkerLogOptions,
 ): Chunks {
   const logs = logsOf(sources, options.stream);
-  const shown = options.all && !options.follow ? logs : logs.slice(0, maxLogs);
+  const shown = readsHistory(options) && !options.follow ? logs : newestLogs(logs);
   const done = new AbortController();
   const { signal, dispose } = anySignal([options.signal, done.signal]);
   const reader = new EntryReader(store, shown, options);
@@ -82,12 +82,20 @@ export async function* readWorkerLogs(
       }
     };
     const name = options.app ?? `${logs[0]?.worker}/`;
-    if (missing === 0) watchPlacements(store, prefixes.claims + name, sources, signal, onPlaced);
+    if (logs.every((log) => log.isGone || shown.includes(log)))
+      watchPlacements(store, prefixes.claims + name, sources, signal, onPlaced);
     yield* merger;
   } finally {
     done.abort();
     dispose();
   }
+}
+
+/** Selects `maxLogs` logs and keeps their order. It prefers current ones, and then recent ones. */
+function newestLogs(logs: readonly Log[]): Log[] {
+  const endOf = ({ isGone, tail }: Log) => (isGone ? (tail?.at ?? 0) : Number.MAX_SAFE_INTEGER);
+  const newest = new Set(logs.toSorted((a, b) => endOf(b) - endOf(a)).slice(0, maxLogs));
+  return logs.filter((log) => newest.has(log));
 }
 
 /**

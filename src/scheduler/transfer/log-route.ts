@@ -35,13 +35,14 @@ export function logRoute(server: TransferServer, { route, callers, now }: RouteC
       const { store } = await callers.of(request);
       const { name } = request.params;
       const { download: all, app, ...query } = request.query;
+      const range = rangeOf({ ...query, all }, now());
       const { sources, choice } = app
-        ? await findAppLogs(store, name, query)
+        ? await findAppLogs(store, name, { ...query, ...range })
         : { sources: await findLogs(store, name, query), choice: {} };
       const logs = readWorkerLogs(store, sources, {
         ...query,
         ...choice,
-        ...rangeOf({ ...query, all }, now()),
+        ...range,
         signal: disconnected.signal,
       });
       // Read the first chunk before sending the headers, so that an unresponsive agent results in
