@@ -14,10 +14,12 @@ import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
 import { admitOnly } from "../../io/process/app-users.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
+import { readWorkerHistory, rollbackReleases } from "../control/roll-back.ts";
 import { type Artifact, releaseId } from "../model/artifact.ts";
 import { keys } from "../model/keys.ts";
 import { isOneOffName, releaseSlot } from "../model/names.ts";
 import { isAuthError } from "../store/auth-errors.ts";
+import type { Store } from "../store/store.ts";
 import { type AssetDirectory, carryAssets, expireAssets } from "./carried-assets.ts";
 import type { KeptDirectories } from "./kept-directories.ts";
 import { PublicFiles } from "./public-files.ts";
@@ -56,6 +58,7 @@ export interface ReleaseHandle {
 }
 
 interface ReleasesDependencies extends ReleaseFilesDependencies {
+  readonly store: Pick<Store, "read" | "readKeys">;
   readonly kept: KeptDirectories;
 }
 
@@ -368,12 +371,8 @@ export class Releases {
       for (const path of all) if (await this.#files.isComplete(path)) complete.push(path);
       // After a restart during an update, a process that is not adopted yet may run in any of them.
       if (this.#usesOf(worker).some(([path]) => !complete.includes(path))) continue;
-      // A stopped worker's newest files must outlast any number of refused updates.
-      const recent = [...this.#recent, (await this.#users.serving()).get(worker)];
-      const spare = unused
-        .filter((path) => complete.includes(path))
-        .sort((a, b) => recent.lastIndexOf(b) - recent.lastIndexOf(a))
-        .slice(0, (await this.#hasWorker(worker)) ? maxUnused : 0);
+      const usable = unused.filter((path) => complete.includes(path));
+      const spare = (await this.#hasWorker(worker)) ? await this.#chooseSpare(worker, usable) : [];
       for (const path of unused.filter((path) => !spare.includes(path))) {
         // Windows cannot move a release while any program, such as a shell, is in its directory.
         await this.#remove(path).catch((error) => {
@@ -382,6 +381,19 @@ export class Releases {
       }
     }
     await kept.pruneRescued();
+  }
+
+  /** Chooses the unused releases to keep. Failed and undone releases are the first to go. */
+  async #chooseSpare(worker: string, unused: readonly string[]): Promise<readonly string[]> {
+    if (unused.length <= maxUnused) return unused;
+    const recent = [...this.#recent];
+    const byUse = unused.toSorted((a, b) => recent.indexOf(b) - recent.indexOf(a));
+    const ids = rollbackReleases(await readWorkerHistory(this.#dependencies.store, worker));
+    const targets = ids.flatMap((id) => byUse.find((it) => basename(it).startsWith(id)) ?? []);
+    // A stopped worker's newest files must outlast any number of refused updates.
+    const serving = (await this.#users.serving()).get(worker);
+    const ranked = [...unused.filter((path) => path === serving), ...targets, ...byUse];
+    return [...new Set(ranked)].slice(0, maxUnused);
   }
 
   async #expireAssets(worker: string): Promise<void> {

@@ -9,6 +9,7 @@
 // unchanged code and overridden settings, because planners and Transfers of earlier releases drop
 // fields that they do not know.
 
+import { releaseId } from "../model/artifact.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isApp, isPlaceholder } from "../model/processes.ts";
 import {
@@ -187,6 +188,16 @@ function previousCode(
   return { generation: target.generation, spec: check(workerSpecSchema, spec, "The rollback") };
 }
 
+/** Lists the ids of the running release and of those that repeated rollbacks would restore, in that order. */
+export function rollbackReleases({ revisions, deployment }: WorkerHistory): string[] {
+  const outcomes = new Map(deployment?.history.map((one) => [one.generation, one.state]));
+  const ids = lineageOf(revisions).flatMap(({ generation, spec: { artifact } }) => {
+    const outcome = outcomes.get(generation);
+    return artifact && outcome !== "failed" && outcome !== "replaced" ? releaseId(artifact) : [];
+  });
+  return [...new Set(ids)];
+}
+
 /**
  * Lists the generations that led to the newest one, newest first. It omits those that a rollback
  * has undone, so that repeated rollbacks go further back instead of alternating.
@@ -232,7 +243,10 @@ export interface WorkerHistory {
 }
 
 /** Reads a worker and its history in one call. */
-export async function readWorkerHistory(store: Store, name: string): Promise<WorkerHistory> {
+export async function readWorkerHistory(
+  store: Pick<Store, "read">,
+  name: string,
+): Promise<WorkerHistory> {
   const wanted = [keys.worker(name), `${prefixes.revisions}${name}/`, keys.deployment(name)];
   const { entries } = await store.read(wanted);
   const own = entries.filter(({ key }) => key === keys.deployment(name));
