@@ -53,7 +53,9 @@ import {
 } from "../model/kept-data.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
-import { recordOf } from "../store/record.ts";
+import { isApp } from "../model/processes.ts";
+import { workerRecordSchema } from "../model/records.ts";
+import { parseKnownPart, recordOf } from "../store/record.ts";
 import { putJson, type StoreDependencies, unchangedEntry } from "../store/store.ts";
 import {
   findWritten,
@@ -325,11 +327,18 @@ export class KeptDirectories {
       return true;
     });
     if (example === undefined) return;
+    // The wording of a warning must not fail an installation.
+    const found = await this.#dependencies.store.readKeys([keys.worker(worker)]).catch(() => {});
+    const record = found?.entries[0] && parseKnownPart(workerRecordSchema, found.entries[0]);
+    const remedy =
+      record && isApp(record.spec)
+        ? `by adding /${path} to \`exclude\` in portal.yaml`
+        : `with --exclude /${path}`;
     this.#warn(
       worker,
       shown === path
-        ? `keeps ${path}, so it ignores the deployed copy. Omit that with --exclude /${path}`
-        : `keeps ${path}/, so it ignores the deployed files there, such as ${example}. Move code out of that directory, and omit the rest with --exclude /${path}`,
+        ? `keeps ${path}, so it ignores the deployed copy. Omit that ${remedy}`
+        : `keeps ${path}/, so it ignores the deployed files there, such as ${example}. Move code out of that directory, and omit the rest ${remedy}`,
     );
   }
 
