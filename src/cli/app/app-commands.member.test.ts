@@ -463,6 +463,13 @@ describe("destroy", () => {
     expect(await succeed("token list")).not.toContain("half");
   });
 
+  test("a second token before the first deploy is not a reason to destroy the app", async () => {
+    await succeed("token create twice");
+    const warning = await succeed("token create twice");
+    expect(warning).toMatch(/1 earlier token\. .*portal token list.*portal token revoke ID/);
+    expect(warning).not.toContain("destroy");
+  });
+
   test("a new token does not get the secrets of a deleted worker", async () => {
     const { directory } = await project("sold");
     const deploy = `worker deploy sold ${directory} --secret-file - -- a`;
@@ -471,7 +478,7 @@ describe("destroy", () => {
     expect(await succeed("token create sold")).not.toContain("deleted app");
     await succeed("worker delete sold");
     expect(await succeed("token create sold")).toMatch(
-      /Moved the secrets.*kept data of sold.*2 earlier tokens/s,
+      /Moved the secrets.*2 earlier tokens.*token revoke.*kept data of sold.*destroy/s,
     );
     expect(await keysUnder("secrets/sold/")).toEqual([]);
     expect(await succeed(deploy)).toContain("kept data of an earlier worker");

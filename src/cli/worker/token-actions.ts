@@ -63,10 +63,13 @@ async function withholdRemains({ cli }: CommandRun, store: Store, app: string): 
       `Moved the secrets of the deleted app ${app} to ${await archiveSecrets(store, app, imported)}, where no token can read them.`,
     );
   const others = (await listTokens(store)).filter((token) => token.app === app).length - 1;
+  if (others > 0)
+    cli.note(
+      `Warning: ${app} has no workers, but it has ${others} earlier token${others === 1 ? "" : "s"}. Check \`portal token list\`, and run \`portal token revoke ID\` for any token that should not reach this app.`,
+    );
   const shared = [
     secrets.length > (isMoved ? imported.length : 0) && `the keys under secrets/${app}`,
     data.length > 0 && `the kept data of ${data.join(", ")}`,
-    others > 0 && `the app with ${others} earlier tokens`,
   ].filter(Boolean);
   if (shared.length > 0)
     cli.note(
