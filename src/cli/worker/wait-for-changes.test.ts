@@ -94,6 +94,14 @@ test.each(["stop-first", "start-first"] as const)(
   },
 );
 
+test("a rollback that fails is not reported as rolled back", async () => {
+  const { world, author } = open(web);
+  await wait(world, [await replaceWorker(author, specOf({ ...web, priority: 1 }))])(30);
+  world.outcomes.set("web/3", "failed");
+  const after = wait(world, [await rollBackWorker(author, "web")]);
+  expect(await after(10)).toMatch(/^the rollback of web has failed and was undone: generation 3/);
+});
+
 test.each(["always", "never"] as const)(
   "scaling up fails if a new instance fails soon (policy %s)",
   async (policy) => {

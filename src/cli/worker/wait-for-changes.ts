@@ -217,7 +217,11 @@ class ChangeWait {
     const words = lastOutputText(worker?.lastWords).trimEnd();
     const history = `\`portal worker history ${name}\` shows the current and earlier generations`;
     if (outcome.state === "rolled-back") {
-      return error(`${name} was rolled back: ${outcome.reason}${words}`, history);
+      const title =
+        "isRollback" in this.#change && this.#change.isRollback
+          ? `the rollback of ${name} has failed and was undone`
+          : `${name} was rolled back`;
+      return error(`${title}: ${outcome.reason}${words}`, history);
     }
     if (outcome.state === "superseded") {
       const hint = worker ? history : "`portal worker list` shows the remaining workers";

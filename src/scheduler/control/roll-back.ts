@@ -48,13 +48,13 @@ const codeFields = [
  * The default is the last generation that succeeded, or else the last one with a different
  * specification that did not fail. For deployed code, `previousCode` defines the default.
  */
-export function rollBackWorker(
+export async function rollBackWorker(
   author: Author,
   name: string,
   generation?: number,
   expectedRevision?: number,
 ): Promise<Changed> {
-  return change(author, name, expectedRevision, async (record) => {
+  const changed = await change(author, name, expectedRevision, async (record) => {
     const { revisions, deployment } = await readWorkerHistory(author.store, name);
     const kept =
       generation === undefined && record.spec.artifact
@@ -83,6 +83,7 @@ export function rollBackWorker(
     const reason = `rolled back to ${target.generation}${secrets && ` with its secrets ${secrets}`}`;
     return { spec, restored: target, reason };
   });
+  return { ...changed, isRollback: true };
 }
 
 /** Returns the changed specification, and the names of the fields that it has set or removed. */

@@ -62,6 +62,8 @@ export interface Changed extends FoundWorker {
   readonly previous?: WorkerRecord;
   /** False if the worker was already in the requested state. */
   readonly isNew: boolean;
+  /** Whether a user has requested the change as a rollback. */
+  readonly isRollback?: boolean;
 }
 
 /**
