@@ -26,6 +26,8 @@ test.each([
   ["worker restart web/7", 1, "There is no instance web/7"],
   ["worker restart none", 1, "its count is 0"],
   ["worker restart tick", 1, "`portal worker run tick` starts a run now"],
+  ["logs --app web --release", 1, '"web" has no log of a release command'],
+  ["logs --app web --build", 1, '"web" has no log of a build command'],
   ["worker run web", 1, "it has no schedule"],
   ["worker set web --time-limit 1s", 128, "applies only to jobs"],
   ["worker webhook --test", 1, "No webhook is set"],

@@ -2,7 +2,14 @@
 // Also selects the logs to show when the user names no instance.
 
 import { prefixes } from "../model/keys.ts";
-import { appOf, instanceId, isCommandSlot, isOneOffName, releaseSlot } from "../model/names.ts";
+import {
+  appOf,
+  buildSlot,
+  instanceId,
+  isCommandSlot,
+  isOneOffName,
+  releaseSlot,
+} from "../model/names.ts";
 import { type TailRecord, tailRecordSchema } from "../model/records.ts";
 import { agentOf, clusterStateOf, clusterStatePrefixes } from "../planner/cluster-state.ts";
 import { recordOf } from "../store/record.ts";
@@ -108,11 +115,16 @@ export async function findLogs(
       hint: "`portal agents list` shows which agents are online",
     });
   }
+  const where = agent === undefined ? "" : ` on agent "${agent}"`;
+  if (slot === buildSlot || slot === releaseSlot) {
+    throw new ControlError("not-found", `"${worker}" has no log of a ${slot} command${where}`, {
+      hint: `the log appears when a deploy runs a ${slot} command`,
+    });
+  }
   const what =
     slot === undefined
       ? `"${worker}" has no instance`
       : `There is no instance ${instanceId(worker, slot)}`;
-  const where = agent === undefined ? "" : ` on agent "${agent}"`;
   const hint = `\`portal worker show ${worker}\` lists its instances and what they are waiting for`;
   throw new ControlError("not-found", `${what}${where}, so there is no log`, { hint });
 }
