@@ -40,6 +40,10 @@ test.each([
   expect(await run(line)).toEqual({ exitCode, out: "", err: expect.stringContaining(message) });
 });
 
+test("the help of `worker exec` says that an isolated worker runs it on an agent", async () => {
+  expect((await run("worker exec --help")).out).toMatch(/on an agent if[^.]*isolated/);
+});
+
 test("says when a change starts or stops nothing", async () => {
   await run("worker stop none");
   expect((await run("worker scale none 2")).out).toBe(

@@ -182,7 +182,7 @@ function execCommand(cli: Cli, group: Command): void {
     usage: "exec <name>[/<instance>] [-- <command> [arguments...]]",
     summary: "Run a one-off command with a worker's environment, secrets, directory and user",
     details:
-      "Runs on an agent if the worker has deployed code or you use a deploy token, and otherwise on this machine. Without a command, starts a shell. Exits with the command's exit code.",
+      "Runs on an agent if the worker has deployed code or is isolated, or if you use a deploy token. Otherwise runs on this machine. Without a command, starts a shell. Exits with the command's exit code.",
     examples: [
       "portal worker exec demo -- npm run migrate",
       "portal worker exec demo --remote -- node --version",
