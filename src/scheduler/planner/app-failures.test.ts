@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { stopWorker } from "../control/worker-changes.ts";
-import { AppWorld } from "./testing/app-world.ts";
+import { AppWorld, mailer } from "./testing/app-world.ts";
 
 const secretsOf = (version: number) => ({ secrets: { KEY: `secrets/shop/KEY@${version}` } });
 
@@ -30,6 +30,14 @@ test("a secret that fails at once is restored, and the hint names `portal secret
   await world.deploy(1, secretsOf(2));
   expect(world.record("shop")?.spec).toMatchObject(secretsOf(1));
   expect(JSON.stringify(world.view("shop"))).toContain("portal secrets set --app shop KEY");
+});
+
+test("a deploy says how long the instances of a process must stay ready", async () => {
+  const world = worldWith({ processes: { mailer: { ...mailer, update: { healthyMs: 90_000 } } } });
+  await world.deploy(1);
+  expect(world.explain("shop")).toContain(
+    "Waiting for shop.mailer: its new instances must stay ready for 90 s.",
+  );
 });
 
 test("a first deploy whose build fails is not built again until the worker changes", async () => {

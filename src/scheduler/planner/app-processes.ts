@@ -169,7 +169,7 @@ function waitOf(builder: PlanBuilder, process: ReplicaSet): Wait | undefined {
   if (deployment?.generation === record.generation && deployment.state !== "rolling") {
     return undefined;
   }
-  return { why: why ?? "its new instances have not been ready for update.healthyMs" };
+  return { why: why ?? `its new instances must stay ready for ${spec.update.healthyMs / 1000} s` };
 }
 
 /** A schedule has the release once no run can begin with older code. A run in progress may finish. */
