@@ -229,6 +229,8 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
         await page.goto(`${address}/#/${place}`);
         await page.locator("h1").waitFor();
         await page.waitForLoadState("load");
+        // The placeholder fades in, so its contrast depends on the moment of the check.
+        await expect.poll(() => page.locator(".loading").count()).toBe(0);
         const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
         expect([place, overflow]).toEqual([place, 0]);
         expect([place, await accessibilityViolations(page, axe, colorScheme)]).toEqual([place, []]);
