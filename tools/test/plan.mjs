@@ -2,6 +2,8 @@
 //
 // `npm test` and `--rest` together always cover `--all`, because the selection for `--rest` does
 // not depend on git.
+import { readFileSync } from "node:fs";
+import { posix } from "node:path";
 import { withSlashes } from "../platform.mjs";
 import { isTestFile, kindOf } from "./kinds.mjs";
 import { testsNamedAfter, testsOf, testsReaching } from "./reach.mjs";
@@ -28,7 +30,12 @@ const libraries = [
   /^src\/rpc\/grpc-js\//,
 ];
 
-/** The tests that always run, in addition to the pure tests outside `libraries`. */
+/** The pure tests that a plain `npm test` runs only if a file in their directory has changed. */
+export const slowTests = readFileSync(new URL("slow-tests.txt", import.meta.url), "utf8")
+  .split(/\r?\n/)
+  .filter((line) => line !== "" && !line.startsWith("#"));
+
+/** The tests that always run, in addition to the pure tests outside `libraries` and `slowTests`. */
 export const smokeTests = [
   "src/store/server/member-auth.",
   "src/store/server/native/native-client.",
@@ -148,19 +155,23 @@ function affectedTests(changed, tests, repository) {
   return tests.filter((test) => kindOf(test) === "pure" || reaching.includes(test));
 }
 
-/** Returns the tests that are named after a changed file, and the pure tests of its library. */
+/**
+ * Returns the tests that are named after a changed file, and the pure tests of its directory and its
+ * library.
+ */
 function adjacentTests(changed, tests) {
   const namesakes = changed.flatMap((path) => testsNamedAfter(path, tests));
   const edited = libraries.filter((library) => changed.some((path) => library.test(path)));
-  const isOfEdited = (test) => edited.some((library) => library.test(test));
+  const directories = new Set(changed.map((path) => posix.dirname(path)));
+  const isOfEdited = (test) =>
+    directories.has(posix.dirname(test)) || edited.some((library) => library.test(test));
   return tests.filter(
     (test) => namesakes.includes(test) || (kindOf(test) === "pure" && isOfEdited(test)),
   );
 }
 
 function runsAlways(test) {
+  if (smokeTests.some((start) => test.startsWith(start))) return true;
   const isLibrary = libraries.some((library) => library.test(test));
-  return (
-    (kindOf(test) === "pure" && !isLibrary) || smokeTests.some((start) => test.startsWith(start))
-  );
+  return kindOf(test) === "pure" && !isLibrary && !slowTests.includes(test);
 }

@@ -1,9 +1,10 @@
 // These tests plan runs on this repository, with simulated changes.
+import { posix } from "node:path";
 import { expect, test } from "vitest";
 import { root } from "../support.mjs";
 import { kindOf } from "./kinds.mjs";
 import { longTests } from "./longest-first.mjs";
-import { makePlan, smokeTests } from "./plan.mjs";
+import { makePlan, slowTests, smokeTests } from "./plan.mjs";
 import { needsBuild } from "./reach.mjs";
 import { Repository } from "./repository.mjs";
 
@@ -32,10 +33,11 @@ test("npm test and --rest together cover all tests and checks, regardless of cha
   expect(plan(["--long"]).files).toEqual(expect.arrayContaining(twice));
 });
 
-test("a pure test is omitted only if it belongs to an unchanged library", () => {
+test("a pure test is omitted only if it is slow or in a library, and nothing near it changed", () => {
   const pure = expect.arrayContaining(all.files.filter((file) => kindOf(file) === "pure"));
   const libraries = ["micro", "groupcache", "rpc/grpc-js"].map((name) => `src/${name}/index.ts`);
-  expect(plan([], libraries).files).toEqual(pure);
+  const besideSlow = slowTests.map((file) => file.replace(/[^/]+$/, "other.ts"));
+  expect(plan([], [...libraries, ...besideSlow]).files).toEqual(pure);
   expect(plan(["--affected"], undefined).files).toEqual(pure);
   expect(quick.files).not.toContain("src/groupcache/local-group.test.ts");
   expect(plan([], undefined).files).toEqual(quick.files);
@@ -43,7 +45,7 @@ test("a pure test is omitted only if it belongs to an unchanged library", () => 
 
 test("every test that the runner lists by name exists", () => {
   const isGone = (start) => !all.files.some((file) => file.startsWith(start));
-  expect([...smokeTests, ...longTests].filter(isGone)).toEqual([]);
+  expect([...smokeTests, ...slowTests, ...longTests].filter(isGone)).toEqual([]);
 });
 
 test("only test files import the length, so that --rest finds all of its users", () => {
@@ -74,11 +76,13 @@ test("a change does not select tests that it cannot affect", () => {
   expect(addedFor("src/groupcache/local-group.ts")).not.toContain(file);
 });
 
-test("without --affected, a change adds only the tests that are named after the file", () => {
-  expect(addedFor("src/io/process/processes.ts", [])).toEqual([
-    "src/io/process/processes.process.test.ts",
-  ]);
-  expect(addedFor("src/store/wal/wal.ts", [])).toEqual([]);
+test("without --affected, a change adds the file's namesakes and its directory's pure tests", () => {
+  const slowIn = (directory) => slowTests.filter((file) => posix.dirname(file) === directory);
+  expect(new Set(addedFor("src/io/process/processes.ts", []))).toEqual(
+    new Set(["src/io/process/processes.process.test.ts", ...slowIn("src/io/process")]),
+  );
+  expect(slowIn("src/store/wal")).not.toEqual([]);
+  expect(addedFor("src/store/wal/wal.ts", []).sort()).toEqual(slowIn("src/store/wal").sort());
 });
 
 test("a source file selects its namesakes, or else the nearest tests that reach it", () => {
