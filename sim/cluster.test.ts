@@ -1,5 +1,5 @@
-// Checks that the cluster simulation is deterministic and that the first seeds pass. CI runs many
-// more seeds with `npm run sim -- --ci`.
+// Checks that the cluster simulation is deterministic and that the first seeds pass. `npm run sim -- --ci`
+// and the release checks run many more seeds.
 
 import { expect, it, onTestFinished, vi } from "vitest";
 import { EntryReader } from "../src/store/wal/entry-reader.ts";

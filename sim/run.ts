@@ -17,7 +17,7 @@ const usage = `Usage:
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
-  npm run sim -- --ci                   run the CI seeds: 3,000 Raft groups, 230 clusters, 150 schedulers
+  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers
   npm run sim -- --release              run 5,000 Raft groups, 700 clusters and 600 schedulers
   npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters and 2,000 schedulers
   npm run sim -- --member N             run seed N of the single-member power failure simulation

@@ -1,8 +1,9 @@
 // Checks that the simulator finds every planted cluster bug, and that the seed which finds it
-// passes without the bug. Short test runs skip these tests.
+// passes without the bug. These tests check the simulator and not the product, so they run only
+// at the long length, as in `npm run test:release`.
 
 import { describe, expect, it } from "vitest";
-import { isShort } from "../../test/support/length.ts";
+import { isLong } from "../../test/support/length.ts";
 import { runClusterSeed } from "../cluster.ts";
 import { type PlantedClusterBug, plantedClusterBugs } from "./cluster-bugs.ts";
 import { findSeed } from "./find-seed.ts";
@@ -32,7 +33,7 @@ describe("finds each bug planted in a cluster", () => {
   // Many bugs are found by the same seed, and its run without a bug is deterministic.
   const passedRuns = new Set<string>();
   for (const bug of [...plantedClusterBugs, ...plantedRepairBugs]) {
-    it.skipIf(isShort)(bug.name, async () => {
+    it.runIf(isLong)(bug.name, async () => {
       const failingSeed = await findFailingSeed(bug);
       expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
       const { faults, hasReaders, repair } = bug.options ?? {};

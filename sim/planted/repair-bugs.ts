@@ -167,13 +167,13 @@ function skippingTables(dependencies: MemberDependencies): MemberDependencies {
 export const plantedRepairBugs: readonly PlantedClusterBug[] = [
   {
     name: "the witness acknowledges without writing",
-    likelySeed: 10,
+    likelySeed: 25,
     maxSeeds: 100,
     options: only("witnessInQuorum", withIdleWitness),
   },
   {
     name: "the scrubber skips files",
-    likelySeed: 6,
+    likelySeed: 16,
     maxSeeds: 100,
     options: only("oneMember", skippingTables),
   },

@@ -1,8 +1,9 @@
 // Checks that the simulator finds every planted scheduler bug, and that the seed which finds it
-// passes without the bug. Short test runs skip these tests.
+// passes without the bug. These tests check the simulator and not the product, so they run only
+// at the long length, as in `npm run test:release`.
 
 import { describe, expect, it } from "vitest";
-import { isShort } from "../../test/support/length.ts";
+import { isLong } from "../../test/support/length.ts";
 import { runSchedulerSeed } from "../scheduler/scheduler-world.ts";
 import { findSeed } from "./find-seed.ts";
 import { type PlantedSchedulerBug, plantedSchedulerBugs } from "./scheduler-bugs.ts";
@@ -21,7 +22,7 @@ async function findFailingSeed(bug: PlantedSchedulerBug): Promise<number | undef
 
 describe("finds each bug planted in the scheduler", () => {
   for (const bug of plantedSchedulerBugs) {
-    it.skipIf(isShort)(bug.name, async () => {
+    it.runIf(isLong)(bug.name, async () => {
       const failingSeed = await findFailingSeed(bug);
       expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
       expect((await runSchedulerSeed(failingSeed as number)).violation).toBeUndefined();

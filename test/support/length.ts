@@ -5,6 +5,7 @@
 const length = process.env.PORTAL_TEST_LENGTH ?? "full";
 
 export const isShort = length === "short";
+export const isLong = length === "long";
 
 /** Returns the value for this run's length. `long` defaults to `full`. */
 export function byLength<Value>(values: { short: Value; full: Value; long?: Value }): Value {
