@@ -104,7 +104,9 @@ export function handleVoteRequest(core: RaftCore, message: Message): void {
     (core.vote === 0n && core.leader === 0n) ||
     (isPreVote && term > core.term);
   const type = isPreVote ? MessageType.preVoteResp : MessageType.voteResp;
-  if (!mayVote || !core.log.isUpToDate(index, logTerm) || !maySupport(core, from, index, logTerm)) {
+  const isUpToDate = core.log.isUpToDate(index, logTerm);
+  if (!isUpToDate) endNeedlessDelay(core);
+  if (!mayVote || !isUpToDate || !maySupport(core, from, index, logTerm)) {
     const rejection = makeMessage(type, from, 0n, core.term);
     rejection.reject = true;
     core.send(rejection);
@@ -116,4 +118,15 @@ export function handleVoteRequest(core: RaftCore, message: Message): void {
   if (isPreVote) return;
   core.electionElapsed = 0;
   core.vote = from;
+}
+
+/**
+ * Lets a member whose disk has recovered campaign at its next tick. It has delayed its campaign in
+ * favour of the others, but they have had time for two elections, and a candidate lacks its entries.
+ * It may therefore have the only log that can win.
+ */
+function endNeedlessDelay(core: RaftCore): void {
+  const { delayTicks, declinesPlainTransfers: isStillUnfit } = core.reluctance;
+  const hasWaited = core.electionElapsed >= 4 * core.config.electionTick;
+  if (core.role === "follower" && hasWaited && !isStillUnfit) core.electionElapsed += delayTicks;
 }
