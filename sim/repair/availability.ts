@@ -103,7 +103,8 @@ export class AvailabilityCheck {
     }
     const isInDoubt = this.#present.some((one) => oracle.isInDoubt(one));
     const mayWait = mayAssume && isInDoubt && absentVoterTimeoutMs === 0;
-    const isExcused = !areFit || mayWait || !oracle.canHeal(this.#present);
+    const mayBeWiped = this.#present.some((one) => oracle.isUnconfirmedFounder(one));
+    const isExcused = !areFit || mayWait || mayBeWiped || !oracle.canHeal(this.#present);
     const outcome = isServed ? "served" : isExcused ? "excused" : "failed";
     this.counts[`availability.${outcome}`] = (this.counts[`availability.${outcome}`] ?? 0) + 1;
     const fail = (text: string) =>

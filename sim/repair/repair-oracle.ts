@@ -106,6 +106,16 @@ export class RepairOracle {
     return disk.files("visible").some(({ path }) => path.startsWith(`${walFolder}/doubt-`));
   }
 
+  /**
+   * Returns true for a member in doubt that has never held a leader's entry. A founder that was cut
+   * off from its first start on cannot tell itself from a member that was wiped.
+   */
+  isUnconfirmedFounder(machine: Machine): boolean {
+    const { entries } = readHoldings(filesOn(machine.disk, "visible"));
+    const terms = [...entries.values()].map(({ term }) => term);
+    return this.isInDoubt(machine) && terms.length > 0 && terms.every((term) => term === 1);
+  }
+
   /** Returns true if these machines alone have everything that the cluster needs to heal. */
   canHeal(machines: readonly Machine[]): boolean {
     return this.ledger.outlook === "heals" && this.ledger.judge(holdingsOf(machines)) === "heals";
