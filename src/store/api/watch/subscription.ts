@@ -52,6 +52,11 @@ export class Subscription implements WatchSink {
    * out quiet.
    */
   isQuiet = true;
+  /**
+   * The client has received an event of at least this revision, so a compaction up to there needs no
+   * progress notification. The tests of Kubernetes' watch cache fail if they get such a needless one.
+   */
+  lastEventRevision = 0;
   watcher: Watcher | undefined;
   readonly #stream: SubscriptionStream;
   readonly #fragment: boolean;
@@ -77,6 +82,7 @@ export class Subscription implements WatchSink {
     if (this.#fragment) stream.writeFragments(this.idField, run, from, to, false);
     else stream.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
     this.isQuiet = false;
+    this.lastEventRevision = run.revisions[to - 1] as number;
     return true;
   }
 

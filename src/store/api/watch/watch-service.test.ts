@@ -211,7 +211,7 @@ describe("progress", () => {
     await client.received();
     bench.history.put("a", "1");
     bench.history.put("other", "1");
-    bench.hub.history.onCompacted?.();
+    bench.hub.history.onCompacted?.(3);
     expect(await client.received()).toEqual([
       { id: 0, rev: 3, events: ["2 a=1"] },
       { id: 0, rev: 3 },
@@ -219,6 +219,20 @@ describe("progress", () => {
     bench.history.put("other", "2");
     bench.service.close();
     expect(await client.received()).toEqual([{ id: 0, rev: 4 }]);
+  });
+
+  test("a compaction does not notify a watcher that can resume from its last event", async () => {
+    const bench = new Bench();
+    const client = bench.open();
+    client.create({ key: "a", progressNotify: true });
+    await client.received();
+    bench.history.put("a", "1");
+    bench.history.put("other", "1");
+    await client.received();
+    bench.hub.history.onCompacted?.(2);
+    expect(await client.received()).toEqual([]);
+    bench.hub.history.onCompacted?.(3);
+    expect(await client.received()).toEqual([{ id: 0, rev: 3 }]);
   });
 
   test("a full stream gets one notification for all compactions, once it has room", async () => {
@@ -230,7 +244,7 @@ describe("progress", () => {
     await client.received();
     for (const value of ["1", "2"]) {
       bench.history.put("other", value);
-      bench.hub.history.onCompacted?.();
+      bench.hub.history.onCompacted?.(2);
     }
     expect(await client.received()).toEqual([]);
     client.call.stalled = false;

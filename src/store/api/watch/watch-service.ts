@@ -110,8 +110,8 @@ export class WatchService {
     this.#unsubscribe = dependencies.replica.auth.subscribe(() => {
       if (this.isAuthEnabled) for (const stream of this.#streams.keys()) stream.reauthorize();
     });
-    this.hub.history.onCompacted = () => {
-      for (const stream of this.#streams.keys()) stream.announceRevision();
+    this.hub.history.onCompacted = (compactRevision) => {
+      for (const stream of this.#streams.keys()) stream.announceRevision(compactRevision);
     };
   }
 

@@ -262,10 +262,11 @@ export class WatchStream implements RawStreamHandler {
   }
 
   /** Tells the watchers that asked for progress where to resume, as soon as the stream has room. */
-  announceRevision(): void {
+  announceRevision(compactRevision = Number.POSITIVE_INFINITY): void {
     this.#isRevisionDue = this.isFull;
     if (this.#isRevisionDue) return;
-    for (const one of this.#subscriptions.values()) this.#sendProgress(one, false);
+    for (const one of this.#subscriptions.values())
+      if (one.lastEventRevision < compactRevision) this.#sendProgress(one, false);
   }
 
   #sendProgress(subscription: Subscription, mustBeQuiet: boolean): void {

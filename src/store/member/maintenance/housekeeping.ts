@@ -109,7 +109,7 @@ export class Housekeeping {
     else if (isDue && !this.#expiryBurst.postponesFlush) this.#flushRoutinely();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
-      this.#dependencies.watchHub.history.onCompacted?.();
+      this.#dependencies.watchHub.history.onCompacted?.(this.#compactRevision);
       this.#compaction.begin();
       // A compaction starts only after it has been flushed. Until it finishes, members' hashes at
       // its revision can differ, so flush now, or at the first tick after a flush in progress.

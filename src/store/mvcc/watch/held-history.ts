@@ -11,7 +11,7 @@ import type { Watcher } from "./watcher.ts";
 
 export class HeldHistory implements EventHistory {
   /** The hub's owner calls this when `announcedCompactRevision` has risen. */
-  onCompacted: (() => void) | undefined;
+  onCompacted: ((compactRevision: number) => void) | undefined;
   readonly #history: HoldableHistory;
   readonly #watchers = new Set<Watcher>();
   #hold: { readonly revision: number; readonly release: () => void } | undefined;
