@@ -5,7 +5,6 @@ import os from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
-import { patienceMs } from "../../base/testing/patience.ts";
 import { Client } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
@@ -72,9 +71,13 @@ test.each([false, true])("serves no key that expired meanwhile (killed: %s)", as
 
 test("revokes more leases than one batch before it serves", async () => {
   const { pass, run } = setUp();
-  const put = (client: Client, at: number) =>
-    client.put(`k${at}`, "", { ttlMs: 3_600_000, timeoutMs: patienceMs });
-  await run((client) => Promise.all(Array.from({ length: 7000 }, (_, at) => put(client, at))));
+  await run(async (client) => {
+    // The client and the member share this thread, so a larger burst can make either time out.
+    for (let done = 0; done < 7000; done += 250) {
+      const put = (at: number) => client.put(`k${done + at}`, "", { ttlMs: 3_600_000 });
+      await Promise.all(Array.from({ length: 250 }, (_, at) => put(at)));
+    }
+  });
   pass(dayMs);
   expect(await run((client) => client.count({ all: true }))).toBe(0);
 });
