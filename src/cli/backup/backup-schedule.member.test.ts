@@ -252,3 +252,24 @@ test("a backup fails if the member stops sending", async () => {
 function isDownload({ range }: { range?: string | undefined }): boolean {
   return Number(range?.split("-")[1]) > 8_000_000;
 }
+
+test("the warning about changed users is repeated for a cluster that replaces the first", async () => {
+  const warnings = () => command.err().split("users or roles").length - 1;
+  await using command = keepBackingUp("--every=1s", "--new-cluster-from=3");
+  await expect.poll(command.out).toContain(fullName(2));
+  await portal.client.auth.roleAdd("app");
+  await expect.poll(warnings).toBe(1);
+
+  await portal.close();
+  await rm(join(folder, "data"), { recursive: true });
+  const url = `http://${endpoint.replace("http://", "")}`;
+  portal = await startMember({
+    "listen-client-urls": url,
+    "advertise-client-urls": url,
+    "initial-cluster-token": "second",
+  });
+  for (const value of ["revision 2", "revision 3"]) await portal.client.put("key", value);
+  await expect.poll(command.out).toContain(fullName(3));
+  await portal.client.auth.roleAdd("app");
+  await expect.poll(warnings).toBe(2);
+});

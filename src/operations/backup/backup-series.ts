@@ -90,7 +90,8 @@ export class BackupSeries {
   /** The last full backup that was read again, because a test or a comparison failed. */
   #suspected: string | undefined;
   #mayHaveUploads = true;
-  #warnedAuthRevision = 0;
+  /** A restore lowers the auth revision, so a warning counts only for its own full backup. */
+  #warnedOf: { path: string; authRevision: number } | undefined;
   /** The full backup that was verified for a deletion that has not finished. */
   #verified: { path: string; sha256: string; timeMs: number } | undefined;
 
@@ -216,8 +217,9 @@ export class BackupSeries {
    * few changes in a row would then displace all older chains under --keep.
    */
   #warnOfAuthChange({ full }: Chain, authRevision: number): void {
-    if (authRevision <= Math.max(full.authRevision, this.#warnedAuthRevision)) return;
-    this.#warnedAuthRevision = authRevision;
+    const known = this.#warnedOf?.path === full.path ? this.#warnedOf : full;
+    if (authRevision <= known.authRevision) return;
+    this.#warnedOf = { path: full.path, authRevision };
     this.#context.note(
       `warning: users or roles have changed since ${full.path}, and a restore would undo those changes`,
       "run `portal backup full` on this location to save them",
