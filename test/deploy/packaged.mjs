@@ -1,16 +1,25 @@
 // Builds the standalone executable once for all the parts of a run.
 import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { root } from "../../tools/support.mjs";
 
-let isBuilt = false;
+let built;
 
-/** Returns the directory that `npm run package` fills. Callers must not change it. */
+/**
+ * Returns a directory with the output of `npm run package`. Callers must not change it. Each process
+ * has its own, so that several runs can share a checkout.
+ */
 export function packaged() {
-  if (!isBuilt)
-    execFileSync(process.execPath, [join(root, "tools/package.mjs")], { stdio: "pipe" });
-  isBuilt = true;
-  return join(root, "dist/package");
+  if (built) return built;
+  const out = mkdtempSync(join(tmpdir(), "portal-package-"));
+  process.on("exit", () => rmSync(out, { recursive: true, force: true }));
+  execFileSync(process.execPath, [join(root, "tools/package.mjs"), "--out", out], {
+    stdio: "pipe",
+  });
+  built = out;
+  return out;
 }
 
 /** Builds the Debian package, and returns the command that installs it where `out` is /shared. */

@@ -1,7 +1,7 @@
 // Builds and runs what is in deploy/, and backs up to an S3 server. Each part installs what it needs.
 // The parts need Linux and root. See docs/internals/testing.md.
 //
-//     npm run test:deploy [-- [--download] PART ...]
+//     npm run test:deploy [-- [--download] [--except] PART ...]
 import { runParts } from "../support/run-parts.mjs";
 
 await runParts("deploy", {

@@ -1,8 +1,9 @@
 // The command line of a suite whose parts install what they need:
 //
-//     npm run test:SUITE [-- [--download] PART ...]
+//     npm run test:SUITE [-- [--download] [--except] PART ...]
 //
 // `--download` only installs what the parts need, so that `.ci/release` can do that beside other work.
+// `--except` selects the parts that are not named, so that two commands can share a suite.
 import { mkdtempSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -23,12 +24,13 @@ import { createChecks } from "./checks.mjs";
  * nothing mounted in their directories.
  */
 export async function runParts(suite, parts, { removesEarly = false } = {}) {
-  const words = process.argv.slice(2).filter((word) => word !== "--download");
-  const names = words.length > 0 ? words : Object.keys(parts);
-  for (const name of names) {
-    if (!Object.hasOwn(parts, name))
-      fail(`there is no part "${name}". The parts are: ${Object.keys(parts).join(", ")}`);
+  const all = Object.keys(parts);
+  const named = process.argv.slice(2).filter((word) => !["--download", "--except"].includes(word));
+  for (const name of named) {
+    if (!all.includes(name)) fail(`there is no part "${name}". The parts are: ${all.join(", ")}`);
   }
+  const runsNamed = named.length > 0 && !process.argv.includes("--except");
+  const names = runsNamed ? named : all.filter((name) => !named.includes(name));
 
   if (process.argv.includes("--download")) {
     for (const name of names) await (await parts[name]()).download();
