@@ -95,9 +95,12 @@ function acceptInvitation(
   earlier: string,
 ): void {
   const others = members.filter((address) => address !== earlier);
-  const known = files.admin.get("PORTAL_ENDPOINTS");
-  // A server that joins again may know none of the members, as after a restore of the store.
-  const isOutdated = others.some((address) => !known.includes(formatAddress(address, storePort)));
+  // A server that joins again may know none of the members, as after a restore of the store. An
+  // interrupted run may have written the members to only some of the files.
+  const isOutdated = accounts.some((account) => {
+    const known = files[account].get("PORTAL_ENDPOINTS");
+    return others.some((address) => !known.includes(formatAddress(address, storePort)));
+  });
   const endpoints = others.map((address) => urlOf(address, storePort)).join();
   for (const account of accounts) {
     files[account].set("PORTAL_USER", logins[account].name);

@@ -5,7 +5,7 @@ import { PortalError } from "../../../client/errors.ts";
 import { keys } from "../../../scheduler/model/keys.ts";
 import { makeSelfSigned } from "../../../store/config/tls/self-signed.ts";
 import { pinnedPath } from "../compat/release-0-3.ts";
-import { certificatePath, settingsPath, setupFolder, trustedPath } from "../layout.ts";
+import { accounts, certificatePath, settingsPath, setupFolder, trustedPath } from "../layout.ts";
 import { dataPath, type Machine, ModelCluster } from "../testing/model-cluster.ts";
 import { converge } from "./converge.ts";
 import { findServer, removeServer } from "./remove-server.ts";
@@ -90,6 +90,27 @@ test("a replacement with the same name and address can be interrupted at any cha
     expect((await cluster.plan(current)).steps).toEqual([]);
   }
   expect(cluster.voterCounts.slice(5)).not.toContain(1);
+}, 240_000);
+
+test("a server without a member can be interrupted at any change while it joins", async () => {
+  await using servers = await startServers(3);
+  const { cluster, join } = servers;
+  for (let changes = 0, isComplete = false; !isComplete; changes++) {
+    const machine = cluster.machine(`spare-${changes}`);
+    machine.changesLeft = changes;
+    await cluster.setUp(machine, { join }).catch((error) => {
+      expect(error.message).toMatch(/interrupted|did not start/);
+    });
+    isComplete = machine.changesLeft >= 0;
+    machine.changesLeft = Number.POSITIVE_INFINITY;
+    await cluster.setUp(machine, { join });
+    for (const account of accounts) {
+      const endpoints = machine.variables(account).PORTAL_ENDPOINTS?.split(",");
+      expect(endpoints?.sort(), `${account} after ${changes} changes`).toEqual(
+        [1, 2, 3].map((host) => `https://10.0.0.${host}:2379`),
+      );
+    }
+  }
 }, 240_000);
 
 test("a machine is refused before it changes if it would clash with a server", async () => {
