@@ -8,7 +8,7 @@ import { serverVersion } from "../../base/versions.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import { serveHealthSocket } from "../../io/net/health-socket.ts";
 import { paceCollections } from "../../io/runtime/collection-pacer.ts";
-import { releaseMemoryWhenIdle, thisProcess } from "../../io/runtime/idle-memory.ts";
+import { releaseMemoryWhenIdle } from "../../io/runtime/idle-memory.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
@@ -150,12 +150,12 @@ async function serve(
   const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();
   io.notifyReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
-  const releasing = releaseMemoryWhenIdle({ clock: systemClock, ...thisProcess });
+  const releasing = releaseMemoryWhenIdle("member");
   const outcome = await Promise.race([
     stopped,
     server.failure.catch((error: unknown) => ({ failure: error })),
   ]);
-  releasing.cancel();
+  releasing[Symbol.dispose]();
   if (typeof outcome !== "object") {
     const notified = notices.stopping();
     return stop(server, outcome, run).finally(() => notified);

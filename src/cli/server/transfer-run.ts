@@ -8,6 +8,7 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import type { Client } from "../../client/client.ts";
 import { serveHealthSocket } from "../../io/net/health-socket.ts";
+import { releaseMemoryWhenIdle } from "../../io/runtime/idle-memory.ts";
 import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { type Clock, preciseWallClock } from "../../io/time/clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
@@ -87,6 +88,7 @@ export async function runTransfer(
     }
     using _health = serveHealthSocket(run.cli.io.env, async () => [], log);
     notices.ready();
+    using _releasing = releaseMemoryWhenIdle("scheduler");
     await aborted(interruption.signal);
     await notices.stopping();
     // The agent comes first, so that its workers stop while the other components are still

@@ -4,10 +4,10 @@
 // milliseconds, so it runs once after a burst, and only while the process is idle and its heap small.
 //
 // After a burst of puts and gets of a single key, this lowers a member's resident memory from 180
-// MiB to 113 MiB.
+// MiB to 113 MiB. Transfer's start leaves 15 MiB, which V8 alone would keep for one or two minutes.
 
 import { getHeapSpaceStatistics } from "node:v8";
-import type { Clock, Timer } from "../time/clock.ts";
+import { type Clock, systemClock, type Timer } from "../time/clock.ts";
 
 export interface IdleMemoryDependencies {
   readonly clock: Pick<Clock, "setTimer">;
@@ -20,13 +20,16 @@ export interface IdleMemoryDependencies {
 
 const intervalMs = 5_000;
 const maxBusyMs = intervalMs / 100;
-/** A young generation of this size shows that there was a burst. */
-const minYoungBytes = 24 * 1024 * 1024;
+/** A young generation of this size shows that there was a burst. Only a member has a large one. */
+const burstYoungBytes = { member: 24 * 1024 * 1024, scheduler: 8 * 1024 * 1024 };
 /** A larger heap would make the pause long enough to delay heartbeats. */
 const maxOldBytes = 48 * 1024 * 1024;
 
-/** Runs until it is cancelled. Only a program that owns its process may call it. */
-export function releaseMemoryWhenIdle(dependencies: IdleMemoryDependencies): Timer {
+/** Runs until it is disposed. Only a program that owns its process may call it. */
+export function releaseMemoryWhenIdle(
+  program: keyof typeof burstYoungBytes,
+  dependencies: IdleMemoryDependencies = { clock: systemClock, ...thisProcess },
+): Disposable {
   const { clock, busyMs, heap, collect } = dependencies;
   let timer: Timer;
   const wait = (wasBusy: boolean): void => {
@@ -43,10 +46,11 @@ export function releaseMemoryWhenIdle(dependencies: IdleMemoryDependencies): Tim
   };
   const release = async (): Promise<void> => {
     const { youngBytes, oldBytes } = heap();
-    if (youngBytes >= minYoungBytes && oldBytes <= maxOldBytes) await collect();
+    if (youngBytes >= burstYoungBytes[program] && oldBytes <= maxOldBytes) await collect();
   };
-  wait(false);
-  return { cancel: () => timer.cancel() };
+  // The start of the program counts as a burst.
+  wait(true);
+  return { [Symbol.dispose]: () => timer.cancel() };
 }
 
 /** The event loop and the heap of this process. */

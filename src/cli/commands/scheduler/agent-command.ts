@@ -7,6 +7,7 @@ import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import { StatusError } from "../../../base/status.ts";
 import { formatAddress, isWildcardHost } from "../../../base/text/address.ts";
 import type { Client } from "../../../client/client.ts";
+import { releaseMemoryWhenIdle } from "../../../io/runtime/idle-memory.ts";
 import { SystemdNotifier } from "../../../io/runtime/systemd-notifier.ts";
 import { preciseWallClock } from "../../../io/time/clock.ts";
 import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
@@ -169,6 +170,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
       { store: new ClientStore(client), log, clock },
     ).catch(explainStart);
     notices.ready();
+    using _releasing = releaseMemoryWhenIdle("scheduler");
     await Promise.race([aborted(interruption.signal), agent.ended]).catch(explainStart);
     await notices.stopping();
     const stopsWorkers =
