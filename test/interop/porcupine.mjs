@@ -15,6 +15,11 @@ import { binary } from "./binaries.mjs";
 const seed = Number(process.env.PORTAL_TEST_SEED ?? 41);
 const kind = process.argv.includes("--etcd") ? "etcd" : "portal";
 const corruptedCopies = 6;
+/**
+ * To reject a read, Porcupine must try every subset of the key's earlier calls whose outcome is
+ * unknown. With many of them, it runs out of time.
+ */
+const maxUnknownCalls = 4;
 const checks = createChecks("porcupine");
 
 const histories = [];
@@ -104,9 +109,14 @@ function toLine({ key, input, output, invokedAt, returnedAt }, client) {
  * read started.
  */
 function withStaleRead(history, random) {
+  const unknown = history.filter(({ output }) => output === undefined);
   const candidates = [];
   for (const [index, call] of history.entries()) {
     if (call.input.kind !== "read") continue;
+    const earlier = unknown.filter(
+      (one) => one.key === call.key && one.invokedAt < call.returnedAt,
+    );
+    if (earlier.length > maxUnknownCalls) continue;
     const writes = history.filter(
       (other) =>
         other.key === call.key &&
