@@ -1,9 +1,10 @@
 // Runs the storage tests of the Kubernetes API server (k8s.io/apiserver). The tests are unchanged.
 // Only the package that starts their servers is replaced, by the one in go/kubernetes/_overlay.
 //
-//     node test/interop/kubernetes.mjs [--etcd] [--run PATTERN] [--keep] [PACKAGE ...]
+//     node test/interop/kubernetes.mjs [--etcd] [--run PATTERN] [--skip PATTERN] [--keep] [PACKAGE ...]
 //       --etcd   test the real etcd instead of Portal
 //       --run    select tests, as in `go test`, and do not check that all tests ran
+//       --skip   omit the matching top-level tests, which must have no subtests
 //       --keep   keep the suite's output
 //       PACKAGE  cacher, etcd3, factory or registry (default: all)
 import { mkdtempSync, rmSync } from "node:fs";
@@ -12,7 +13,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fail, root } from "../../tools/support.mjs";
 import { binary } from "./binaries.mjs";
-import { report, runTests, topLevel } from "./support/etcd-suite.mjs";
+import { listTests, report, runTests, topLevel } from "./support/etcd-suite.mjs";
 
 /** The number of tests and subtests in each package, as counted with --etcd. */
 const packages = {
@@ -28,7 +29,12 @@ const limitMs = 15 * 60_000;
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
-  options: { etcd: { type: "boolean" }, run: { type: "string" }, keep: { type: "boolean" } },
+  options: {
+    etcd: { type: "boolean" },
+    run: { type: "string" },
+    skip: { type: "string" },
+    keep: { type: "boolean" },
+  },
 });
 const names = positionals.length > 0 ? positionals : Object.keys(packages);
 for (const name of names) {
@@ -53,7 +59,9 @@ if (options.keep || process.exitCode !== 0) {
 /** Resolves to a package's top-level tests, and a failed test for each flaw of the run itself. */
 async function runPackage(name) {
   const servers = [];
-  const found = await runTests(`kubernetes-${name}.test`, [`-test.run=${options.run ?? ""}`], {
+  const program = `kubernetes-${name}.test`;
+  const selection = [`-test.run=${options.run ?? ""}`, `-test.skip=${options.skip ?? ""}`];
+  const found = await runTests(program, selection, {
     prepared,
     env: { TEST_SERVER: server.program, TMPDIR: work },
     limitMs,
@@ -67,7 +75,8 @@ async function runPackage(name) {
     .map((test) => `${test.name} was skipped`);
   if (servers.some((one) => one !== server.name)) flaws.push(`a server was not ${server.name}`);
   if (options.run === undefined) {
-    const expected = describe(packages[name]);
+    const omitted = options.skip ? listTests(program, prepared, options.skip).length : 0;
+    const expected = describe({ ...packages[name], tests: packages[name].tests - omitted });
     if (counts !== expected) flaws.push(`expected ${expected}, but ${counts} ran`);
     if (servers.length === 0) flaws.push(`no test started ${server.name}`);
   }

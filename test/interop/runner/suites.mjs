@@ -47,7 +47,8 @@ const suiteSettings = {
     go: "etcd-tests",
     alone: "^Test(CtlV3Elect|CtlV3Lock|TLSClusterOf5.*|CurlV3_MaxStreams.*(Large|_TLS_Medium))$",
   },
-  kubernetes: { cores: 0.4, go: "kubernetes" },
+  // The test in `alone` allows a server that has just started only 100 ms for each compaction cycle.
+  kubernetes: { cores: 0.4, go: "kubernetes", alone: "^TestCompact$" },
   mixed: { cores: 0.3 },
   cli: { cores: 0.7 },
   soak: { cores: 0.7, long: ["--minutes=20"] },
