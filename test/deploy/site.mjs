@@ -48,7 +48,8 @@ export async function run({ checks, folder }) {
       try {
         await body();
       } catch (error) {
-        console.log(sh("journalctl --no-pager --lines 30 --unit 'portal*' | cut -c 1-300"));
+        const logs = "journalctl --no-pager --lines 30 --unit 'portal*' | cut -c 1-300";
+        for (const machine of [machines.one, machines.two]) console.log(machine?.sh(logs) ?? "");
         throw error;
       }
     };
