@@ -47,8 +47,10 @@ function checkGrowth(test) {
       await test.deploy("one", deployWorker, "released");
       on("two", `${centre.packages.current}; portal setup`);
       await test.expectMembers("two", { one: "voter", two: "learner" });
+      await centre.followMembers(["one", "two"]);
       test.join("three", joinFile);
       await test.expectMembers("one", { one: "voter", two: "voter", three: "voter" });
+      await centre.followMembers(["one", "two", "three"]);
       on("one", "portal user delete portal-agent --yes");
       await test.deploy("three", deployWorker, "released");
     });
@@ -101,6 +103,7 @@ async function checkRepairs(test) {
     assert.throws(() => test.join("three", token), /--replace three/);
     test.join("three", token, "--replace three");
     await test.expectMembers("three", members);
+    await centre.followMembers(Object.keys(members));
   });
 }
 
@@ -114,6 +117,7 @@ async function checkShrinking(test) {
       on("one", "portal servers remove one");
       await expectStopped("one");
       await test.expectMembers("four", { two: "voter", three: "voter", four: "voter" });
+      await centre.followMembers(["two", "three", "four"]);
       await test.deploy("two", deployWorker);
     }),
   );

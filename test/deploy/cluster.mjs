@@ -40,12 +40,8 @@ function checkSetup(test) {
     centre.laptop(`portal login ${on("one", "portal token create shop 2>/dev/null")}`);
     assert.match(test.join("two", on("one", "cat /etc/portal/setup/join.env")), /two .* learner/);
     assert.match(test.join("three", test.joinToken("two")), /survives the loss of any server/);
-    for (const name of founders) {
-      on(name, "portal servers sync");
-      // The sync only queues the restart of the services.
-      await centre.machines[name].until('test -z "$(systemctl list-jobs --no-legend)"');
-      assert.match(on(name, "portal setup"), /^Nothing needs to change/);
-    }
+    await centre.followMembers(founders);
+    for (const name of founders) assert.match(on(name, "portal setup"), /^Nothing needs to change/);
     await test.deploy("one");
     for (const name of founders) await test.expectSite(name);
   });

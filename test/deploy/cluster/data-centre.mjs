@@ -112,6 +112,17 @@ export class DataCentre {
     return server;
   }
 
+  /**
+   * Within a minute of a change of the members, each server restarts its services with the new
+   * endpoints. This makes that happen now, so that it cannot coincide with a later step of a test.
+   */
+  async followMembers(servers) {
+    for (const name of servers) await this.machines[name].until("portal servers sync");
+    // The sync only queues the restart of the services.
+    for (const name of servers)
+      await this.machines[name].until('test -z "$(systemctl list-jobs --no-legend)"');
+  }
+
   /** Kills a server after it has been disconnected, so that no peer sees its connections close. */
   async cutPower(name) {
     this.disconnect(name);
