@@ -18,6 +18,7 @@ import { writeGuidePrograms } from "./guide-programs.mjs";
 import { releasedFolder, releases } from "./releases.mjs";
 import { runPrograms } from "./run-programs.mjs";
 import { contentOf, packBucket, packFolder, s3Series, writePacked } from "./stored-data.mjs";
+import { storeValues } from "./stored-values.mjs";
 
 const examples = fileURLToPath(new URL("../../examples", import.meta.url));
 /** Groups of commands that run together, in the format of `runPrograms`. */
@@ -39,6 +40,7 @@ try {
   await recordData("killed", writeTail);
   await recordData("users", addUsers);
   await recordData("deployed", deployWorker);
+  await recordData("values", storeValues);
   await recordBackups();
   const commit = execFileSync("git", ["rev-parse", "HEAD"], { encoding: "utf8" }).trim();
   await recordServer(join(folder, "server"), commit);

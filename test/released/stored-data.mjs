@@ -10,6 +10,9 @@ const suffix = ".br";
 const emptyDirectoryMarker = ".empty";
 const maxShownBytes = 200;
 
+/** A disk reserve holds megabytes of random bytes. Any length is valid, so recordings truncate it. */
+export const maxReserveBytes = 64;
+
 /** The line that `contentOf` adds when authentication is enabled. */
 export const hasAuthentication = "authentication is on";
 
@@ -32,7 +35,8 @@ export function packFolder(folder, target) {
     const path = join(entry.parentPath, entry.name);
     const place = join(target, relative(folder, path));
     if (entry.isFile()) {
-      writePacked(place, readFileSync(path));
+      const bytes = readFileSync(path);
+      writePacked(place, entry.name === "reserve" ? bytes.subarray(0, maxReserveBytes) : bytes);
     } else if (entry.isDirectory() && readdirSync(path).length === 0) {
       mkdirSync(place, { recursive: true });
       writeFileSync(join(place, emptyDirectoryMarker), "");

@@ -29,6 +29,11 @@ const onlyJavaScript = [
   "4/programs/events-guide.mjs(17,19)",
   "4/programs/groupcache-guide.mjs(36,45)",
   "4/programs/micro-guide.mjs(24,36)",
+  "5/programs/client-guide.mjs(21,45)",
+  "5/programs/cluster.mjs(54,15)",
+  "5/programs/events-guide.mjs(17,19)",
+  "5/programs/groupcache-guide.mjs(36,45)",
+  "5/programs/micro-guide.mjs(24,36)",
 ];
 
 test("all entry points follow the rules for public types", { timeout: patienceMs }, async () => {
