@@ -35,12 +35,15 @@ export class ClientSession extends Session implements ClientHttp2Session {
   readonly isServer = false;
   streamsMax = maxStreamsBeforeSettings;
   ready = false;
+  keepsOrder = false;
   hasAnswered = false;
   farewell: GoAwayInfo | undefined = undefined;
   streamsSucceeded = 0;
   readonly #handler: ClientHandler;
   #nextStreamId = 1;
-  /** Requests that are waiting for the concurrency limit, oldest first. */
+  /** With `keepsOrder`, the stream that was opened last. */
+  #latest: Stream | undefined;
+  /** Requests that are waiting for the concurrency limit or for `#latest`, oldest first. */
   readonly #pending = new Map<Stream, PendingRequest>();
 
   constructor(
@@ -75,7 +78,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
       );
     } else if (this.draining || this.closed) {
       process.nextTick(refuse, stream, this.closed ? "connection closed" : "connection draining");
-    } else if (this.streams.size < this.streamsMax && this.#pending.size === 0) {
+    } else if (this.#mayOpen && this.#pending.size === 0) {
       this.#open(stream, headers, endStream);
     } else {
       this.#pending.set(stream, { headers, endStream });
@@ -83,7 +86,13 @@ export class ClientSession extends Session implements ClientHttp2Session {
     return stream;
   }
 
+  get #mayOpen(): boolean {
+    const isSending = this.#latest?.writeEnded && this.#latest.bufferedBytes > 0;
+    return this.streams.size < this.streamsMax && !isSending;
+  }
+
   #open(stream: Stream, headers: HeaderList | PreparedHeaders, endStream: boolean): void {
+    if (this.keepsOrder) this.#latest = stream;
     stream.id = this.#nextStreamId;
     this.#nextStreamId += 2;
     // The initial window size may have changed while the request was queued.
@@ -99,7 +108,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   /** Opens queued requests up to the server's concurrency limit. */
   #openPending(): void {
     for (const [stream, { headers, endStream }] of this.#pending) {
-      if (this.streams.size >= this.streamsMax || this.draining) return;
+      if (!this.#mayOpen || this.draining) return;
       this.#pending.delete(stream);
       this.#open(stream, headers, endStream);
     }
@@ -203,6 +212,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
 
   onLocalEnd(stream: Stream): void {
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) this.completeStream(stream);
+    else if (stream === this.#latest && this.#pending.size > 0) this.#openPending();
   }
 
   /** Unlimited, because the client opens the streams and so controls how many hold unread data. */
@@ -221,6 +231,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   protected onPeerSettings(settings: PeerSettings): void {
     if (settings.maxStreams >= 0) this.streamsMax = settings.maxStreams;
     else if (!this.ready) this.streamsMax = maxStreamId;
+    if (settings.keepsOrder === 1) this.keepsOrder = this.options.keepsOrder;
     const first = !this.ready;
     this.ready = true;
     if (first) this.#handler.onReady?.(this);

@@ -42,6 +42,11 @@ export const Setting = {
   INITIAL_WINDOW_SIZE: 4,
   MAX_FRAME_SIZE: 5,
   MAX_HEADER_LIST_SIZE: 6,
+  /**
+   * Portal's own setting for `Http2Options.keepsOrder`. Other peers ignore it. Unlike a header, it does
+   * not pass through a proxy, which could reorder the requests.
+   */
+  KEEPS_ORDER: 0xf70d,
 } as const;
 
 /** Writes a frame header at `at` and returns the offset after it. */

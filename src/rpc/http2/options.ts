@@ -2,6 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import {
+  Kind,
   type OptionKind,
   type OptionKinds,
   OptionRules,
@@ -41,6 +42,7 @@ export const defaultHttp2Options: Required<Http2Options> = {
   writeStallTimeoutMs: 60_000,
   streamStallTimeoutMs: 10_000,
   pendingStreamsMax: 10_000,
+  keepsOrder: false,
 };
 
 /**
@@ -67,6 +69,7 @@ export const http2OptionRules = new OptionRules<Http2Options>("http2Options", {
   ...(Object.fromEntries(
     Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
   ) as OptionKinds<Http2Options>),
+  keepsOrder: { ...Kind.boolean, isInternal: true },
   maxConcurrentStreams: streamLimit,
   maxFrameBytes: within(defaultFrameBytes, maxFrameBytes),
   streamWindowBytes: within(1, maxWindowBytes),

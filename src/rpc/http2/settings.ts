@@ -22,6 +22,7 @@ export interface PeerSettings {
   maxStreams: number;
   windowBytes: number;
   maxHeaderListBytes: number;
+  keepsOrder: number;
 }
 
 /** The name of a setting whose value is invalid. */
@@ -38,6 +39,7 @@ export function readSettings(
     maxStreams: -1,
     windowBytes: -1,
     maxHeaderListBytes: -1,
+    keepsOrder: -1,
   };
   for (let at = start; at < end; at += 6) {
     const id = ((source[at] as number) << 8) | (source[at + 1] as number);
@@ -59,6 +61,9 @@ export function readSettings(
       case Setting.MAX_FRAME_SIZE:
         // The value is only validated, because we never send frames above the default size.
         if (value < defaultFrameBytes || value > maxFrameBytes) return "MAX_FRAME_SIZE";
+        break;
+      case Setting.KEEPS_ORDER:
+        settings.keepsOrder = value;
         break;
       case Setting.MAX_HEADER_LIST_SIZE:
         settings.maxHeaderListBytes = value;
@@ -89,5 +94,6 @@ export function writeOwnSettings(
   if (options.maxFrameBytes !== defaultFrameBytes) {
     put(Setting.MAX_FRAME_SIZE, options.maxFrameBytes);
   }
+  if (isServer && options.keepsOrder) put(Setting.KEEPS_ORDER, 1);
   sender.controlFrame(FrameType.SETTINGS, 0, payload, 0, at);
 }

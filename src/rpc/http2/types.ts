@@ -251,6 +251,8 @@ export interface ClientHttp2Session extends Http2Session {
   readonly streamsMax: number;
   /** True once the server's SETTINGS have arrived. */
   readonly ready: boolean;
+  /** @internal True if both sides have the option `keepsOrder`. */
+  readonly keepsOrder?: boolean;
   /** True once the server has started a response on any stream. */
   readonly hasAnswered: boolean;
   /** The server's most recent GOAWAY. It is set before the streams are notified. */
@@ -333,6 +335,11 @@ export interface Http2Options {
    * Streams that cannot send for this long are reset, but only while a memory limit is exceeded.
    */
   readonly streamStallTimeoutMs?: number;
+  /**
+   * @internal A server announces that it executes writes in the order of their arrival. A client then
+   * sends each whole request before it starts the next, so that a small one cannot overtake a large one.
+   */
+  readonly keepsOrder?: boolean;
   /** Client only. Maximum number of requests queued behind the peer's MAX_CONCURRENT_STREAMS. */
   readonly pendingStreamsMax?: number;
 }

@@ -170,6 +170,7 @@ export class ClientListeners {
       http2Options: {
         ...etcdHeaderLimits,
         maxConcurrentStreams,
+        keepsOrder: true,
       },
       onSession: (session) => this.#admit(session),
       sessionEvents: { onPing: (session) => this.#onPing(session) },

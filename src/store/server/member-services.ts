@@ -27,6 +27,7 @@ import { electionService, lockService } from "../api/concurrency/queue-services.
 import { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
 import type { HttpRouter } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
+import { WriteOrder } from "../api/kv/write-order.ts";
 import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
@@ -108,7 +109,8 @@ export function memberServices(
   const tracing = memberTracing(config.tracing, log);
   const causeOfFailure = (text: string) =>
     text === EtcdErrors.noSpace.message ? noSpaceCause(replica, config) : undefined;
-  const guards = [guard, auth.guard, crossSite, ...(rules ? [rules.guard] : [])];
+  const writeOrder = new WriteOrder();
+  const guards = [guard, auth.guard, crossSite, ...(rules ? [rules.guard] : []), writeOrder];
   const slow = new SlowRequests({ pauses: replica.metrics.pauses, clock, log, ended });
   const grpcOptions: GrpcServerOptions = {
     sharesContext: true,
@@ -122,7 +124,7 @@ export function memberServices(
   };
   const grpc = new GrpcServer(grpcOptions, { clock: slow.serverClock });
   const watch = new WatchService(config.watch, { replica, clock, callers });
-  const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges) };
+  const kvOptions = { ...config.kv, longRanges: new LongRanges(config.longRanges), writeOrder };
   new KvService(replica, kvOptions, callers).register(grpc);
   watch.register(grpc);
   const lease = new LeaseService(replica, clock, callers);

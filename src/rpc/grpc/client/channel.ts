@@ -160,6 +160,11 @@ export class Channel {
     return this.#connections.state;
   }
 
+  /** @internal See `Http2Options.keepsOrder`. It is undefined while there is no connection. */
+  get keepsOrder(): boolean | undefined {
+    return this.#connections.keepsOrder;
+  }
+
   /** Starts connecting now instead of on the first call. */
   connect(): void {
     this.#connections.connect();

@@ -118,6 +118,13 @@ export class Connections {
     return this.#state;
   }
 
+  /** Whether the connection of a `pick_first` channel keeps the order of calls, if there is one. */
+  get keepsOrder(): boolean | undefined {
+    for (const subchannel of this.#subchannels)
+      if (subchannel.isUsable) return subchannel.session?.keepsOrder;
+    return undefined;
+  }
+
   get pendingCalls(): number {
     return this.#pending.size;
   }

@@ -45,12 +45,15 @@ import {
   isSerializableTxn,
 } from "./txn-check.ts";
 import { TxnReads } from "./txn-reads.ts";
+import type { WriteOrder } from "./write-order.ts";
 
 export interface KvOptions {
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
   /** The resources shared by long ranges. By default the service creates its own. */
   readonly longRanges?: LongRanges;
+  /** The interceptor that keeps later writes behind a large transaction. */
+  readonly writeOrder?: WriteOrder;
 }
 
 export class KvService {
@@ -142,13 +145,21 @@ export class KvService {
       return;
     }
     const steps = this.#dispatchLargeTxn(call, message, start, end);
-    const resume = failCallOnThrow(
+    const { writeOrder } = this.#options;
+    let hasMore = false;
+    const step = failCallOnThrow(
       failCallOnMalformedRequest(() => {
-        if (steps.next().done || call.cancelled) return;
-        this.#longRanges.turns.add(() => resume(call, message, start, end));
+        hasMore = !steps.next().done && !call.cancelled;
       }),
     );
-    resume(call, message, start, end);
+    const resume = (): void => {
+      hasMore = false;
+      step(call, message, start, end);
+      if (!hasMore) return writeOrder?.release(call);
+      writeOrder?.hold(call);
+      this.#longRanges.turns.add(resume);
+    };
+    resume();
   }
 
   *#dispatchLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {
