@@ -88,6 +88,8 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   protected headersSent = false;
   /** When the handler started, on the clock of `core.slow`. It is -1 if the call is not timed. */
   protected startedMs = -1;
+  /** True if the client has given up on this very call, and has not merely disconnected. */
+  isWithdrawn = false;
   #waitingBytes = 0;
   #phase: "open" | "answered" | "cancelled" = "open";
   #extras: CallExtras | undefined;
@@ -201,6 +203,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   protected abstract onCancelled(): void;
 
   onReset(_errorCode: number, reason: string): void {
+    this.isWithdrawn = !this.stream.session.closed;
     this.#cancel(Status.CANCELLED, reason);
   }
 

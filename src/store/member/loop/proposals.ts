@@ -22,6 +22,8 @@ import { countersBetween, type RequestIds } from "./request-id.ts";
 export interface Proposer {
   /** True once the client no longer waits for the result. */
   readonly cancelled?: boolean;
+  /** True if the client has cancelled the call itself, and so may have moved on to later writes. */
+  readonly isWithdrawn?: boolean;
   /**
    * Called when the command is durable and applied. source[start, end) is the encoded response, and
    * is valid only during this call.
@@ -146,6 +148,20 @@ export class Proposals {
       if (type === EntryType.normal)
         this.#queue.push({ type, data, counter: 0, startedMs, proposer: remoteProposer });
     }
+  }
+
+  /**
+   * Drops the queued proposals that their clients have withdrawn. A member that resumes after a pause
+   * reads a write together with its cancellation, and the write could undo one that was made since.
+   */
+  dropWithdrawn(): void {
+    const isWithdrawn = ({ proposer }: OwnProposal) => proposer?.isWithdrawn;
+    if (!this.#queue.some(isWithdrawn)) return;
+    const withdrawn = this.#queue.filter(isWithdrawn);
+    this.#queue = this.#queue.filter((proposal) => !isWithdrawn(proposal));
+    const { code, message } = EtcdErrors.timeout;
+    for (const proposal of withdrawn) this.#finish(proposal)?.fail(code, message);
+    this.#dropFinished();
   }
 
   /**

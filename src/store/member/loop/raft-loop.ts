@@ -332,8 +332,9 @@ export class RaftLoop {
   #offerProposals(nowMs: number): void {
     const isLeader = this.#raw.role === "leader";
     if (!isLeader) this.#proposals.dropLeaderProposals();
-    while (this.#proposals.waiting > 0 && this.#raw.leader !== 0n) {
-      if (isLeader && this.#isBatching(nowMs)) return;
+    if (this.#raw.leader === 0n || (isLeader && this.#isBatching(nowMs))) return;
+    this.#proposals.dropWithdrawn();
+    while (this.#proposals.waiting > 0) {
       const batch = this.#proposals.peek(isLeader ? undefined : maxForwardedBytes);
       // The core drops proposals during a leadership transfer or when too much is uncommitted. They
       // stay queued for a later run.
