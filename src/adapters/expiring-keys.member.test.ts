@@ -22,10 +22,11 @@ function lossyClient() {
   const limits = { connectTimeoutMs: 60_000, maxReceiveMessageBytes: 1e6 };
   const real = connectTransport({ endpoints, tls: undefined, ...limits });
   const txns = { reads: 0, conflicts: 0 };
-  const losses = { count: 0, code: Status.UNAVAILABLE as StatusCode };
-  const lose = <Response>(response: Response) => {
+  const losses = { count: 0, code: Status.UNAVAILABLE as StatusCode, meanwhile: async () => {} };
+  const lose = async <Response>(response: Response) => {
     if (losses.count === 0) return response;
     losses.count--;
+    await losses.meanwhile();
     throw new StatusError(losses.code, "the reply was lost");
   };
   const kv: typeof real.kv = {
@@ -45,7 +46,7 @@ function lossyClient() {
   return { client, losses, txns };
 }
 
-test("a write, a delete and a clear succeed although their reply is lost", async () => {
+test("a write, a delete and a clear are not sent again if their reply is lost", async () => {
   const { client, losses } = lossyClient();
   const keys = new ExpiringKeys(client, "lost/");
   const set = (ttlMs: number) => () => keys.set("a", "1", ttlMs);
@@ -56,7 +57,7 @@ test("a write, a delete and a clear succeed although their reply is lost", async
     [() => keys.clear(), false],
   ] as const) {
     losses.count = 1;
-    await write();
+    await expect(write()).rejects.toMatchObject({ reason: "unavailable", notExecuted: false });
     expect([losses.count, (await keys.get("a")) !== undefined]).toEqual([0, isStored]);
   }
 });
@@ -65,25 +66,43 @@ test("after a lost reply, the rate limiter errs toward the limit and does not fa
   const { client, losses } = lossyClient();
   const limits = new PortalRateLimitStore(client, "lost");
   limits.init({ windowMs: 600_000 });
-  for (const totalHits of [2, 4]) {
+  await limits.increment("ann");
+  for (const totalHits of [3, 5]) {
     losses.count = 1;
     expect(await limits.increment("ann")).toMatchObject({ totalHits });
   }
   losses.count = 1;
   await limits.decrement("ann");
-  expect(await limits.get("ann")).toMatchObject({ totalHits: 3 });
+  expect(await limits.get("ann")).toMatchObject({ totalHits: 4 });
 });
 
 test.each([
-  ["every reply is lost", Status.UNAVAILABLE, 3],
-  ["its time has run out", Status.DEADLINE_EXCEEDED, 1],
-])("an increment gives up if %s", async (name, code, totalHits) => {
+  ["it creates the key, so that a late copy could still be applied", Status.UNAVAILABLE, 1],
+  ["its time has run out", Status.DEADLINE_EXCEEDED, 2],
+])("an increment is not repeated if %s", async (name, code, totalHits) => {
   const { client, losses } = lossyClient();
   const limits = new PortalRateLimitStore(client, name);
   limits.init({ windowMs: 600_000 });
+  if (totalHits > 1) await limits.increment("ann");
   Object.assign(losses, { count: 10, code });
   await expect(limits.increment("ann")).rejects.toMatchObject({ reason: "outcomeUnknown" });
   expect(await limits.get("ann")).toMatchObject({ totalHits });
+});
+
+test("an update whose reply is lost succeeds, but never overwrites a later write", async () => {
+  const { client, losses } = lossyClient();
+  const [keys, other] = [
+    new ExpiringKeys(client, "redo/"),
+    new ExpiringKeys(portal.client, "redo/"),
+  ];
+  const expiresAtMs = Date.now() + 600_000;
+  const save = (value: string) => keys.update("a", 600_000, () => ({ value, expiresAtMs }));
+  await keys.set("a", "0", 600_000);
+  losses.count = 1;
+  expect(String((await save("1"))?.value)).toBe("1");
+  Object.assign(losses, { count: 1, meanwhile: () => other.set("a", "3", 600_000) });
+  await expect(save("2")).rejects.toMatchObject({ reason: "outcomeUnknown" });
+  expect(String((await keys.get("a"))?.value)).toBe("3");
 });
 
 test("the rate limiter skips its reads only while no other process counts its keys", async () => {
@@ -105,12 +124,12 @@ test("a wrong guess changes no result, even if the update writes nothing", async
   await keys.set("a", "old", 600_000);
   const guess = await keys.get("a");
   await keys.set("a", "new", 600_000);
-  expect(String((await keys.update("a", 600_000, () => undefined, guess))?.value)).toBe("new");
+  expect(String((await keys.update("a", 600_000, () => undefined, { guess }))?.value)).toBe("new");
   await keys.delete("a");
-  expect(await keys.update("a", 600_000, (item) => item, guess)).toBeUndefined();
+  expect(await keys.update("a", 600_000, (item) => item, { guess })).toBeUndefined();
 });
 
-test("a batch may have more keys than a new client lets wait for its connection", async () => {
+test("a batch may have more keys than one group", async () => {
   const keyv = new KeyvPortal(lossyClient().client);
   const keys = Array.from({ length: 10_500 }, (_, at) => String(at));
   expect(await keyv.hasMany(keys)).toEqual(keys.map(() => false));

@@ -5,18 +5,18 @@
 // since the epoch or as "Infinity", and a space. Reads ignore an expired value, and its lease only
 // reclaims the space.
 //
-// Every write here is safe to repeat, so it is repeated if a member fails before it replies.
+// No write here is `repeatable`. If a member fails before it replies, an update of an existing key
+// continues on another member, because its comparison defeats the first copy. Any other write fails.
 
 import { asBuffer } from "../base/bytes.ts";
-import { insteadOf } from "../base/options/option-rules.ts";
+import { insteadOf, type OptionKinds } from "../base/options/option-rules.ts";
 import { ttlKind } from "../base/options/ttl.ts";
-import { Status, type StatusError } from "../base/status.ts";
 import { type Bytes, toBytes } from "../client/bytes.ts";
-import { clientOptionRules, orderedWrite } from "../client/call-options.ts";
+import { clientOptionRules } from "../client/call-options.ts";
 import { hasReason, invalidArgument, isCompacted } from "../client/errors.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
 import type { KeyValue } from "../client/kv/key-value.ts";
-import { KeyBatcher } from "./key-batcher.ts";
+import type { Change } from "../client/kv/update.ts";
 
 export interface Item<Value = Buffer> {
   readonly value: Value;
@@ -28,12 +28,10 @@ export interface Item<Value = Buffer> {
 
 /** The longest lease that a server grants is 9e9 s. A value that outlasts this one gets none. */
 const maxLeaseMs = 8e12;
-const maxAttempts = 3;
-const groupSize = 1_000;
+const groupSize = 10_000;
 
 export class ExpiringKeys {
   readonly #client: KeyspaceClient;
-  readonly #batcher: KeyBatcher;
   readonly #graceMs: number;
 
   /** A value stays stored for `graceMs` after its expiry, and `update` still receives it then. */
@@ -41,20 +39,19 @@ export class ExpiringKeys {
     if (typeof client?.namespace !== "function")
       throw invalidArgument("Cannot create the adapter: pass a Client, or a Portal's client");
     this.#client = client.namespace(prefix);
-    this.#batcher = new KeyBatcher(this.#client);
     this.#graceMs = graceMs;
   }
 
   async get(key: string): Promise<Item | undefined> {
-    return unpack(await this.#batcher.call(key));
+    return unpack(await this.#client.get(key));
   }
 
   /** Writes a value. A time to live that is not positive deletes the key. */
   async set(key: string, value: Bytes, ttlMs: number): Promise<void> {
     if (ttlMs <= 0) return void (await this.delete(key));
     const stored = pack({ value, expiresAtMs: Date.now() + ttlMs });
-    const options = { ...orderedWrite, ttlMs: leaseMsOf(ttlMs + this.#graceMs), sharesLease: true };
-    await this.#flushed().put(key, stored, options);
+    const options = { ttlMs: leaseMsOf(ttlMs + this.#graceMs), sharesLease: true };
+    await this.#client.put(key, stored, options);
   }
 
   /**
@@ -62,44 +59,50 @@ export class ExpiringKeys {
    * then holds. The new item must expire within `ttlMs`. If the key still holds `guess`, the update
    * needs one request instead of two.
    *
-   * If a member's failure hides the outcome, the change is applied again, so it may be applied twice.
-   * Pass 1 as `attempts` if that is unsafe.
+   * If a member's failure hides the outcome, the update succeeds if the key needs no further change.
+   * With `mayApplyTwice`, the change is applied again instead.
    */
   async update(
     key: string,
     ttlMs: number,
-    change: (item: Item | undefined) => Item<Bytes> | undefined,
-    guess?: Item,
-    attempts = maxAttempts,
+    change: (item: Item | undefined) => Change<Item<Bytes>>,
+    { guess, mayApplyTwice = false }: { guess?: Item | undefined; mayApplyTwice?: boolean } = {},
   ): Promise<Item | undefined> {
-    const updater = (kv: KeyValue | undefined) => {
+    const updater = (kv: KeyValue | undefined): Change<Bytes> => {
       const item = change(unpack(kv, Date.now() - this.#graceMs));
-      return item && pack(item);
+      return typeof item === "object" ? pack(item) : kv && item;
     };
-    const update = { change: updater, ttlMs: leaseMsOf(ttlMs + this.#graceMs), guess: guess?.pair };
     try {
-      return unpack(await this.#batcher.call(key, update), 0);
+      const { current } = await this.#client.update(key, updater, {
+        ttlMs: leaseMsOf(ttlMs + this.#graceMs),
+        sharesLease: true,
+        guess: guess?.pair && [guess.pair],
+        mayApplyTwice,
+      });
+      return unpack(current, 0);
     } catch (error) {
-      if (attempts <= 1 || !isReplyLost(error)) throw error;
-      return this.update(key, ttlMs, change, undefined, attempts - 1);
+      if (!isReplyLost(error)) throw error;
+      const kv = await this.#client.get(key);
+      if ((updater(kv) ?? kv?.text) !== kv?.text) throw error;
+      return unpack(kv, 0);
     }
   }
 
   /** Resolves to true if the key held a value that had not expired. */
   async delete(key: string): Promise<boolean> {
-    const { previous } = await this.#flushed().delete(key, { ...orderedWrite, prevKv: true });
+    const { previous } = await this.#client.delete(key, { prevKv: true });
     return unpack(previous[0]) !== undefined;
   }
 
   async clear(prefix = ""): Promise<void> {
-    await this.#flushed().delete({ prefix }, orderedWrite);
+    await this.#client.delete({ prefix });
   }
 
   /** Yields the keys under `prefix`, without it, and their values. It reads one page at a time. */
   async *entries(prefix = ""): AsyncGenerator<[string, Buffer], void> {
     for (let from = ""; ; ) {
       try {
-        for await (const kv of this.#flushed().namespace(prefix).kv.scan({ from })) {
+        for await (const kv of this.#client.namespace(prefix).kv.scan({ from })) {
           const item = unpack(kv);
           from = `${kv.keyText}\0`;
           if (item) yield [kv.keyText, item.value];
@@ -111,22 +114,14 @@ export class ExpiringKeys {
       }
     }
   }
-
-  /** Returns the client for a request that must not overtake the batched calls. */
-  #flushed(): KeyspaceClient {
-    this.#batcher.flush();
-    return this.#client;
-  }
 }
 
-/** Returns true if an update's outcome is unknown because a member failed, and time remains. */
+/** Returns true if an update may have been applied, but no copy of it can be applied any more. */
 export function isReplyLost(error: unknown): boolean {
-  if (!hasReason(error, "outcomeUnknown")) return false;
-  const { cause } = error as { cause?: StatusError };
-  return cause === undefined || cause.code === Status.UNAVAILABLE;
+  return hasReason(error, "outcomeUnknown") && (error as Error).cause === undefined;
 }
 
-/** Maps the entries of a batch in groups, because a client lets only 10,000 calls wait. */
+/** Maps the entries of a batch in groups, because each call's time limit includes its wait. */
 export async function mapInGroups<Entry, Result>(
   entries: readonly Entry[],
   call: (entry: Entry) => Promise<Result>,
@@ -137,16 +132,15 @@ export async function mapInGroups<Entry, Result>(
   return results;
 }
 
-/** Validates the options of an adapter that has a default time to live. */
-export const ttlRules = clientOptionRules<{ ttlMs?: number }>(
-  "the adapter",
-  { ttlMs: { ...ttlKind, isExact: true } },
-  {
+/** Returns the rules for the options of an adapter that has a default time to live. */
+export function adapterRules<Options extends object>(kinds: OptionKinds<Options>) {
+  const all = { ...kinds, ttlMs: { ...ttlKind, isExact: true } };
+  return clientOptionRules<Options>("the adapter", all, {
     ttl: insteadOf("ttlMs"),
     prefix: insteadOf("namespace", "pass client.namespace(prefix) as the client"),
     base: insteadOf("namespace", "pass client.namespace(base) as the client"),
-  },
-);
+  });
+}
 
 function leaseMsOf(ttlMs: number): number {
   return ttlMs > maxLeaseMs ? Number.POSITIVE_INFINITY : ttlMs;

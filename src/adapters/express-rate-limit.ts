@@ -9,7 +9,7 @@
 // write, which is dearer than a read, so it guesses only after a streak of keys that it had right.
 //
 // If a member's failure hides the outcome of a change, the store errs toward the limit. It repeats
-// an increment and does not repeat a decrement.
+// an increment once no earlier copy can be applied any more, and does not repeat a decrement.
 
 import { invalidArgument } from "../client/errors.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
@@ -64,7 +64,8 @@ export class PortalRateLimitStore {
     const last = this.#lastWritten.get(name);
     const isOpen = last !== undefined && last.expiresAtMs > Date.now();
     const guess = isOpen && this.#streak >= minStreak ? last : undefined;
-    const item = (await this.#keys.update(name, this.#windowMs, count, guess)) as Item;
+    const options = { guess, mayApplyTwice: true };
+    const item = (await this.#keys.update(name, this.#windowMs, count, options)) as Item;
     if (isOpen)
       this.#streak = item.pair?.version === Number(last.pair?.version) + 1 ? this.#streak + 1 : 0;
     if (this.#lastWritten.size >= remembered.maxKeys) this.#lastWritten.clear();
@@ -75,7 +76,7 @@ export class PortalRateLimitStore {
   /** Does nothing if the window has ended or has no hits. */
   async decrement(key: string): Promise<void> {
     const uncount = (item: Item | undefined) => item && add(item, -1);
-    await this.#keys.update(String(key), this.#windowMs, uncount, undefined, 1).catch((error) => {
+    await this.#keys.update(String(key), this.#windowMs, uncount).catch((error) => {
       if (!isReplyLost(error)) throw error;
     });
   }

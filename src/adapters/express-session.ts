@@ -2,7 +2,7 @@
 //
 // Invariant: a session that was destroyed never comes back. A slow request may hold
 // it while another request logs out, and express-session then saves it with the same `set` that
-// creates a session. The store therefore remembers which session objects it has loaded or saved,
+// creates a session. The store therefore remembers which session objects it has returned or saved,
 // and writes those only if their key still exists. The key outlasts the session's expiry by a grace
 // period, so that a request which loaded the session in time can still save it.
 //
@@ -11,12 +11,16 @@
 // write therefore adds a slack of 1% of the idle time, up to a minute, and a touch does nothing while
 // the stored expiry suffices. A session never ends early, and ends late by at most the slack.
 
+import { Kind } from "../base/options/option-rules.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
-import { ExpiringKeys, type Item, ttlRules } from "./expiring-keys.ts";
+import { deleteKey } from "../client/kv/update.ts";
+import { adapterRules, ExpiringKeys, type Item } from "./expiring-keys.ts";
 
 export interface SessionStoreOptions {
   /** How long an idle session lives if its cookie has no `maxAge`. Defaults to one day. */
   readonly ttlMs?: number;
+  /** Makes only a save extend a session, so that a request that just reads it writes nothing. */
+  readonly disableTouch?: boolean;
 }
 
 /** The methods that express-session's `Store` leaves optional. */
@@ -34,6 +38,7 @@ export interface BaseSessionStore<Session> {
 
 type Stored = { cookie?: { expires?: Date | string | null; originalMaxAge?: number | null } };
 
+const rules = adapterRules({ disableTouch: Kind.boolean });
 const dayMs = 86_400_000;
 const graceMs = 600_000;
 
@@ -53,11 +58,26 @@ export function createSessionStore<Store, Session>(
   if (typeof module?.Store !== "function")
     throw new TypeError("Cannot create the store: pass express-session and then the client");
   const keys = new ExpiringKeys(client, "express-session/", graceMs);
-  const defaultMs = ttlRules.read(options)?.ttlMs ?? dayMs;
+  const { ttlMs, disableTouch } = rules.read(options) ?? {};
+  const defaultMs = ttlMs ?? dayMs;
   const store = new (module.Store as new () => Store & BaseSessionStore<Stored>)();
   const { createSession } = store;
   /** The ID and the item with which each session object was last loaded or saved. */
   const origins = new WeakMap<object, { id: string; item?: Item | undefined } | undefined>();
+  const load = (id: string, session: object, item?: Item) => {
+    if (session) origins.set(session, { id, item });
+    return session;
+  };
+  /** Unlike a plain delete, an update continues on another member if one fails. */
+  const destroy = async (id: string) => void (await keys.update(id, 0, () => deleteKey));
+  /** A second save of the same object is conditional, even while this one is in flight. */
+  const create = (id: string, session: Stored, json: string, ttlMs: number) => {
+    load(id, session);
+    return keys.set(id, json, ttlMs).catch((error: unknown) => {
+      origins.delete(session);
+      throw error;
+    });
+  };
   /** Writes a whole session, or for a touch only its cookie, so that it cannot undo another save. */
   const write = async (id: string, session: Stored, isTouch: boolean) => {
     const { cookie } = session;
@@ -67,17 +87,16 @@ export function createSessionStore<Store, Session>(
     const expiresAtMs = idleAtMs + slackMs;
     const origin = origins.get(session)?.id === id ? origins.get(session) : undefined;
     const spareMs = Number(origin?.item?.expiresAtMs) - idleAtMs;
-    if (isTouch && spareMs >= 0 && spareMs <= slackMs) return;
+    if (isTouch && (disableTouch || (spareMs >= 0 && spareMs <= slackMs))) return;
     const json = isTouch ? undefined : JSON.stringify(session);
     const change = (old?: Item) =>
       old && (origin || old.expiresAtMs > nowMs)
         ? { value: json ?? JSON.stringify({ ...parse(old.value), cookie }), expiresAtMs }
         : undefined;
-    let item: Item | undefined;
-    if (expiresAtMs <= nowMs) await keys.delete(id);
-    else if (json && !origin) await keys.set(id, json, expiresAtMs - nowMs);
-    else item = await keys.update(id, expiresAtMs - nowMs, change, origin?.item);
-    if (json || origin) origins.set(session, { id, item });
+    if (json && !origin) return create(id, session, json, expiresAtMs - nowMs);
+    if (expiresAtMs <= nowMs) return destroy(id);
+    const item = await keys.update(id, expiresAtMs - nowMs, change, { guess: origin?.item });
+    if (origin && origins.has(session)) load(id, session, item);
   };
   return Object.assign(store, {
     createSession(request: never, data: Stored) {
@@ -87,17 +106,16 @@ export function createSessionStore<Store, Session>(
     },
     get: withCallback(async (id: string) => {
       const item = await keys.get(id);
-      const session = item && parse(item.value);
-      if (session) origins.set(session, { id, item });
-      return session ?? null;
+      return item ? load(id, parse(item.value), item) : null;
     }),
     set: withCallback((id: string, session: Stored) => write(id, session, false)),
     touch: withCallback((id: string, session: Stored) => write(id, session, true)),
-    destroy: withCallback(async (id: string) => void (await keys.delete(id))),
+    destroy: withCallback(destroy),
     clear: withCallback(() => keys.clear()),
     all: withCallback(async () => {
       const sessions = [];
-      for await (const [id, value] of keys.entries()) sessions.push({ ...parse(value), id });
+      for await (const [id, value] of keys.entries())
+        sessions.push(load(id, { ...parse(value), id }));
       return sessions;
     }),
     length: withCallback(async () => {

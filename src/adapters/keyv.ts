@@ -23,9 +23,16 @@ export class KeyvPortal {
   readonly #keys: ExpiringKeys;
   /** The namespaces of the Keyv instances that used this adapter before the current one. */
   readonly #earlierNamespaces = new Set<string>();
+  #isKeyv6 = false;
 
   constructor(client: KeyspaceClient) {
     this.#keys = new ExpiringKeys(client, "keyv/");
+  }
+
+  /** @internal Only Keyv 6 reads this, to learn whether it has to wrap the adapter. */
+  get capabilities(): undefined {
+    this.#isKeyv6 = true;
+    return undefined;
   }
 
   /** Each Keyv calls this before it sets `namespace`. There are no events, because calls reject. */
@@ -64,9 +71,10 @@ export class KeyvPortal {
     return this.#keys.delete(this.#prefix + key);
   }
 
-  /** Resolves to true if all of the keys existed. */
+  /** Resolves to true if all of the keys existed. Keyv 6 receives one result for each key instead. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    return (await mapInGroups(keys, (key) => this.delete(key))).every(Boolean);
+    const existed = await mapInGroups(keys, (key) => this.delete(key));
+    return this.#isKeyv6 ? (existed as never) : existed.every(Boolean);
   }
 
   /** Rejects if several namespaces share this adapter, because Keyv does not say which to clear. */

@@ -2,12 +2,14 @@
 
 import type { Bytes } from "../client/bytes.ts";
 import type { KeyspaceClient } from "../client/keyspace-client.ts";
-import { ExpiringKeys, mapInGroups, ttlRules } from "./expiring-keys.ts";
+import { adapterRules, ExpiringKeys, mapInGroups } from "./expiring-keys.ts";
 
 export interface PortalDriverOptions {
   /** The time to live of an item that is set without `ttl`. By default, it does not expire. */
   readonly ttlMs?: number;
 }
+
+const rules = adapterRules({});
 
 /**
  * Returns a driver that stores items under `unstorage/`. It never closes the client.
@@ -18,7 +20,7 @@ export interface PortalDriverOptions {
  */
 export function portalDriver(client: KeyspaceClient, options: PortalDriverOptions = {}) {
   const keys = new ExpiringKeys(client, "unstorage/");
-  const defaultMs = ttlRules.read(options)?.ttlMs ?? Number.POSITIVE_INFINITY;
+  const defaultMs = rules.read(options)?.ttlMs ?? Number.POSITIVE_INFINITY;
   // unstorage's `ttl` is in seconds, and 0 means no expiry.
   const setItem = (key: string, value: Bytes, given?: { readonly ttl?: number }) => {
     const ttlMs = 1000 * (given?.ttl ?? defaultMs / 1000);

@@ -39,15 +39,14 @@ export interface CallOptions {
    * returned.
    */
   readonly repeatable?: boolean;
-  /**
-   * @internal Called before a repeatable write is sent again while a silent member may still execute
-   * the first attempt. If it returns false, the call keeps waiting for that attempt instead.
-   */
-  readonly shouldResend?: () => boolean;
+  /** @internal Called before a repeatable write is sent again after an attempt in doubt. */
+  readonly onResend?: () => void;
+  /** @internal For the release of a lock, the `CallOrder.position` at which it was acquired. */
+  readonly heldSince?: number | undefined;
 }
 
-/** Options for a write that is idempotent, but that would undo a later write if it arrived late. */
-export const orderedWrite: CallOptions = { repeatable: true, shouldResend: () => false };
+/** Options for a write that would undo a later write if it were sent twice. */
+export const orderedWrite: CallOptions = {};
 
 /** Returns rules that reject invalid options with a PortalError. */
 export function clientOptionRules<Options extends object>(
@@ -68,7 +67,8 @@ export const callKinds = {
   },
   token: Kind.secret,
   repeatable: Kind.boolean,
-  shouldResend: { ...Kind.function, isInternal: true },
+  onResend: { ...Kind.function, isInternal: true },
+  heldSince: { ...Kind.number, isInternal: true },
 } as const;
 
 export const callRules = clientOptionRules<CallOptions>("this call", callKinds);

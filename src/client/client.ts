@@ -5,7 +5,6 @@ import { hint, Kind } from "../base/options/option-rules.ts";
 import { findStrayAddress } from "../base/options/stray-address.ts";
 import { StatusError } from "../base/status.ts";
 import { type Clock, systemClock } from "../io/time/clock.ts";
-import { waitAtMost } from "../io/time/delay.ts";
 import { patienceFor } from "../io/time/failover-timing.ts";
 import { suspendAwareClock } from "../io/time/suspend-aware-clock.ts";
 import { EtcdErrors } from "../wire/errors.ts";
@@ -13,11 +12,12 @@ import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
 import { callKinds, clientOptionRules, toTimeLimitMs } from "./call-options.ts";
 import { Cluster } from "./cluster.ts";
+import type { Turn } from "./connection/call-order.ts";
 import { Caller, type RetryOptions } from "./connection/caller.ts";
 import { type Credentials, TokenSource } from "./connection/credentials.ts";
 import { splitEndpoints } from "./connection/endpoint.ts";
 import { connectTransport, type TlsOptions, type Transport } from "./connection/grpc-transport.ts";
-import { invalidArgument, toPortalError } from "./errors.ts";
+import { cleanUpQuietly, invalidArgument, toPortalError } from "./errors.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
 import { allKeys, toWireRange } from "./kv/key-range.ts";
 import { Keyspace } from "./kv/keyspace.ts";
@@ -199,11 +199,11 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
 
   /** @internal Like `close`, but first gives the unfinished writes up to `limitMs`. */
   async closeAfterWrites(limitMs: number): Promise<void> {
-    const { order, clock } = this.#connections.caller;
+    const { caller } = this.#connections;
     // A read of all keys is due when all earlier writes have finished.
-    const turn = order.enter({ reads: [toWireRange(allKeys)] });
-    turn.finish();
-    if (turn.due) await waitAtMost(clock, limitMs, turn.due);
+    const access = { kind: "read", reads: [toWireRange(allKeys)], followsChecks: true } as const;
+    const wait = (turn: Turn) => caller.waitForTurn(turn, { timeoutMs: limitMs });
+    await cleanUpQuietly(() => caller.inOrder(access, wait));
     await this.close();
   }
 
@@ -286,16 +286,17 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       tokens,
     },
   );
+  const ttlLeases = new TtlLeases(caller);
   const keepAlive = new KeepAlive(caller, dependencies.clock ?? suspendAwareClock());
   return {
     endpoints,
     transport,
     caller,
-    ttlLeases: new TtlLeases(caller),
-    updateQueues: new Map(),
+    ttlLeases,
+    updateBatches: new Map(),
     partialKeys: new Set(),
     multiplexer: new WatchMultiplexer(caller),
-    leases: new Leases(caller, new Keyspace(), keepAlive),
+    leases: new Leases(caller, new Keyspace(), keepAlive, ttlLeases),
     keepAlive,
   };
 }

@@ -181,6 +181,7 @@ const refusals: ReadonlySet<number> = new Set([
   Status.PERMISSION_DENIED,
   Status.RESOURCE_EXHAUSTED,
   Status.FAILED_PRECONDITION,
+  Status.OUT_OF_RANGE,
   Status.UNAUTHENTICATED,
 ]);
 

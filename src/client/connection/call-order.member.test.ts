@@ -8,13 +8,14 @@ import { describeStores } from "../testing/test-stores.ts";
 const append = (kv: KeyValue | undefined) => `${kv?.text ?? ""}+`;
 
 describeStores("order/", (store) => {
-  /** Returns a client whose requests overtake each other, as they can on etcd or after a retry. */
+  /** Returns a client whose requests overtake each other, as they can on etcd. */
   function shuffling(random: Random) {
     const late =
       <Args extends unknown[], Reply>(stub: (...args: Args) => Promise<Reply>) =>
       (...args: Args) =>
         sleep(random.below(4)).then(() => stub(...args));
     return store.connect(({ kv }) => ({
+      keepsOrder: () => false,
       kv: {
         put: late(kv.put),
         range: late(kv.range),
@@ -64,33 +65,25 @@ describeStores("order/", (store) => {
     for (let burst = 0; burst < 15; burst++) await runBurst(`k${burst}/`);
   });
 
-  test("a long burst of writes overlaps, and still ends with the last value", async () => {
-    const shuffled = shuffling(new Random(1));
-    await Promise.all(Array.from({ length: 200 }, (_, at) => shuffled.put("k", String(at))));
-    expect((await store.client.get("k"))?.text).toBe("199");
-
-    const allSent = withResolvers();
-    let sent = 0;
-    const client = store.connect(({ kv }) => ({
-      kv: {
-        put: async (request, options) => {
-          if (++sent === 190) allSent.resolve();
-          await allSent.promise;
-          return kv.put(request, options);
-        },
-      },
-    }));
-    const calls = Array.from({ length: 200 }, (_, at) => [
-      client.put("k", `v${at}`),
-      client.get("k"),
-    ]);
-    await Promise.all(calls.flat());
-    expect(await calls[199]?.[1]).toMatchObject({ text: "v199" });
+  test("a long burst of writes keeps its order on a server that reorders requests", async () => {
+    const client = shuffling(new Random(1));
+    const calls = Array.from({ length: 100 }, (_, at) => client.put("k", String(at)));
+    const revisions = (await Promise.all(calls)).map(({ revision }) => revision);
+    expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
   });
 
-  test("a hung write delays only its key, and a call that gives up is not overtaken by the next", async () => {
+  test("an unlock waits for the writes that it guards on a server that reorders requests", async () => {
+    const client = shuffling(new Random(1));
+    const lock = await client.lock("lock");
+    const write = () => client.txn().when(lock.isOurs).do(op.put("k", "1")).commit();
+    const [, , last] = await Promise.all([write(), write(), write(), lock.unlock()]);
+    expect(last.succeeded).toBe(true);
+  });
+
+  test("on such a server, a hung write delays only its key, even after the next gives up", async () => {
     const grant = withResolvers();
     const client = store.connect(({ lease }) => ({
+      keepsOrder: () => false,
       lease: { leaseGrant: (request) => grant.promise.then(() => lease.leaseGrant(request)) },
     }));
     const first = client.put("k", "first", { ttlMs: 50_000 });

@@ -1,222 +1,323 @@
-// Keeps the order of one client's calls on a key, even if the application does not await them.
+// Keeps the order of one client's calls, even if the application does not await them. Every call takes
+// a turn when it is made, and asks `isReady` before each attempt.
 //
-// Neither etcd nor a retry preserves the order of requests, and a put with a TTL or an update needs
-// several of them. A call therefore waits until the earlier writes of its keys have finished, and a
-// write also waits for the earlier reads of those keys. Calls on other keys do not wait.
+// Two rules decide when a turn is ready:
 //
-// Strict turns would limit a busy key to one write per round trip. A write that has enough later
-// writes behind it is therefore hurried: it waits only until the earlier ones have been sent. Portal
-// executes the writes of a connection in order, whereas etcd may swap hurried writes. The last writes
-// are never hurried, so the key ends with the right value on both. A read never misses an earlier
-// write, but it may see a later one that was hurried.
+// 1. On each key, a call waits until the earlier writes have finished, and a write also waits for the
+//    earlier reads. The calls on one key or range form a lane. This rule needs nothing from the server.
+// 2. Plain writes are sent in the order of their calls, whatever their keys. They form the line. Portal
+//    executes the writes of a connection in the order of their arrival, and announces that. The line is
+//    not kept for a server that does not, because waiting would gain nothing.
+//
+// Rule 1 alone would limit a key to one write per round trip. On Portal, a write may therefore ride
+// behind an unanswered write of its key, if both leave in the same flight, which is one turn of the
+// event loop. A later flight could reach another member or another leader first, so it has to wait.
+//
+// Invariant: a write is never sent, or sent again, after a later write of its key may have taken effect.
 
-import { withResolvers } from "../../base/async/with-resolvers.ts";
-import { latin1 } from "../../base/bytes.ts";
-import { SortedKeys } from "../../base/collections/sorted-keys.ts";
-
-/** A key, or a range if `rangeEnd` is not empty, as in a request. */
-export interface Keys {
-  readonly key?: Uint8Array | undefined;
-  readonly rangeEnd?: Uint8Array | undefined;
-}
+import { Status } from "../../base/status.ts";
+import { PortalError } from "../errors.ts";
+import { type Keys, type Lane, Lanes } from "./lanes.ts";
 
 export interface Access {
+  /** A plain write is a single request. An update reads before it writes, and is not in the line. */
+  readonly kind: "read" | "write" | "update";
   readonly reads?: readonly Keys[];
   readonly writes?: readonly Keys[];
+  /** Makes the call follow the writes of all keys that were called after this `position`. */
+  readonly heldSince?: number | undefined;
+  /** Makes a read wait for the schemas that are checking earlier puts. */
+  readonly followsChecks?: boolean;
 }
 
-/** The unfinished calls on one key or range. `end` is undefined if a range has no upper bound. */
-interface Lane {
-  readonly start: string;
-  readonly end: string | undefined;
-  lastWrite?: Turn;
-  /** The reads that were called after the last write. */
-  readonly reads: Set<Turn>;
-  /** The functions that hurry the latest writes. */
-  readonly hurries: (() => void)[];
-  strictWrites: number;
-  /** While this is positive, reads do not wait for the lane's writes. */
-  readPasses: number;
+/** How long the application's own code can delay the calls behind it. */
+export const maxHoldMs = 3_000;
+/** The limit of unfinished calls. Further ones fail. */
+export const maxCalls = 200_000;
+/**
+ * A lane with more unfinished writes is busy until they have all finished. Its writes do not wait for
+ * reads, because every change between the two costs a round trip, and the backlog would only grow.
+ */
+const maxQuietWrites = 8;
+
+/**
+ * What can hold up a write. New reads of its keys pass it meanwhile, because the function or the schema
+ * may be waiting for them. A stalled write waits for a silent member or for an overdue schema.
+ */
+type Delay = "function" | "schema" | "stall";
+
+interface Flight {
+  unanswered: number;
+  /** The position of the last rider that may have taken effect. */
+  lastRider: number;
+}
+
+/** A call's place in the order. Only `CallOrder` changes it. */
+export interface Turn {
+  readonly access: Access;
+  readonly position: number;
+  readonly written: readonly Lane<Turn>[];
+  readonly read: readonly Lane<Turn>[];
+  /** The turns that directly precede and follow this one in a lane. */
+  readonly earlier: Turn[];
+  readonly later: Turn[];
+  /** A finished turn is cleared once the earlier writes are, since its call may give up before them. */
+  state: "waiting" | "sent" | "finished" | "cleared";
+  unclearedWrites: number;
+  /** The number of unfinished calls that share the turn. */
   calls: number;
+  hasLaterWrite: boolean;
+  flight: Flight | undefined;
+  hasRider: boolean;
+  /** True if the turn has had to wait for a write of its key in an earlier flight. */
+  hasMissedFlight: boolean;
+  onReady: (() => void) | undefined;
 }
-
-/** The calls in one lane that a turn waits for. */
-interface Obstacle {
-  readonly write: Turn | undefined;
-  readonly reads: readonly Turn[];
-  /** Resolves once it is enough that `write` has been sent. */
-  readonly hurried: Promise<void> | undefined;
-}
-
-/** How many of a key's latest writes keep strict turns. More do if reads can observe the order. */
-const strictWrites = { plain: 2, amongReads: 8 };
-const emptyKey = new Uint8Array(0);
 
 export class CallOrder {
-  /** Called whenever a new call has to wait. */
-  onWait: (() => void) | undefined;
-  readonly #keys = new Map<string, Lane>();
-  readonly #sorted = new SortedKeys();
-  /** Every call is compared with each of these, since few range writes are in flight at a time. */
-  readonly #ranges = new Map<string, Lane>();
+  /** The number of calls so far. */
+  position = 0;
+  /** The position of the latest call that is not a read. */
+  lastWrite = 0;
+  readonly #keepsOrder: () => boolean | undefined;
+  readonly #lanes = new Lanes<Turn>();
+  /** The unfinished plain writes by position, and the position of the first that is unsent. */
+  readonly #line = new Map<number, Turn>();
+  #head = 1;
+  #keepsLine = true;
+  #flight: Flight | undefined;
+  #lastSent: Turn | undefined;
+  /** Waiting turns whose readiness depends on more than their neighbours: releases and retries. */
+  readonly #watched = new Set<Turn>();
+  #stalls = 0;
+  #calls = 0;
+
+  /** `keepsOrder` reports the server's announcement, or undefined while there is no connection. */
+  constructor(keepsOrder: () => boolean | undefined) {
+    this.#keepsOrder = keepsOrder;
+  }
 
   /** Takes a place behind the conflicting calls. The caller must `finish` the turn. */
-  enter({ reads = [], writes = [] }: Access): Turn {
-    const [overwritten, met] = [new Set<Lane>(), new Set<Lane>()];
-    for (const keys of writes) for (const lane of this.#overlapping(keys)) overwritten.add(lane);
-    for (const lane of overwritten) met.add(lane);
-    for (const keys of reads)
-      for (const lane of this.#overlapping(keys)) if (lane.readPasses === 0) met.add(lane);
-    const written = writes.map((keys) => this.#join(keys));
-    // A range can take long to read, so its reader does not delay later writes.
-    const read = reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#join(keys));
-    const obstacles: Obstacle[] = [];
-    for (const lane of met) {
-      const [write, reads] = [lane.lastWrite, overwritten.has(lane) ? [...lane.reads] : []];
-      if (!write && reads.length === 0) continue;
-      if (write && write.followers !== "writes") write.followers = writes[0] ? "writes" : "reads";
-      obstacles.push({
-        write,
-        reads,
-        hurried: written.includes(lane) ? hurryLater(lane) : undefined,
-      });
+  enter(access: Access): Turn {
+    const { kind, reads = [], writes = [] } = access;
+    const position = this.#admit();
+    const earlier = this.#conflictsOf(access);
+    const turn: Turn = {
+      access,
+      position,
+      written: writes.map((keys) => this.#lanes.join(keys)),
+      // A range can take long to read, so its reader does not delay later writes.
+      read: reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#lanes.join(keys)),
+      earlier,
+      later: [],
+      state: "waiting",
+      unclearedWrites: 0,
+      calls: 0,
+      hasLaterWrite: false,
+      flight: undefined,
+      hasRider: false,
+      hasMissedFlight: false,
+      onReady: undefined,
+    };
+    for (const other of earlier) {
+      other.later.push(turn);
+      other.hasLaterWrite ||= writes.length > 0;
+      if (areWrites(turn, other)) turn.unclearedWrites++;
     }
-    const turn = new Turn(obstacles, () => {
-      for (const lane of [...written, ...read]) this.#leave(lane, turn);
-    });
-    for (const lane of read) {
-      lane.reads.add(turn);
-      lane.strictWrites = strictWrites.amongReads;
-    }
-    for (const lane of written) {
-      lane.reads.clear();
+    for (const lane of turn.read) lane.reads.add(turn);
+    for (const lane of turn.written) {
+      if (lane.reads.size > 0) lane.reads.clear();
       lane.lastWrite = turn;
     }
-    if (!turn.isDue) this.onWait?.();
+    this.#count(turn, 1);
+    if (kind === "write") this.#line.set(position, turn);
+    this.#advance();
     return turn;
   }
 
-  /** Runs `work`. Meanwhile, new reads of these keys do not wait for the earlier writes. */
-  async passingReads<Result>(keys: readonly Keys[], work: () => Promise<Result>): Promise<Result> {
-    const lanes = keys.flatMap((one) => this.#overlapping(one));
-    for (const lane of lanes) lane.readPasses++;
-    try {
-      return await work();
-    } finally {
-      for (const lane of lanes) lane.readPasses--;
-    }
+  /**
+   * Adds another call to an update's turn, and returns false if a call in between prevents that. Reads
+   * of a busy key do so only once the turn is ready, since they would otherwise never get theirs.
+   */
+  share(turn: Turn): boolean {
+    const passesReads = () => turn.written.every(isBusy) && !this.isReady(turn);
+    if (turn.hasLaterWrite || (turn.later.length > 0 && !passesReads())) return false;
+    this.#admit();
+    this.#count(turn, 1);
+    return true;
   }
 
-  #overlapping(keys: Keys): Lane[] {
-    const [start, end] = boundsOf(keys);
-    const names = keys.rangeEnd?.length ? this.#sorted.slice(start, end, this.#keys.size) : [start];
-    const lanes = names.map((name) => this.#keys.get(name)).filter((lane) => lane !== undefined);
-    for (const lane of this.#ranges.values())
-      if (isBefore(start, lane.end) && isBefore(lane.start, end)) lanes.push(lane);
-    return lanes;
+  /** Reports whether the call may send a request now. */
+  isReady(turn: Turn): boolean {
+    const { earlier } = turn;
+    const isInLine = turn.access.kind === "write" && this.#keepsLine;
+    if (isInLine && turn.position !== this.#head) return false;
+    if (turn.hasRider && turn.flight?.unanswered) return false;
+    while (earlier.at(-1)?.state === "cleared") earlier.pop();
+    const obstacle = earlier.findLast((other) => !this.#mayPass(turn, other));
+    turn.hasMissedFlight ||= obstacle?.state === "sent" && obstacle.access.kind === "write";
+    // Waiting for all flights lets the whole backlog leave in one. Otherwise, two busy keys that are
+    // out of step would stop the line at every write.
+    return !obstacle && !(isInLine && turn.hasMissedFlight && this.#lastSent?.state === "sent");
   }
 
-  #join(keys: Keys): Lane {
-    const lanes = keys.rangeEnd?.length ? this.#ranges : this.#keys;
-    const [start, end] = boundsOf(keys);
-    const name = lanes === this.#keys ? start : JSON.stringify([start, end]);
-    let lane = lanes.get(name);
-    if (!lane) {
-      lane = {
-        start,
-        end,
-        reads: new Set(),
-        hurries: [],
-        strictWrites: strictWrites.plain,
-        readPasses: 0,
-        calls: 0,
-      };
-      lanes.set(name, lane);
-      if (lanes === this.#keys) this.#sorted.add(name);
-    }
-    lane.calls++;
-    return lane;
-  }
-
-  #leave(lane: Lane, turn: Turn): void {
-    lane.reads.delete(turn);
-    if (--lane.calls > 0) return;
-    if (this.#keys.get(lane.start) !== lane)
-      this.#ranges.delete(JSON.stringify([lane.start, lane.end]));
-    else if (this.#keys.delete(lane.start)) this.#sorted.delete(lane.start);
-  }
-}
-
-/** Returns a promise for a new write, which resolves when enough later ones have joined its lane. */
-function hurryLater({ hurries, strictWrites }: Lane): Promise<void> {
-  return new Promise((resolve) => {
-    if (hurries.push(resolve) > strictWrites) hurries.shift()?.();
-  });
-}
-
-/** A call's place in the order. */
-export class Turn {
-  /** Resolves when the earlier calls have finished. */
-  readonly due: Promise<unknown> | undefined;
-  /** Resolves when a request may be sent, which is before `due` if the turn is hurried. */
-  readonly ready: Promise<unknown> | undefined;
-  isDue = true;
-  isFinished = false;
-  /** The kind of the later calls that wait for this write. */
-  followers: "none" | "reads" | "writes" = "none";
-  readonly #sent = withResolvers();
-  readonly #finished = withResolvers();
-  /** These two also cover the earlier writes, because this call may give up before them. */
-  readonly #allSent: Promise<unknown> = this.#sent.promise;
-  readonly #allFinished: Promise<unknown> = this.#finished.promise;
-  readonly #onFinish: () => void;
-
-  constructor(obstacles: readonly Obstacle[], onFinish: () => void) {
-    this.#onFinish = onFinish;
-    if (obstacles.length === 0) return;
-    const writes = obstacles.flatMap(({ write }) => write ?? []);
-    this.#allSent = all([this.#sent.promise, ...writes.map((turn) => turn.#allSent)]);
-    this.#allFinished = all([this.#finished.promise, ...writes.map((turn) => turn.#allFinished)]);
-    const cleared = obstacles.map(({ write, reads }) =>
-      all([write ? write.#allFinished : undefined, ...reads.map((turn) => turn.#finished.promise)]),
-    );
-    const passable = obstacles.map(({ write, hurried }, at) =>
-      hurried
-        ? Promise.race([cleared[at], all([hurried, write ? write.#allSent : undefined])])
-        : cleared[at],
-    );
-    this.isDue = false;
-    this.ready = all(passable);
-    this.due = all(cleared).then(() => {
-      this.isDue = true;
+  /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
+  whenReady(turn: Turn): Promise<void> {
+    if (turn.hasRider || turn.access.heldSince !== undefined) this.#watched.add(turn);
+    return new Promise((resolve) => {
+      turn.onReady = resolve;
+      this.#wake(turn);
     });
   }
 
-  /** Reports that the call's last request has been sent. */
-  markSent(): void {
-    this.#sent.resolve();
+  /** Reports whether another attempt of this write could undo a later one. */
+  isOvertaken({ hasRider, flight, position }: Turn): boolean {
+    return hasRider && Number(flight?.lastRider) > position;
   }
 
-  /** Lets the later calls proceed. Further calls have no effect. */
-  finish(): void {
-    if (this.isFinished) return;
-    this.isFinished = true;
-    this.#sent.resolve();
-    this.#finished.resolve();
-    this.#onFinish();
+  /** Reports that the call is sending its request in this very microtask. */
+  markSent(turn: Turn): void {
+    if (turn.access.kind !== "write") return;
+    if (!this.#flight) process.nextTick(() => this.#endFlight());
+    this.#flight ??= { unanswered: 0, lastRider: 0 };
+    this.#flight.unanswered++;
+    turn.flight = this.#flight;
+    turn.state = "sent";
+    turn.hasRider = turn.hasMissedFlight = false;
+    this.#lastSent = turn;
+    for (const other of turn.earlier) other.hasRider ||= other.state === "sent";
+    for (const other of turn.later) this.#wake(other);
+    this.#advance();
+  }
+
+  /** Returns a write to its place, because its attempt was refused or will be repeated. */
+  markUnsent(turn: Turn): void {
+    if (turn.state !== "sent") return;
+    this.#head = Math.min(this.#head, turn.position);
+    this.#land(turn, "waiting");
+    this.#advance();
+  }
+
+  /** Ends one of the turn's calls. Once all have ended, later calls proceed and this does nothing. */
+  finish(turn: Turn): void {
+    if (turn.calls === 0 || this.#count(turn, -1) > 0) return;
+    const { flight, position } = turn;
+    if (flight && turn.state === "sent" && turn.earlier.some((other) => other.hasRider))
+      flight.lastRider = Math.max(flight.lastRider, position);
+    this.#line.delete(position);
+    this.#land(turn, "finished");
+    this.#wake(turn);
+    const cleared = turn.unclearedWrites === 0 ? [turn] : [];
+    for (const one of cleared) {
+      one.state = "cleared";
+      one.earlier.length = 0;
+      for (const lane of [...one.written, ...one.read]) this.#lanes.leave(lane, one);
+      for (const other of one.later.splice(0)) {
+        const isLast = areWrites(one, other) && --other.unclearedWrites === 0;
+        if (isLast && other.state === "finished") cleared.push(other);
+        else this.#wake(other);
+      }
+    }
+    this.#advance();
+  }
+
+  /**
+   * Reports that a write is held up, until the returned function is called. During a stall, the line is
+   * not kept, so that the other keys stay available.
+   */
+  delay(turn: Turn, cause: Delay): () => void {
+    const count = (step: number) => {
+      for (const lane of turn.written) lane.delays[cause] += step;
+      if (cause === "stall") this.#stalls += step;
+      this.#advance();
+    };
+    count(1);
+    for (const other of cause === "stall" ? turn.later : this.#watched) this.#wake(other);
+    return () => count(-1);
+  }
+
+  #conflictsOf({ kind, reads = [], writes = [], heldSince, followsChecks }: Access): Turn[] {
+    const found = new Set<Turn | undefined>();
+    for (const lane of writes.flatMap((keys) => this.#lanes.overlapping(keys))) {
+      found.add(lane.lastWrite);
+      for (const read of lane.reads) found.add(read);
+    }
+    for (const { delays, lastWrite } of reads.flatMap((keys) => this.#lanes.overlapping(keys))) {
+      const mayBeOwn = delays.function > 0 || (delays.schema > 0 && !followsChecks);
+      if (kind !== "read" || !mayBeOwn) found.add(lastWrite);
+    }
+    if (heldSince !== undefined)
+      for (const lane of this.#lanes.all())
+        if (lane.writtenAt > heldSince) found.add(lane.lastWrite);
+    return [...found].filter((turn) => turn !== undefined);
+  }
+
+  /** Reports whether `turn` may be sent although `other` precedes it in a lane. */
+  #mayPass({ access }: Turn, other: Turn): boolean {
+    if (other.state === "cleared") return true;
+    if (other.access.kind === "read") return other.read.some(isBusy);
+    if (access.kind === "read")
+      return isDelayed(other, "stall") && !(access.followsChecks && isDelayed(other, "schema"));
+    const isRelease = access.heldSince !== undefined;
+    if (isRelease && isDelayed(other, "function")) return true;
+    if (access.kind !== "write" || other.state !== "sent" || !this.#keepsOrder()) return false;
+    return other.flight === this.#flight || (isRelease && !isDelayed(other, "stall"));
+  }
+
+  #endFlight(): void {
+    this.#flight = undefined;
+  }
+
+  #land(turn: Turn, state: Turn["state"]): void {
+    const isLast = turn.state === "sent" && --(turn.flight as Flight).unanswered === 0;
+    turn.state = state;
+    if (isLast) for (const other of this.#watched) this.#wake(other);
+  }
+
+  /** Moves the head to the first unsent write, and wakes the writes that the line no longer holds. */
+  #advance(): void {
+    const line = this.#line;
+    while (this.#head <= this.position && line.get(this.#head)?.state !== "waiting") this.#head++;
+    const wasKept = this.#keepsLine;
+    this.#keepsLine = this.#stalls === 0 && this.#keepsOrder() !== false;
+    if (wasKept && !this.#keepsLine) for (const turn of line.values()) this.#wake(turn);
+    else this.#wake(line.get(this.#head));
+  }
+
+  #wake(turn: Turn | undefined): void {
+    if (!turn?.onReady || (turn.calls > 0 && !this.isReady(turn))) return;
+    turn.onReady();
+    turn.onReady = undefined;
+    this.#watched.delete(turn);
+  }
+
+  #admit(): number {
+    if (this.#calls < maxCalls) return ++this.position;
+    const text = `Cannot start a call: ${maxCalls} are unfinished. Await some before you start more`;
+    throw new PortalError(Status.RESOURCE_EXHAUSTED, text, { notExecuted: true });
+  }
+
+  #count(turn: Turn, step: 1 | -1): number {
+    for (const lane of turn.written) {
+      lane.writes += step;
+      lane.isBusy = lane.writes > (lane.isBusy ? 0 : maxQuietWrites);
+      if (step > 0) lane.writtenAt = this.position;
+    }
+    if (step > 0 && turn.access.kind !== "read") this.lastWrite = this.position;
+    this.#calls += step;
+    turn.calls += step;
+    return turn.calls;
   }
 }
 
-/** Drops the results, because each would otherwise retain those of all earlier calls. */
-function all(parts: readonly unknown[]): Promise<void> {
-  return Promise.all(parts).then(() => {});
+function areWrites(one: Turn, other: Turn): boolean {
+  return one.access.kind !== "read" && other.access.kind !== "read";
 }
 
-function boundsOf({ key = emptyKey, rangeEnd = emptyKey }: Keys): [string, string | undefined] {
-  const [start, end] = [latin1(key), latin1(rangeEnd)];
-  return [start, end === "" ? `${start}\0` : end === "\0" ? undefined : end];
+function isBusy(lane: Lane<Turn>): boolean {
+  return lane.isBusy;
 }
 
-function isBefore(start: string, end: string | undefined): boolean {
-  return end === undefined || start < end;
+function isDelayed({ written }: Turn, cause: Delay): boolean {
+  return written.some(({ delays }) => delays[cause] > 0);
 }

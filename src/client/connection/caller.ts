@@ -14,7 +14,14 @@ import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
 import { Retries } from "../../rpc/retry/retries.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { type CallOptions, callRules, toTimeLimitMs } from "../call-options.ts";
-import { ClosedError, cancelled, type PortalError, timedOut, toPortalError } from "../errors.ts";
+import {
+  ClosedError,
+  cancelled,
+  isFinalFailure,
+  PortalError,
+  timedOut,
+  toPortalError,
+} from "../errors.ts";
 import { type Access, CallOrder, type Turn } from "./call-order.ts";
 import type { TokenSource } from "./credentials.ts";
 import type { Transport } from "./grpc-transport.ts";
@@ -32,6 +39,7 @@ export type CallKind = "read" | "write";
 export type TimeLimit = () => CallOptions & { readonly timeoutMs: number };
 
 type Stub<Request, Response> = (request: Request, options: RpcCallOptions) => Promise<Response>;
+type Limits = { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number };
 type CallRules = { read(options: CallOptions): CallOptions };
 
 export interface CallerOptions {
@@ -67,9 +75,9 @@ export class Caller {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly random: () => number;
-  readonly order = new CallOrder();
-  /** The latest failure to reach the server. */
-  #outage: { readonly error: StatusError; readonly atMs: number } | undefined;
+  readonly order = new CallOrder(() => this.transport.keepsOrder?.());
+  /** The latest failure to reach the server, until a call succeeds. */
+  #outage: StatusError | undefined;
   readonly #options: CallerOptions;
   readonly #tokens: TokenSource | undefined;
   readonly #closing = new AbortController();
@@ -117,13 +125,13 @@ export class Caller {
     return this.unary((rpc) => stub(request, rpc), "write", options, rules, turn);
   }
 
-  /** Gives a call its place among the calls on the same keys. `run` must pass it to `unary`. */
+  /** Gives a call its place in the order. `run` must pass it to `unary`. */
   async inOrder<Result>(access: Access, run: (turn: Turn) => Promise<Result>): Promise<Result> {
     const turn = this.order.enter(access);
     try {
       return await run(turn);
     } finally {
-      turn.finish();
+      this.order.finish(turn);
     }
   }
 
@@ -140,38 +148,34 @@ export class Caller {
   ): Promise<Response> {
     const options = rules.read(rawOptions);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
-    if (turn && !turn.isDue) {
-      const limits = { ...options, timeoutMs: deadlineMs - this.clock.now() };
-      await this.waitFor("earlier calls on the key", limits, () => turn.ready);
-    }
+    const { signal } = options;
     const repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
     let tokenRefreshes = 0;
     let lastFailure: StatusError | undefined;
-    const { failover } = this.transport;
     for (;;) {
       if (this.closed)
         throw new ClosedError("Client", { notExecuted: lastFailure?.notExecuted ?? true });
-      let token: string | undefined;
-      let isLeftBehind = false;
+      const token = options.token ?? this.#tokens?.current;
       try {
-        token = options.token ?? this.#tokens?.current;
+        // Nothing is awaited between these checks and the request, so each wait repeats them all.
         if (token === undefined && this.#tokens)
-          token = await this.#logIn(this.#tokens, options.signal, deadlineMs);
-        const rpc = this.#rpcOptions(options.signal, deadlineMs, token);
-        turn?.markSent();
-        if (failover === undefined) return await call(rpc);
-        return await failover.track(() => call(rpc), {
-          patienceMs: patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY),
-          shouldResend: () => {
-            isLeftBehind = !repeatable || options.shouldResend?.() === false;
-            // The order cannot be kept across a silent member, and later calls must not hang with it.
-            if (isLeftBehind) turn?.finish();
-            return !isLeftBehind;
-          },
-        });
+          await this.#logIn(this.#tokens, signal, deadlineMs);
+        else if (turn && !this.order.isReady(turn))
+          await this.waitForTurn(turn, { signal, timeoutMs: deadlineMs - this.clock.now() });
+        else if (turn && this.order.isOvertaken(turn)) throw overtaken(lastFailure);
+        else {
+          if (lastFailure?.notExecuted === false) options.onResend?.();
+          const rpc = this.#rpcOptions(signal, deadlineMs, token);
+          const response = await this.#send(call, rpc, repeatable, turn);
+          this.#outage = undefined;
+          if (turn?.access.kind === "write") this.order.finish(turn);
+          return response;
+        }
       } catch (error) {
         if (!(error instanceof StatusError)) throw error;
+        const mayRepeat = repeatable && error.code === Status.UNAVAILABLE;
+        if (turn && (mayRepeat || isFinalFailure(error))) this.order.markUnsent(turn);
         if (this.closed && error.code === Status.CANCELLED)
           throw new ClosedError("Client", { cause: error, notExecuted: error.notExecuted });
         const ownToken = options.token === undefined ? token : undefined;
@@ -182,13 +186,9 @@ export class Caller {
         // The time ran out while this attempt was connecting. The earlier failure names the cause.
         if (lastFailure && error.notExecuted && error.code === Status.DEADLINE_EXCEEDED)
           throw toPortalError(lastFailure);
-        if (error.notExecuted && error.code === Status.UNAVAILABLE)
-          this.#outage = { error, atMs: this.clock.now() };
+        if (error.notExecuted && error.code === Status.UNAVAILABLE) this.#outage = error;
         retries ??= this.#newRetries();
-        // A silent member may still execute this attempt, unless the member has answered it after all.
-        const mayRepeat = repeatable && (!isLeftBehind || error.message.startsWith("etcdserver:"));
-        if (!retries.allows(error, mayRepeat)) throw toPortalError(error);
-        const { signal } = options;
+        if (!retries.allows(error, repeatable)) throw toPortalError(error);
         // Once an attempt may have been executed, no later failure may claim the opposite.
         if (lastFailure?.notExecuted !== false || !error.notExecuted) lastFailure = error;
         if (await this.#pause(retries, deadlineMs, signal)) continue;
@@ -197,43 +197,61 @@ export class Caller {
     }
   }
 
+  /** Makes one attempt. If its member goes silent, only a repeatable call leaves it. */
+  #send<Response>(
+    call: (options: RpcCallOptions) => Promise<Response>,
+    rpc: RpcCallOptions,
+    repeatable: boolean,
+    turn: Turn | undefined,
+  ): Promise<Response> {
+    const { failover } = this.transport;
+    if (turn) this.order.markSent(turn);
+    if (failover === undefined) return call(rpc);
+    let endStall: (() => void) | undefined;
+    const shouldResend = () => {
+      if (turn && !repeatable) endStall = this.order.delay(turn, "stall");
+      return repeatable;
+    };
+    const patienceMs = patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
+    return failover
+      .track(() => call(rpc), { patienceMs, shouldResend })
+      .finally(() => endStall?.());
+  }
+
+  waitForTurn(turn: Turn, limits: Limits): Promise<void> {
+    return this.waitFor("earlier calls", limits, () => this.order.whenReady(turn));
+  }
+
   /**
    * Starts one time limit for an operation of several calls. The returned function gives the options
    * for the next call, and throws once the time has run out or the signal has aborted.
    */
   shareTimeLimit(options: CallOptions): TimeLimit {
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
-    const { signal, token, repeatable } = options;
+    const { signal, token, repeatable, onResend } = options;
     return () => {
       if (signal?.aborted) throw cancelled(signal);
       const timeoutMs = deadlineMs - this.clock.now();
       if (timeoutMs <= 0) throw timedOut("before the write");
-      return { signal, token, repeatable, timeoutMs } as ReturnType<TimeLimit>;
+      return { signal, token, repeatable, onResend, timeoutMs } as ReturnType<TimeLimit>;
     };
   }
 
   /** Calls `run`, and stops waiting for it at the signal or the time limit. */
-  async waitFor<Result>(
-    what: string,
-    { signal, timeoutMs }: CallOptions & { readonly timeoutMs: number },
-    run: () => Result,
-  ): Promise<Awaited<Result>> {
-    const startMs = this.clock.now();
-    const work = Promise.all([run()]);
-    try {
-      const done = await waitAtMost(this.clock, timeoutMs, signal ? orAborted(work, signal) : work);
-      if (done) return done[0];
-    } catch (error) {
-      throw signal?.aborted ? cancelled(signal) : error;
-    }
-    throw this.timedOut(what, startMs);
+  waitFor<Result>(what: string, limits: Limits, run: () => Result): Promise<Awaited<Result>> {
+    const { signal, timeoutMs } = limits;
+    return new Promise((resolve, reject) => {
+      const work = Promise.resolve(run());
+      const timer = this.clock.setTimer(Math.max(1, timeoutMs), () => reject(this.timedOut(what)));
+      void (signal ? orAborted(work, signal) : work)
+        .then(resolve, (error: unknown) => reject(signal?.aborted ? cancelled(signal) : error))
+        .then(() => timer.cancel());
+    });
   }
 
-  /** Returns the error for a wait that began at `startMs`. An outage during it is the likely cause. */
-  timedOut(what: string, startMs: number): PortalError {
-    const outage = this.#outage;
-    if (outage && outage.atMs > startMs) return toPortalError(outage.error) as PortalError;
-    return timedOut(`while waiting for ${what}`);
+  /** Returns the error for a wait that has timed out. An outage is the likely cause, if there is one. */
+  timedOut(what: string): PortalError {
+    return (toPortalError(this.#outage) as PortalError) ?? timedOut(`while waiting for ${what}`);
   }
 
   /**
@@ -365,4 +383,10 @@ export class Caller {
       this,
     );
   }
+}
+
+function overtaken(cause: StatusError | undefined): PortalError {
+  const text =
+    "Cannot retry the write: a later write has gone first. Repeat it if it still applies";
+  return new PortalError(Status.ABORTED, text, { cause, notExecuted: cause?.notExecuted ?? true });
 }

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
 import { Portal } from "../../portal.ts";
 import { NativeClient } from "../../rpc/native/native-client.ts";
-import { Client, KeptKeys } from "../index.ts";
+import { Client, KeptKeys, op } from "../index.ts";
 import { FaultyLink } from "../testing/faulty-link.ts";
 
 let portal: Portal;
@@ -41,6 +41,41 @@ test.concurrent("reads, locks and renewals leave a silent member, and a write is
   link.thaw();
   await write;
   expect((await client.get("once"))?.version).toBe(1);
+});
+
+test.concurrent("a write on a silent member holds up its key and its lock, but no other key", async () => {
+  await using setup = await connectThroughLink();
+  const { client, link } = setup;
+  const lock = await client.lock("silent/lock");
+  link.freeze();
+  const guarded = client.txn().when(lock.isOurs).do(op.put("silent/key", "old")).commit();
+  await client.get("key");
+  const later = [client.put("silent/key", "new"), lock.unlock()];
+  await client.put("silent/other", "1");
+  link.thaw();
+  await Promise.all(later);
+  expect([(await guarded).succeeded, (await client.get("silent/key"))?.text]).toEqual([
+    true,
+    "new",
+  ]);
+});
+
+test.concurrent("a member that resumes drops a write that the client has given up", async () => {
+  await using link = await FaultyLink.to(portal.endpoints[0]);
+  await using client = new Client({ endpoints: link.address, timeoutMs: 60_000 });
+  await client.get("key");
+  link.freeze();
+  const abort = new AbortController();
+  const abandoned = client.put("withdrawn", "old", { signal: abort.signal });
+  await vi.waitUntil(() => link.sent.includes("withdrawn"), patience);
+  abort.abort();
+  await expect(abandoned).rejects.toMatchObject({ reason: "canceled" });
+  const marker = client.put("marker", "1");
+  await portal.client.put("withdrawn", "new");
+  await vi.waitUntil(() => link.sent.includes("marker"), patience);
+  link.thaw();
+  await marker;
+  expect((await client.get("withdrawn"))?.text).toBe("new");
 });
 
 test.concurrent("a watch leaves a silent member although the client makes no calls", async () => {

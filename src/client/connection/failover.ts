@@ -90,6 +90,10 @@ export class Failover {
     return this.#lastStarted;
   };
 
+  get keepsOrder(): boolean | undefined {
+    return this.#channel.keepsOrder;
+  }
+
   /** Aborts at the next move. */
   get nextMove(): AbortSignal {
     return this.#moved.signal;

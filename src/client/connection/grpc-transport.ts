@@ -18,6 +18,7 @@ import {
   WatchDefinition,
 } from "../../wire/generated/rpc.ts";
 import { invalidArgument } from "../errors.ts";
+import { maxCalls } from "./call-order.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { Failover } from "./failover.ts";
 
@@ -60,6 +61,9 @@ export function connectTransport(options: TransportOptions): Transport {
     backoff,
     holdsProcess: options.holdsProcess ?? false,
     ...onlyGrpcProxy(),
+    // `CallOrder` limits the calls, so that a client accepts as many before it connects as afterwards.
+    pendingCallsMax: 2 * maxCalls,
+    http2Options: { keepsOrder: true, pendingStreamsMax: 2 * maxCalls },
     userAgent: "portal-client",
   };
   const openChannel = (order: readonly string[]) => new Channel(order, channelOptions);
@@ -69,7 +73,7 @@ export function connectTransport(options: TransportOptions): Transport {
     openChannel,
     probe: (channel, signal) => probe(channel, signal, options.token?.()),
   });
-  // The stubs need only `start` and `close` of a channel.
+  // The stubs need only `start`, `keepsOrder` and `close` of a channel.
   return { ...transportOver(failover as unknown as Channel), failover };
 }
 
@@ -96,6 +100,7 @@ export function transportOver(channel: Channel): Transport {
     cluster: createClient(ClusterDefinition, channel),
     maintenance: createClient(MaintenanceDefinition, channel),
     auth: createClient(AuthDefinition, channel),
+    keepsOrder: () => channel.keepsOrder,
     close: () => channel.close(),
   };
 }
@@ -118,6 +123,8 @@ export interface Transport {
   readonly auth: RpcClient<AuthDefinition>;
   /** Present if the transport has several endpoints. */
   readonly failover?: Failover;
+  /** Whether the server executes writes in the order in which they are sent, once it is connected. */
+  keepsOrder?(): boolean | undefined;
   /** Fails the calls in flight with CANCELLED and closes the connections. */
   close(): Promise<void>;
 }

@@ -8,6 +8,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { lookUpChoice } from "../call-options.ts";
+import { isInterim } from "./interim-revisions.ts";
 import { type KeySelector, toWireRange } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
 
@@ -45,13 +46,13 @@ export const compare = {
     return comparison(selector, relation, { $case: "value", value: toBytes(value) });
   },
   version(selector: KeySelector, relation: Relation, version: number): Comparison {
-    return comparison(selector, relation, { $case: "version", value: BigInt(version) });
+    return numeric(selector, relation, "version", version);
   },
   createRevision(selector: KeySelector, relation: Relation, revision: number): Comparison {
-    return comparison(selector, relation, { $case: "createRevision", value: BigInt(revision) });
+    return numeric(selector, relation, "createRevision", revision);
   },
   modRevision(selector: KeySelector, relation: Relation, revision: number): Comparison {
-    return comparison(selector, relation, { $case: "modRevision", value: BigInt(revision) });
+    return numeric(selector, relation, "modRevision", revision);
   },
   lease(selector: KeySelector, relation: Relation, lease: bigint): Comparison {
     return comparison(selector, relation, { $case: "lease", value: lease });
@@ -63,6 +64,14 @@ export const compare = {
     return compare.createRevision(key, "=", 0);
   },
 } as const;
+
+type Counter = "version" | "createRevision" | "modRevision";
+
+/** An interim revision equals nothing. It is otherwise rounded down, so that `< revision + 1` fails too. */
+function numeric(selector: KeySelector, relation: Relation, $case: Counter, given: number) {
+  const whole = relation === "<" || relation === ">" ? Math.floor(Number(given)) : -1;
+  return comparison(selector, relation, { $case, value: BigInt(isInterim(given) ? whole : given) });
+}
 
 function comparison(
   selector: KeySelector,

@@ -1,18 +1,21 @@
 // Client for the KV service: reads, writes, deletes, transactions and compaction.
 
-import { latin1 } from "../../base/bytes.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { withoutIndex } from "../../base/options/ttl.ts";
-import type { DeepPartial, RangeRequest, RangeResponse } from "../../wire/generated/rpc.ts";
+import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
-import { type CallOptions, callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
-import type { Turn } from "../connection/call-order.ts";
-import type { Caller } from "../connection/caller.ts";
+import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
+import { maxHoldMs, type Turn } from "../connection/call-order.ts";
+import type { Caller, TimeLimit } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
 import type { TtlLeases } from "../lease/ttl-leases.ts";
+import { compare } from "./compare.ts";
+import { revisionKind, toWhole } from "./interim-revisions.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
+import { op } from "./operation.ts";
 import { PageSize } from "./page-size.ts";
 import { type RangeOptions, type ReadOptions, rangeRequest, rangeRules } from "./range-request.ts";
 import {
@@ -34,22 +37,21 @@ import {
   updateKeys,
   whenResolved,
 } from "./update.ts";
-import type { UpdateQueue } from "./update-queue.ts";
+import type { UpdateBatch } from "./update-batch.ts";
 import {
   type DeleteOptions,
   deleteRules,
-  expiringPutRules,
   type PutOptions,
-  putRequest,
-  putRules,
+  preparePut,
+  readPutOptions,
 } from "./write-requests.ts";
 
 /** The state that all namespaces of a client share. */
 export interface KvDependencies {
   readonly caller: Caller;
   readonly ttlLeases: TtlLeases;
-  /** The queues of the keys that have unfinished updates. */
-  readonly updateQueues: Map<string, UpdateQueue>;
+  /** The latest batch of each list of keys that has unfinished updates. */
+  readonly updateBatches: Map<string, UpdateBatch>;
 }
 
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
@@ -89,56 +91,85 @@ export class Kv {
     return this.#range(selector, { ...options, countOnly: true });
   }
 
-  put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
+  async put(key: Bytes, value: Bytes, options?: PutOptions): Promise<PutResult> {
+    // A forgotten `await` must fail like any other value that is not bytes.
+    if (value instanceof Promise) toBytes(value);
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
     return this.putRevised(key, value, withoutIndex(options, arguments[3]));
   }
 
-  /** @internal Like `put`. If the key exists when its turn comes, `revise` chooses the value. */
+  /**
+   * @internal Like `put`, for a value that a schema may still be checking. If the key exists, `revise`
+   * chooses the value instead, atomically.
+   */
   async putRevised(
     key: Bytes,
-    value: Bytes,
+    value: Bytes | Promise<Bytes>,
     options: PutOptions = {},
     revise?: (stored: Uint8Array) => string | Promise<string>,
   ): Promise<PutResult> {
-    const given = putRequest(key, value, options);
-    const request = { ...given, key: this.#keyspace.key(given.key) };
     const { caller, ttlLeases } = this.#shared;
-    const send = async (lease: bigint, limits: CallOptions, turn: Turn) =>
-      putResult(
-        await caller.write(this.#stubs.put, { ...request, lease }, limits, putRules, turn),
-        this.#keyspace,
-      );
-    return caller.inOrder({ writes: [request] }, async (turn) => {
-      if (revise) {
-        const remaining = caller.shareTimeLimit(options);
-        await caller.waitFor("earlier calls on the key", remaining(), () => turn.ready);
-        const [kv] = (await caller.read(this.#stubs.range, { key: request.key }, remaining())).kvs;
-        if (kv)
-          request.value = toBytes(
-            await caller.waitFor("the schema", remaining(), () => revise(kv.value)),
+    const checked = value instanceof Promise && markHandled(value);
+    const request = preparePut(key, checked ? "" : (value as Bytes), options)(this.#keyspace);
+    const remaining = caller.shareTimeLimit(readPutOptions(options));
+    return caller.inOrder(
+      { kind: revise ? "update" : "write", writes: [request] },
+      async (turn) => {
+        if (checked) request.value = await this.#check(turn, remaining, () => checked);
+        while (revise) {
+          const [kv] = (await this.txn().do(op.get(key)).commitInTurn(remaining(), turn)).results;
+          const revised = kv && (await this.#check(turn, remaining, () => revise(kv.value)));
+          const { results, header, revision } = await this.txn()
+            .when(compare.modRevision(key, "=", kv?.modRevision ?? 0))
+            .do(op.put(key, revised ?? request.value, options))
+            .commitInTurn(remaining(), turn);
+          if (results[0]) return { header, revision, previous: results[0].previous };
+        }
+        const { expiry } = request;
+        return ttlLeases.attach(expiry ? [expiry] : [], remaining, async (idOf) => {
+          if (expiry) request.lease = idOf(expiry);
+          const response = await caller.write(
+            this.#stubs.put,
+            request,
+            remaining(),
+            undefined,
+            turn,
           );
-        options = { ...options, timeoutMs: remaining().timeoutMs };
-      }
-      // `false` results from `isTemporary && ttlMs`.
-      if ((options.ttlMs ?? false) === false || request.lease !== 0n)
-        return send(request.lease, options, turn);
-      // `read` would treat 0 and "" as unset.
-      if (!options.ttlMs) expiringPutRules.check({ ttlMs: options.ttlMs });
-      const checked = expiringPutRules.read(options);
-      const isShared = checked.sharesLease ?? false;
-      const owner = latin1(isShared ? this.#keyspace.prefix : request.key);
-      const remaining = caller.shareTimeLimit(checked);
-      const expiry = { ttlMs: checked.ttlMs as number, owner, isShared, key: request.key };
-      return ttlLeases.attach(expiry, remaining, (id) => send(id, remaining(), turn));
-    });
+          return putResult(response, this.#keyspace);
+        });
+      },
+    );
+  }
+
+  /** Waits for a schema. One that is overdue, perhaps on a call of its own, delays only its key. */
+  async #check(turn: Turn, remaining: TimeLimit, check: () => Bytes | Promise<Bytes>) {
+    const { order, clock } = this.#caller;
+    const limits = remaining();
+    const ends = [order.delay(turn, "schema")];
+    const holdMs = Math.min(maxHoldMs, limits.timeoutMs / 3);
+    const timer = clock.setTimer(holdMs, () => ends.push(order.delay(turn, "stall")));
+    try {
+      const value = toBytes(await this.#caller.waitFor("the schema", limits, check));
+      timer.cancel();
+      // Reads keep passing while the put waits for earlier ones, whose schemas may read its key.
+      await this.#caller.waitForTurn(turn, remaining());
+      return value;
+    } finally {
+      timer.cancel();
+      for (const end of ends) end();
+    }
+  }
+
+  /** @internal Like `get`, but it also waits for the earlier puts that a schema is still checking. */
+  async getAfterChecks(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
+    return (await this.#range(key, options, true)).kvs[0];
   }
 
   /**
    * Reads a key and writes what `updater` returns, unless another writer changed the key in between.
    * In that case it starts again, so `updater` should have no side effects. The time limit covers
-   * all attempts. A client's waiting updates of one key are written together, and so have the same
-   * revision.
+   * all attempts. A client's waiting updates of one key are written together, so watchers see only
+   * the last value.
    *
    * The change is never applied twice. If the client cannot determine whether it was applied, the
    * call rejects with an `OutcomeUnknownError`.
@@ -170,7 +201,7 @@ export class Kv {
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
     const range = this.#keyspace.range(toWireRange(selector));
     const request = { prevKv: options.prevKv ?? false, ...range };
-    const response = await this.#caller.inOrder({ writes: [range] }, (turn) =>
+    const response = await this.#caller.inOrder({ kind: "write", writes: [range] }, (turn) =>
       this.#caller.write(this.#stubs.deleteRange, request, options, deleteRules, turn),
     );
     return deleteResult(response, this.#keyspace);
@@ -178,7 +209,7 @@ export class Kv {
 
   /** Returns an empty transaction builder. See `Txn`. */
   txn(): Txn {
-    return new Txn(this.#caller, this.#keyspace, { conditions: [], success: [], failure: [] });
+    return new Txn(this.#shared, this.#keyspace, { conditions: [], success: [], failure: [] });
   }
 
   /**
@@ -237,9 +268,9 @@ export class Kv {
     revision: number,
     options: CallOptions & { readonly physical?: boolean } = {},
   ): Promise<ResponseHeader> {
-    if (!wholeNumber.accepts(revision))
+    if (!revisionKind.accepts(revision))
       throw invalidArgument("Cannot compact: the revision must be a whole number");
-    const request = { revision, physical: options.physical ?? false };
+    const request = { revision: toWhole(revision), physical: options.physical ?? false };
     const response = await this.#caller.write(this.#stubs.compact, request, options, compactRules);
     return headerOf(response);
   }
@@ -247,15 +278,16 @@ export class Kv {
   async #range(
     selector: KeySelector,
     options: RangeOptions & { readonly countOnly?: boolean },
+    followsChecks = false,
   ): Promise<RangeResult> {
     const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
-    return rangeResult(await this.#read(request, options), this.#keyspace);
+    return rangeResult(await this.#read(request, options, followsChecks), this.#keyspace);
   }
 
-  #read(request: DeepPartial<RangeRequest>, options: CallOptions): Promise<RangeResponse> {
+  #read(request: DeepPartial<RangeRequest>, options: CallOptions, followsChecks = false) {
     // A read that asks for past or possibly stale data does not wait for earlier writes.
     const reads = request.revision || request.serializable ? [] : [request];
-    return this.#caller.inOrder({ reads }, (turn) =>
+    return this.#caller.inOrder({ kind: "read", reads, followsChecks }, (turn) =>
       this.#caller.read(this.#stubs.range, request, options, rangeRules, turn),
     );
   }

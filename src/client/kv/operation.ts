@@ -14,7 +14,7 @@ import {
   type RangeResult,
   rangeResult,
 } from "./results.ts";
-import { deleteRules, type PutOptions, putRequest, putRules } from "./write-requests.ts";
+import { deleteRules, type PutOptions, preparePut } from "./write-requests.ts";
 
 /** An operation in a transaction, created with `op`. */
 export interface Operation<Result> {
@@ -31,24 +31,15 @@ export type OperationResults<Operations extends readonly Operation<unknown>[]> =
 };
 
 /** A call's options without those that apply only to the transaction as a whole. */
-export type StepOptions<Options> = Omit<
-  Options,
-  "signal" | "timeoutMs" | "deadline" | "ttlMs" | "sharesLease"
->;
+export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadline">;
 
 /** Builds the operations of a transaction. */
 export const op = {
   put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
-    putRules.read(options);
-    const request = putRequest(key, value, options);
+    const requestIn = preparePut(key, value, options);
     return {
       writes: true,
-      toWire: (keyspace) => ({
-        request: {
-          $case: "requestPut",
-          value: { ...request, key: keyspace.key(request.key) },
-        },
-      }),
+      toWire: (keyspace) => ({ request: { $case: "requestPut", value: requestIn(keyspace) } }),
       fromWire: (response, keyspace) => putResult(responseBody(response, "responsePut"), keyspace),
     };
   },

@@ -9,6 +9,7 @@ import {
   lookUpChoice,
   wholeNumber,
 } from "../call-options.ts";
+import { revisionKind, toWhole } from "./interim-revisions.ts";
 import { rangeAdvice, type WireRange } from "./key-range.ts";
 
 export interface ReadOptions extends CallOptions {
@@ -44,17 +45,17 @@ export const rangeRules = clientOptionRules<RangeOptions & { readonly countOnly?
   "a read",
   {
     ...callKinds,
-    revision: wholeNumber,
+    revision: revisionKind,
     serializable: Kind.boolean,
     limit: wholeNumber,
     sortBy: Kind.text,
     order: Kind.text,
     keysOnly: Kind.boolean,
     countOnly: Kind.boolean,
-    minModRevision: wholeNumber,
-    maxModRevision: wholeNumber,
-    minCreateRevision: wholeNumber,
-    maxCreateRevision: wholeNumber,
+    minModRevision: revisionKind,
+    maxModRevision: revisionKind,
+    minCreateRevision: revisionKind,
+    maxCreateRevision: revisionKind,
   },
   rangeAdvice,
 );
@@ -71,15 +72,15 @@ export function rangeRequest(
     key: range.key,
     rangeEnd: range.rangeEnd,
     limit: options.limit ?? 0,
-    revision: options.revision ?? 0,
+    revision: toWhole(options.revision),
     sortTarget: lookUpChoice(sortTargets, options.sortBy ?? "key"),
     sortOrder: isSorted ? lookUpChoice(sortOrders, options.order ?? "ascending") : 0,
     serializable: options.serializable ?? false,
     keysOnly: options.keysOnly ?? false,
     countOnly: options.countOnly ?? false,
-    minModRevision: options.minModRevision ?? 0,
-    maxModRevision: options.maxModRevision ?? 0,
-    minCreateRevision: options.minCreateRevision ?? 0,
-    maxCreateRevision: options.maxCreateRevision ?? 0,
+    minModRevision: toWhole(options.minModRevision, Math.floor),
+    maxModRevision: toWhole(options.maxModRevision),
+    minCreateRevision: toWhole(options.minCreateRevision, Math.floor),
+    maxCreateRevision: toWhole(options.maxCreateRevision),
   };
 }

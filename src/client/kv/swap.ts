@@ -16,6 +16,7 @@
 import { StatusError } from "../../base/status.ts";
 import { toText } from "../bytes.ts";
 import type { CallOptions } from "../call-options.ts";
+import type { Turn } from "../connection/call-order.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, toPortalError } from "../errors.ts";
 import { type Comparison, compare } from "./compare.ts";
 import type { KeyValue } from "./key-value.ts";
@@ -45,6 +46,7 @@ export async function swap(
   txn: Txn,
   steps: readonly Step[],
   options: CallOptions,
+  turn: Turn,
   doubt: { copies: number },
 ): Promise<SwapResult> {
   const writes = steps.filter(({ before, after }) => after !== before);
@@ -58,7 +60,7 @@ export async function swap(
     .when(...steps.map(comparisonOf))
     .do(...operations)
     .otherwise(...steps.map(({ key }) => op.get(key)))
-    .commitUnordered({ ...options, repeatable: writes.some(({ before }) => before) }, (sent) => {
+    .commitInTurn({ ...options, repeatable: writes.some(({ before }) => before) }, turn, (sent) => {
       if (writes.length === 0) return;
       doubt.copies++;
       sent.then(
@@ -91,7 +93,7 @@ export async function swap(
 function isUnchanged(txn: Txn, steps: readonly Step[], options: CallOptions): Promise<boolean> {
   return txn
     .when(...steps.map(comparisonOf))
-    .commitUnordered(options)
+    .commitInTurn(options)
     .then(
       ({ succeeded }) => succeeded,
       () => false,

@@ -12,15 +12,17 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../wire/generated/rpc.ts";
-import type { CallOptions } from "../call-options.ts";
-import type { Keys, Turn } from "../connection/call-order.ts";
+import { type CallOptions, callRules } from "../call-options.ts";
+import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
+import type { Keys } from "../connection/lanes.ts";
 import { invalidArgument } from "../errors.ts";
+import type { TtlLeases } from "../lease/ttl-leases.ts";
 import type { Comparison } from "./compare.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { type Operation, type OperationResults, responseBody } from "./operation.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
-import { permanentTxnRules } from "./write-requests.ts";
+import { type Put, permanentTxnRules } from "./write-requests.ts";
 
 export type Operations = readonly Operation<unknown>[];
 
@@ -35,6 +37,11 @@ export type TxnResult<Success extends Operations, Failure extends Operations> = 
   | { readonly succeeded: true; readonly results: OperationResults<Success> }
   | { readonly succeeded: false; readonly results: OperationResults<Failure> }
 );
+
+/** @internal */
+export type TxnDependencies = { readonly caller: Caller; readonly ttlLeases: TtlLeases };
+
+type OnSent = (response: Promise<TxnResponse>) => void;
 
 interface TxnClauses<Success extends Operations, Failure extends Operations> {
   readonly conditions: readonly Comparison[];
@@ -58,13 +65,13 @@ interface TxnClauses<Success extends Operations, Failure extends Operations> {
 export class Txn<Success extends Operations = [], Failure extends Operations = []>
   implements Operation<TxnResult<Success, Failure>>
 {
-  readonly #caller: Caller;
+  readonly #shared: TxnDependencies;
   readonly #keyspace: Keyspace;
   readonly #clauses: TxnClauses<Success, Failure>;
 
   /** @internal */
-  constructor(caller: Caller, keyspace: Keyspace, clauses: TxnClauses<Success, Failure>) {
-    this.#caller = caller;
+  constructor(shared: TxnDependencies, keyspace: Keyspace, clauses: TxnClauses<Success, Failure>) {
+    this.#shared = shared;
     this.#keyspace = keyspace;
     this.#clauses = clauses;
   }
@@ -72,19 +79,19 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   /** Adds conditions, all of which must hold. A transaction without conditions always succeeds. */
   when(...conditions: Comparison[]): Txn<Success, Failure> {
     const all = [...this.#clauses.conditions, ...conditions];
-    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, conditions: all });
+    return new Txn(this.#shared, this.#keyspace, { ...this.#clauses, conditions: all });
   }
 
   /** Adds operations to run if all conditions hold. Another `Txn` can be nested as an operation. */
   do<const More extends Operations>(...more: More): Txn<[...Success, ...More], Failure> {
     const success = [...this.#clauses.success, ...more] as [...Success, ...More];
-    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, success });
+    return new Txn(this.#shared, this.#keyspace, { ...this.#clauses, success });
   }
 
   /** Adds operations to run if any condition fails. */
   otherwise<const More extends Operations>(...more: More): Txn<Success, [...Failure, ...More]> {
     const failure = [...this.#clauses.failure, ...more] as [...Failure, ...More];
-    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, failure });
+    return new Txn(this.#shared, this.#keyspace, { ...this.#clauses, failure });
   }
 
   get writes(): boolean {
@@ -93,38 +100,43 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
 
   async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
     const request = this.#request(this.#keyspace);
-    return this.#caller.inOrder(accessOf(request), (turn) => this.#send(request, options, turn));
+    const { reads, writes } = partsOf(request);
+    const access = { kind: this.writes ? "write" : "read", reads, writes } as const;
+    return this.#shared.caller.inOrder(access, (turn) => this.#send(request, options, turn));
   }
 
   /**
-   * @internal Commits without waiting for earlier calls, and passes the outcome of each request,
-   * including retries, to `onSent`.
+   * @internal Commits as a step of a call that already has its turn, and passes the outcome of each
+   * request, including retries, to `onSent`.
    */
-  commitUnordered(
-    options: CallOptions,
-    onSent?: (response: Promise<TxnResponse>) => void,
-  ): Promise<TxnResult<Success, Failure>> {
-    return this.#send(this.#request(this.#keyspace), options, undefined, onSent);
+  commitInTurn(options: CallOptions, turn?: Turn, onSent?: OnSent) {
+    return this.#send(this.#request(this.#keyspace), options, turn, onSent);
   }
 
   async #send(
     request: DeepPartial<TxnRequest>,
     options: CallOptions,
-    turn: Turn | undefined,
-    onSent?: (response: Promise<TxnResponse>) => void,
-  ): Promise<TxnResult<Success, Failure>> {
-    const response = await this.#caller.unary(
-      (rpc) => {
-        const sent = this.#caller.transport.kv.txn(request, rpc);
-        onSent?.(sent);
-        return sent;
-      },
-      this.writes ? "write" : "read",
-      options,
-      putsWithoutLease(request) ? permanentTxnRules : undefined,
-      turn,
-    );
-    return this.#result(response, this.#keyspace);
+    turn?: Turn,
+    onSent?: OnSent,
+  ) {
+    const { caller, ttlLeases } = this.#shared;
+    const { puts } = partsOf(request);
+    const rules = puts.some((put) => !put.lease && !put.expiry) ? permanentTxnRules : callRules;
+    const stub: typeof caller.transport.kv.txn = (message, rpc) => {
+      const sent = caller.transport.kv.txn(message, rpc);
+      onSent?.(sent);
+      return sent;
+    };
+    const kind = this.writes ? "write" : "read";
+    const send = async (limits: CallOptions) =>
+      this.#result(await caller[kind](stub, request, limits, rules, turn), this.#keyspace);
+    const expiries = puts.flatMap(({ expiry }) => expiry ?? []);
+    if (expiries.length === 0) return send(options);
+    const remaining = caller.shareTimeLimit(rules.read(options));
+    return ttlLeases.attach(expiries, remaining, (idOf) => {
+      for (const put of puts) if (put.expiry) put.lease = idOf(put.expiry);
+      return send(remaining());
+    });
   }
 
   /** @deprecated This method is internal. `Txn.commit` calls it. */
@@ -159,26 +171,19 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   }
 }
 
-/** Collects the keys that a transaction may read and write. */
-function accessOf(
+/** Collects the keys that a transaction may read and write, and its puts. */
+function partsOf(
   { compare = [], success = [], failure = [] }: DeepPartial<TxnRequest> = {},
-  access = { reads: [] as Keys[], writes: [] as Keys[] },
+  parts = { reads: [] as Keys[], writes: [] as Keys[], puts: [] as Put[] },
 ) {
-  for (const condition of compare) access.reads.push(condition);
+  for (const condition of compare) parts.reads.push(condition);
   for (const { request } of [...success, ...failure]) {
-    if (request?.$case === "requestTxn") accessOf(request.value, access);
+    if (request?.$case === "requestTxn") partsOf(request.value, parts);
     else if (request?.value)
-      access[request.$case === "requestRange" ? "reads" : "writes"].push(request.value);
+      parts[request.$case === "requestRange" ? "reads" : "writes"].push(request.value);
+    if (request?.$case === "requestPut") parts.puts.push(request.value as Put);
   }
-  return access;
-}
-
-function putsWithoutLease({ success, failure }: DeepPartial<TxnRequest> = {}): boolean {
-  const isOne = ({ request }: DeepPartial<RequestOp>): boolean =>
-    request?.$case === "requestTxn"
-      ? putsWithoutLease(request.value)
-      : request?.$case === "requestPut" && !request.value?.lease;
-  return Boolean(success?.some(isOne) || failure?.some(isOne));
+  return parts;
 }
 
 /**

@@ -105,7 +105,7 @@ describe.each(stores)("on %s", (name) => {
     for (const call of [
       () => client.put("n", "1", { ttlMs: -1 }),
       () => client.put("n", "1", { ttlMs: "5s" as never }),
-      async () => op.put("n", "1", { ttlMs: 5_000 } as never),
+      async () => op.put("n", "1", { ttlMs: 0 }),
       () => client.update("n", increment, { ttlMs: 0 }),
       () => client.update("n", increment, { lease: 1n } as never),
       () => client.update("n", () => null as never),

@@ -1,4 +1,4 @@
-// Defines `update`: its options, and the conversion of a call into a request for an `UpdateQueue`.
+// Defines `update`: its options, and the conversion of a call into a place in an `UpdateBatch`.
 
 import { captureContext } from "../../base/async/call-context.ts";
 import { latin1 } from "../../base/bytes.ts";
@@ -7,10 +7,12 @@ import { ttlKind } from "../../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
-import { KeyValue } from "./key-value.ts";
+import type { KeyValue } from "./key-value.ts";
+import type { Keyspace } from "./keyspace.ts";
 import type { Pairs } from "./swap.ts";
-import type { Changes } from "./update-function.ts";
-import { UpdateQueue, type UpdateQueueDependencies } from "./update-queue.ts";
+import type { Txn, TxnDependencies } from "./txn.ts";
+import { UpdateBatch } from "./update-batch.ts";
+import { type Changes, UpdateCall } from "./update-call.ts";
 
 /** Return this from the function of `update` to delete the key. */
 export const deleteKey: unique symbol = Symbol.for("portal-kv.deleteKey");
@@ -46,6 +48,8 @@ export interface UpdateOptions
    * conflict.
    */
   readonly guess?: Pairs | undefined;
+  /** @internal Runs the function again if its write may have been applied, but can no longer be. */
+  readonly mayApplyTwice?: boolean;
 }
 
 export interface UpdateResult<Current> {
@@ -53,8 +57,17 @@ export interface UpdateResult<Current> {
   readonly changed: boolean;
   /** The state after the update, in the form that its function receives. */
   readonly current: Current;
-  /** The store revision of that state. */
+  /**
+   * The store revision of that state. It has a fraction if a later update of the same write has replaced
+   * the state, and then equals no stored revision.
+   */
   readonly revision: number;
+}
+
+/** @internal */
+export interface UpdateDependencies extends TxnDependencies {
+  /** The latest batch of each list of keys that has unfinished updates. */
+  readonly updateBatches: Map<string, UpdateBatch>;
 }
 
 const { signal, timeoutMs, deadline, token } = callKinds;
@@ -70,6 +83,7 @@ const rules = clientOptionRules<UpdateOptions>(
     initialTtlMs: { ...ttlKind, isExact: true },
     sharesLease: Kind.boolean,
     guess: { ...Kind.any, isInternal: true },
+    mayApplyTwice: { ...Kind.boolean, isInternal: true },
   },
   { ttl: insteadOf("ttlMs"), lease: insteadOf("ttlMs", "use ttlMs, or a transaction") },
 );
@@ -79,14 +93,13 @@ export async function updateKeys(
   givenKeys: readonly Bytes[],
   updater: MultiUpdater<KeyValue, Bytes>,
   options: UpdateOptions,
-  dependencies: Omit<UpdateQueueDependencies, "onEmpty"> & {
-    updateQueues: Map<string, UpdateQueue>;
-  },
+  dependencies: UpdateDependencies & { readonly txn: Txn; readonly keyspace: Keyspace },
 ): Promise<UpdateResult<Pairs>> {
-  const { caller, keyspace, updateQueues } = dependencies;
+  const { caller, ttlLeases, txn, keyspace, updateBatches } = dependencies;
   const keys = distinctKeys(givenKeys);
   const read = withoutNullish(rules.read(options));
-  const { maxAttempts = 100, sharesLease: isShared = false, signal, token } = read;
+  const { maxAttempts = 100, sharesLease: isShared = false, mayApplyTwice = false } = read;
+  const { signal, token, guess } = read;
   const { timeoutMs } = caller.shareTimeLimit(read)();
   const [prefix = "", ...names] = [keyspace.prefix, ...keys].map(latin1);
   const owner = isShared ? prefix : names.map((name) => prefix + name).join("\u0100");
@@ -96,13 +109,20 @@ export async function updateKeys(
       : { ttlMs, owner, isShared, key: keyspace.key(keys[0] ?? toBytes("")) },
   );
   const name = JSON.stringify([token, prefix, names]);
-  const onEmpty = () => {
-    if (updateQueues.get(name) === queue) updateQueues.delete(name);
+  const enqueue = (call: UpdateCall) => {
+    const latest = updateBatches.get(name);
+    if (latest && caller.order.share(latest.turn)) return latest.add(call);
+    const writes = keys.map((key) => ({ key: keyspace.key(key) }));
+    const turn = caller.order.enter({ kind: "update", writes });
+    const onEmpty = (): unknown => updateBatches.get(name) === batch && updateBatches.delete(name);
+    const batch = new UpdateBatch(
+      { keys, token, guess },
+      { caller, ttlLeases, txn, turn, onEmpty },
+    );
+    updateBatches.set(name, batch);
+    batch.add(call);
   };
-  const queue: UpdateQueue =
-    updateQueues.get(name) ?? new UpdateQueue(keys, token, { onEmpty, ...dependencies });
-  updateQueues.set(name, queue);
-  // The queue runs the function, which must see its own caller's AsyncLocalStorage.
+  // The batch runs the function, which must see its own caller's AsyncLocalStorage.
   const inContext = captureContext();
   const toChanges = (changes: Awaited<ReturnType<typeof updater>>): Changes => {
     checkChanges(changes, keys.length);
@@ -112,10 +132,11 @@ export async function updateKeys(
   };
   const run = (pairs: Pairs) =>
     whenResolved(
-      inContext(() => updater(pairs.map(copyOf))),
+      inContext(() => updater(pairs)),
       toChanges,
     );
-  return queue.add({ run, maxAttempts, signal, timeoutMs, expiry, initialExpiry }, read.guess);
+  const limits = { maxAttempts, mayApplyTwice, signal, timeoutMs };
+  return new UpdateCall({ run, enqueue, expiry, initialExpiry, ...limits }, caller).result.promise;
 }
 
 /** @internal Applies `next` to a value, or to a promise's result. A value costs no extra turn. */
@@ -125,13 +146,6 @@ export function whenResolved<Value, Result>(
 ): Result | Promise<Result> {
   const isPromise = typeof (value as PromiseLike<Value> | undefined)?.then === "function";
   return isPromise ? Promise.resolve(value).then(next) : next(value as Value);
-}
-
-/** A function may change its value in place, which must not affect the result of another. */
-function copyOf(pair: KeyValue | undefined): KeyValue | undefined {
-  return (
-    pair && new KeyValue({ ...pair, key: Buffer.from(pair.key), value: Buffer.from(pair.value) })
-  );
 }
 
 function distinctKeys(given: readonly Bytes[]): Uint8Array[] {

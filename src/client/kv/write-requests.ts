@@ -1,5 +1,6 @@
 // Defines the options of puts and deletes, and builds put requests. Transactions use them too.
 
+import { latin1 } from "../../base/bytes.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { type Advice, Kind } from "../../base/options/option-rules.ts";
 import { ttlKind } from "../../base/options/ttl.ts";
@@ -7,7 +8,9 @@ import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
+import type { Expiry } from "../lease/ttl-leases.ts";
 import { rangeAdvice } from "./key-range.ts";
+import type { Keyspace } from "./keyspace.ts";
 
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
@@ -44,21 +47,19 @@ const putKinds = {
 };
 
 /** The rules for a put that grants no lease of its own. */
-export const putRules = clientOptionRules<Omit<PutOptions, "ttlMs">>("put", putKinds, {
+const putRules = clientOptionRules<Omit<PutOptions, "ttlMs">>("put", putKinds, {
   ttl: insteadOfLease("use { ttlMs }, or pass a lease as { lease }"),
-  ttlMs: insteadOfLease(
-    "it applies only without a lease and outside a transaction. In a transaction, pass a lease from client.lease({ ttlMs })",
-  ),
+  ttlMs: insteadOfLease("it applies only without a lease"),
 });
 
-export const expiringPutRules = clientOptionRules<PutOptions>("put", {
+const expiringPutRules = clientOptionRules<PutOptions>("put", {
   ...putKinds,
   ttlMs: ttlKind,
 });
 
 /** The rules for the commit of a transaction that puts a key without a lease. */
 export const permanentTxnRules = clientOptionRules<CallOptions>("commit", callKinds, {
-  ttl: { text: "pass a lease from client.lease({ ttlMs }) to each op.put", isFatal: () => true },
+  ttl: { text: "pass { ttlMs } to each op.put", isFatal: () => true },
 });
 
 /** Returns advice that is fatal unless the options attach the key to a lease. */
@@ -66,16 +67,30 @@ function insteadOfLease(text: string): Advice {
   return { text, isFatal: ({ lease }) => leaseId(lease as PutOptions["lease"]) === 0n };
 }
 
-/** Builds a put request. The key does not yet include the namespace's prefix. */
-export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
-  const { ignoreValue = false } = options;
-  return {
-    key: toBytes(key),
-    value: toBytes(ignoreValue ? (value ?? "") : value),
-    lease: leaseId(options.lease),
-    prevKv: options.prevKv ?? false,
-    ignoreValue,
-    ignoreLease: options.ignoreLease ?? false,
+/** A put request. With an expiry, it needs a lease from `TtlLeases` before it is sent. */
+export type Put = PutRequest & { readonly expiry: Expiry | undefined };
+
+/** Validates the options of a put. The result has `ttlMs` only if the put needs a lease for it. */
+export function readPutOptions(options: PutOptions): PutOptions {
+  // `false` results from `isTemporary && ttlMs`.
+  if ((options.ttlMs ?? false) === false || leaseId(options.lease) !== 0n)
+    return putRules.read(options);
+  // `read` would treat 0 and "" as unset.
+  if (!options.ttlMs) expiringPutRules.check({ ttlMs: options.ttlMs });
+  return expiringPutRules.read(options);
+}
+
+/** Validates and copies the arguments of a put, and returns a function that builds its request. */
+export function preparePut(key: Bytes, value: Bytes, options: PutOptions) {
+  const { ignoreValue = false, ignoreLease = false, prevKv = false } = options;
+  const [ownKey, bytes] = [toBytes(key), toBytes(ignoreValue ? (value ?? "") : value)];
+  const lease = leaseId(options.lease);
+  const { ttlMs, sharesLease: isShared = false } = readPutOptions(options);
+  return (keyspace: Keyspace): Put => {
+    const key = keyspace.key(ownKey);
+    const owner = ttlMs ? latin1(isShared ? keyspace.prefix : key) : "";
+    const expiry = ttlMs && lease === 0n ? { ttlMs, owner, isShared, key } : undefined;
+    return { key, value: bytes, lease, prevKv, ignoreValue, ignoreLease, expiry };
   };
 }
 

@@ -89,9 +89,8 @@ export class KeptKeys implements AsyncDisposable {
   readonly #writeOptions: CallOptions = {
     signal: this.#givenUp.signal,
     repeatable: true,
-    shouldResend: () => {
+    onResend: () => {
       this.#hasStrayWrite = true;
-      return true;
     },
   };
   readonly #writeQueue = new SerialQueue();

@@ -18,6 +18,7 @@ import { headerOf, type ResponseHeader } from "../kv/results.ts";
 import type { ContenderGates } from "../recipes/contender-gates.ts";
 import type { KeepAlive } from "./keep-alive.ts";
 import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
+import type { TtlLeases } from "./ttl-leases.ts";
 
 export interface GrantOptions extends CallOptions {
   /** The ID of the new lease. By default, the server chooses one. */
@@ -51,9 +52,11 @@ export class Leases {
   readonly #stubs: Caller["transport"]["lease"];
   readonly #keyspace: Keyspace;
   readonly #keepAlive: KeepAlive;
+  readonly #ttlLeases: TtlLeases | undefined;
 
   /** @internal */
-  constructor(caller: Caller, keyspace: Keyspace, keepAlive: KeepAlive) {
+  constructor(caller: Caller, keyspace: Keyspace, keepAlive: KeepAlive, ttlLeases?: TtlLeases) {
+    this.#ttlLeases = ttlLeases;
     this.#caller = caller;
     this.#stubs = caller.transport.lease;
     this.#keyspace = keyspace;
@@ -62,7 +65,7 @@ export class Leases {
 
   /** @deprecated This method is internal. Use `client.namespace(prefix).leases`. */
   under(keyspace: Keyspace): Leases {
-    return new Leases(this.#caller, keyspace, this.#keepAlive);
+    return new Leases(this.#caller, keyspace, this.#keepAlive, this.#ttlLeases);
   }
 
   /** Grants a lease and keeps it alive until it is released, revoked or lost. */
@@ -154,7 +157,11 @@ export class Leases {
 
   async #revoke(id: bigint, options: CallOptions): Promise<ResponseHeader> {
     const ID = checkedId(id);
-    const response = await this.#caller.write(this.#stubs.leaseRevoke, { ID }, options);
+    this.#ttlLeases?.forget(ID);
+    const access = { kind: "write", heldSince: options?.heldSince } as const;
+    const response = await this.#caller.inOrder(access, (turn) =>
+      this.#caller.write(this.#stubs.leaseRevoke, { ID }, options, callRules, turn),
+    );
     return headerOf(response);
   }
 

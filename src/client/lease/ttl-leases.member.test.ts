@@ -2,6 +2,7 @@ import { expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Transport } from "../connection/grpc-transport.ts";
+import { compare, op } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
 
 const dayMs = 86_400_000;
@@ -50,6 +51,32 @@ describeStores("ttl/", (store) => {
       expect(await leaseOf("k")).not.toBe(reused);
     },
   );
+
+  test("each put of a transaction gets its own TTL, in any branch and at each commit", async () => {
+    const { client, grants, leaseOf } = recording();
+    const nested = client.txn().do(op.put("b", "1", { ttlMs: 70_000 }));
+    const txn = client
+      .txn()
+      .when(compare.missing("a"))
+      .do(op.put("a", "1", { ttlMs: 50_000 }), nested, op.put("c", "1"))
+      .otherwise(op.put("d", "1", { ttlMs: 90_000 }));
+    await txn.commit();
+    const [a = 0n, b = 0n, c] = await Promise.all([..."abc"].map(leaseOf));
+    expect([grants.get(a), grants.get(b), c]).toEqual([50, 70, 0n]);
+    await txn.commit();
+    expect(grants.get(await leaseOf("d"))).toBeGreaterThanOrEqual(90);
+  });
+
+  test("a pipeline succeeds after the client has revoked the lease that it was reusing", async () => {
+    const { client, leaseOf } = recording();
+    for (const value of "12") await client.put("k", value, { ttlMs: dayMs });
+    await client.leases.revoke(await leaseOf("k"));
+    const [, last] = await Promise.all([
+      client.put("k", "3", { ttlMs: dayMs }),
+      client.delete("k"),
+    ]);
+    expect(last.deleted).toBe(1);
+  });
 
   test("a shorter TTL takes effect", async () => {
     const { client, grants, leaseOf } = recording();

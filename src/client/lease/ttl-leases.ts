@@ -63,8 +63,8 @@ const singleUse = { mark: 0x7074746cn, maxKeys: 8, timeoutMs: 1_000 };
 
 export class TtlLeases {
   readonly #caller: Caller;
-  /** The latest lease of each owner. When the map is full, it is cleared. */
-  readonly #latest = new Map<string, Grant>();
+  /** The latest lease of each owner, and the leases by ID. When the map is full, it is cleared. */
+  readonly #latest = new Map<string | bigint, Grant>();
   /** The leases to check, oldest first. Those that do not fit are left to expire. */
   readonly #granted = new BoundedQueue<Grant>(sweep.maxLeases);
   readonly #firstKeys = new Set<string>();
@@ -75,53 +75,68 @@ export class TtlLeases {
   }
 
   /**
-   * Runs `write` with a lease for `expiry`. If that lease turns out to be gone or unusable, it runs
-   * `write` once more with a new one. An infinite TTL needs no lease.
+   * Runs `write` with a lease for each expiry. If a lease turns out to be gone or unusable, it runs
+   * `write` once more with new ones. An infinite TTL needs no lease.
    */
   async attach<Result extends { readonly revision: number }>(
-    expiry: Expiry,
+    expiries: readonly Expiry[],
     remaining: TimeLimit,
-    write: (lease: bigint) => Promise<Result>,
+    write: (idOf: (expiry: Expiry) => bigint) => Promise<Result>,
   ): Promise<Result> {
-    if (expiry.ttlMs === Number.POSITIVE_INFINITY) return write(0n);
-    const formerId = this.#isFirstWrite(expiry) && this.#leaseOf(expiry.key, remaining());
+    const finite = expiries.filter(({ ttlMs }) => Number.isFinite(ttlMs));
+    if (finite.length === 0) return write(() => 0n);
+    finite.sort((one, other) => one.ttlMs - other.ttlMs);
+    const distinct = [...new Map(finite.map((expiry) => [nameOf(expiry), expiry])).values()];
+    const formerIds = distinct.map(
+      (expiry) => this.#isFirstWrite(expiry) && this.#leaseOf(expiry.key, remaining()),
+    );
     for (let isLast = false; ; isLast = true) {
       const options = remaining();
-      const grant =
-        formerId && !isLast
-          ? this.#grantFor(
-              { ...expiry, isShared: false, owner: latin1(expiry.key) },
-              options,
-              "single-use",
-            )
-          : this.#grantFor(expiry, options, isLast ? "new" : "any");
-      const isReused = grant.uses++ > 0;
-      let id: bigint | undefined;
-      grant.unanswered++;
+      const grants = distinct.map((expiry, at) => {
+        if (isLast || !formerIds[at])
+          return this.#grantFor(expiry, options, isLast ? "new" : "any");
+        const own = { ...expiry, isShared: false, owner: latin1(expiry.key) };
+        return this.#grantFor(own, options, "single-use");
+      });
+      const reused = grants.filter((grant) => grant.uses++ > 0);
+      const granted = () => Promise.all(grants.map(({ id }) => id));
+      let isGranted = false;
+      for (const grant of grants) grant.unanswered++;
       try {
         // A write that has a lease must not be overtaken by the time limit of the lease's first user.
-        const isPending = isReused && grant.revision === 0;
-        id = await (isPending
-          ? this.#caller.waitFor("a lease", options, () => grant.id)
-          : grant.id);
-        const former = formerId ? await formerId : 0n;
-        const result = await write(id);
-        grant.revision = Math.max(grant.revision, result.revision);
-        grant.unanswered--;
-        if (former >> 32n === singleUse.mark) {
+        const isPending = reused.some(({ revision }) => revision === 0);
+        const ids = await (isPending
+          ? this.#caller.waitFor("a lease", options, granted)
+          : granted());
+        isGranted = true;
+        const former = await Promise.all(formerIds);
+        const byName = new Map(distinct.map((expiry, at) => [nameOf(expiry), ids[at]]));
+        const result = await write((expiry) => byName.get(nameOf(expiry)) ?? 0n);
+        for (const grant of grants) {
+          grant.revision = Math.max(grant.revision, result.revision);
+          grant.unanswered--;
+        }
+        for (const id of former) {
+          if (!id || id >> 32n !== singleUse.mark) continue;
           const limits = { ...options, timeoutMs: singleUse.timeoutMs };
-          await this.#revokeIfEmpty(former, result.revision, limits).catch(() => {});
+          await this.#revokeIfEmpty(id, result.revision, limits).catch(() => {});
         }
         return result;
       } catch (error) {
-        if (id === undefined || isFinalFailure(error)) grant.unanswered--;
+        if (!isGranted || isFinalFailure(error)) for (const grant of grants) grant.unanswered--;
         // A put also needs permission for the other keys of its lease.
-        const isUnusable = isReused && (id === undefined || hasReason(error, "permissionDenied"));
+        const isUnusable = reused[0] && (!isGranted || hasReason(error, "permissionDenied"));
         const needsAnother = hasReason(error, "leaseNotFound") || hasReason(error, "leaseExists");
         if (isLast || !(isUnusable || needsAnother)) throw error;
-        grant.isOpen = false;
+        for (const grant of grants) grant.isOpen = false;
       }
     }
+  }
+
+  /** Stops reusing a lease that the application revokes, so that the next write needs no retry. */
+  forget(id: bigint): void {
+    const grant = this.#latest.get(id);
+    if (grant) grant.isOpen = false;
   }
 
   #isFirstWrite({ key, ttlMs }: Expiry): boolean {
@@ -179,10 +194,10 @@ export class TtlLeases {
       // A repeated grant only leaves an unused lease, which expires.
       id: this.#caller.read(transport.lease.leaseGrant, { TTL, ID }, options).then(({ ID }) => ID),
     };
-    if (this.#latest.size >= maxOwners) this.#latest.clear();
+    if (this.#latest.size >= 2 * maxOwners) this.#latest.clear();
     if (owner.length <= maxOwnerLength) this.#latest.set(name, grant);
     grant.id.then(
-      () => this.#track(grant),
+      (id) => this.#track(id, grant),
       () => {
         grant.isOpen = false;
       },
@@ -196,7 +211,8 @@ export class TtlLeases {
     return Math.max(clock.now() - steadyMs, clock.wallNow() - wallMs);
   }
 
-  async #track(grant: Grant): Promise<void> {
+  async #track(id: bigint, grant: Grant): Promise<void> {
+    this.#latest.set(id, grant);
     if (grant.ttlMs <= minRevokedTtlMs) return;
     this.#granted.push(grant);
     if (++this.#grants % sweep.everyGrants !== 0) return;
@@ -243,4 +259,9 @@ export class TtlLeases {
     });
     return true;
   }
+}
+
+/** The expiries of one write that have the same name use the lease of the longest. */
+function nameOf({ ttlMs, owner }: Expiry): string {
+  return `${Math.ceil(ttlMs / 1_000)} ${owner}`;
 }

@@ -143,10 +143,11 @@ export class Queues {
     let gate = "";
     let admitNext: (() => void) | undefined;
     let entered: Contender | undefined;
+    let heldSince: number | undefined;
     const release = async () => {
       try {
-        if (ownsLease) await lease.revoke();
-        else if (entered) await leave(this.#store({}), entered);
+        if (ownsLease) await lease.revoke({ heldSince });
+        else if (entered) await leave(this.#store({ heldSince }), entered);
       } catch (error) {
         if (entered && admitNext) gates.abandoned.set(gate, entered);
         throw error;
@@ -167,11 +168,10 @@ export class Queues {
       // With a caller's lease, this request is not cancellable. If it were abandoned but still
       // created the key, that key would block the queue for as long as the lease lives.
       let isResent = false;
-      const shouldResend = () => {
+      const onResend = () => {
         isResent = true;
-        return true;
       };
-      const queue = this.named(name, ownsLease ? { signal } : { shouldResend });
+      const queue = this.named(name, ownsLease ? { signal } : { onResend });
       const contender = await queue.enter(lease.id, value);
       entered = contender;
       if (isResent && lease.gates) inRootContext(() => void this.#sweep(lease, gate, contender));
@@ -180,6 +180,7 @@ export class Queues {
       const key = `${name}/${lease.id.toString(16)}`;
       const header = await this.named(name, { signal }).untilFirst(contender);
       if (header === undefined) throw new LeaseLostError(lease.id, `its key ${key} was deleted`);
+      heldSince = caller.order.position;
       const proclaimer = new Proclaimer(contender, contender.header.revision);
       const setValue = (newValue: Uint8Array, options: CallOptions) =>
         proclaimer.proclaim(this.#store(options), newValue);
@@ -234,10 +235,15 @@ export class Queues {
   #store(options: CallOptions): QueueStore {
     const { caller, multiplexer } = this.#shared;
     const { kv } = caller.transport;
-    const { signal } = options;
+    const { signal, heldSince } = options;
     return {
       range: (request) => caller.read(kv.range, request, options),
-      txn: (request) => caller.write(kv.txn, request, { ...options, repeatable: true }),
+      // Each transaction compares the contender's key, which defeats a late copy. `#sweep` covers a key
+      // that is missing again while its lease lives.
+      txn: (request) =>
+        caller.inOrder({ kind: "write", heldSince }, (turn) =>
+          caller.write(kv.txn, request, { ...options, repeatable: true }, undefined, turn),
+        ),
       async *changes({ key, rangeEnd }, startRevision) {
         const watcher = new Watcher(
           rangeEnd ? { from: key, to: rangeEnd } : key,

@@ -37,7 +37,7 @@ export function testClient(
   const client = new KeyspaceClient(new Keyspace(options.namespace), {
     caller,
     ttlLeases: new TtlLeases(caller),
-    updateQueues: new Map(),
+    updateBatches: new Map(),
     partialKeys: new Set<string>(),
     multiplexer,
     leases,

@@ -13,7 +13,10 @@ export interface TestStore {
   connect(intercept?: (real: Transport) => Interceptors, clock?: Clock): Client;
 }
 
-type Interceptors = { [Service in "kv" | "lease"]?: Partial<Transport[Service]> };
+type Interceptors = { [Service in "kv" | "lease"]?: Partial<Transport[Service]> } & Pick<
+  Transport,
+  "keepsOrder"
+>;
 
 export function describeStores(namespace: string, define: (store: TestStore) => void): void {
   const { PORTAL_TEST_STORE: etcd } = process.env;
@@ -41,9 +44,10 @@ export function describeStores(namespace: string, define: (store: TestStore) => 
           maxReceiveMessageBytes: 1 << 24,
           token: () => undefined,
         });
-        const { kv, lease } = intercept?.(real) ?? {};
+        const { kv, lease, ...rest } = intercept?.(real) ?? {};
         const transport = {
           ...real,
+          ...rest,
           kv: { ...real.kv, ...kv },
           lease: { ...real.lease, ...lease },
         };

@@ -20,8 +20,9 @@ import {
 } from "../../wire/generated/rpc.ts";
 import type { Landmark } from "../../wire/watch/store-history.ts";
 import { WatchCursor } from "../../wire/watch/watch-cursor.ts";
-import { clientOptionRules, lookUpChoice, wholeNumber } from "../call-options.ts";
+import { clientOptionRules, lookUpChoice } from "../call-options.ts";
 import { ClosedError, PortalError } from "../errors.ts";
+import { revisionKind } from "../kv/interim-revisions.ts";
 import { type KeySelector, rangeAdvice, toWireRange } from "../kv/key-range.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import { headerOf } from "../kv/results.ts";
@@ -61,7 +62,7 @@ export interface WatchOptions {
 const watchRules = clientOptionRules<WatchOptions>(
   "watch",
   {
-    startRevision: wholeNumber,
+    startRevision: revisionKind,
     prevKv: Kind.boolean,
     progressNotify: Kind.boolean,
     ignore: Kind.text,
@@ -113,7 +114,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     );
     this.#multiplexer = dependencies.multiplexer;
     this.#keyspace = dependencies.keyspace;
-    this.#cursor = new WatchCursor(Number(options.startRevision ?? 0));
+    this.#cursor = new WatchCursor(Math.floor(Number(options.startRevision ?? 0)));
     this.#request = createRequest(dependencies.keyspace.range(toWireRange(selector)), options);
     this.ready = markHandled(this.#readiness.promise);
     const { after } = options;

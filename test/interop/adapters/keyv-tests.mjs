@@ -21,6 +21,12 @@ export function keyvTests(store) {
     describe(`Keyv ${version}`, () => {
       entryTests(store, open);
       namespaceTests(store, open, Keyv);
+      test("deleteMany reports the keys that existed in this version's form", async () => {
+        const keyv = open();
+        await Promise.all([keyv.set("a", 1), keyv.set("c", 1)]);
+        const expected = { 5: false, 6: [true, false, true] };
+        expect(await keyv.deleteMany(["a", "b", "c"])).toEqual(expected[version]);
+      });
     });
   }
 }

@@ -12,14 +12,15 @@ const hourMs = 3_600_000;
 export function sessionTests(store) {
   describe("express-session", () => {
     raceTests(store);
+    touchTests(store);
     expiryTests(store);
     storeTests(store);
   });
 }
 
 /** `/slow` emits "slow" on the app with a function that lets the request finish. */
-export async function startSessionApp(client, { ttlMs, ...options } = {}) {
-  const sessions = createSessionStore(session, client, { ttlMs });
+export async function startSessionApp(client, { ttlMs, disableTouch, ...options } = {}) {
+  const sessions = createSessionStore(session, client, { ttlMs, disableTouch });
   const settings = { secret: "test", resave: false, saveUninitialized: false, ...options };
   const app = express().use(session({ store: sessions, ...settings }));
   app.get("/set", (request, response) => {
@@ -70,6 +71,25 @@ function raceTests(store) {
     expect([(await slow).status, await read()]).toEqual([200, {}]);
   });
 
+  test("a listed session that is saved after a logout stays deleted", async () => {
+    const { sessions, logIn } = await startSessionApp(store.client);
+    const { send, read } = await logIn();
+    const [listed] = await sessions.all();
+    await sessions.set(listed.id, Object.assign(listed, { role: "admin" }));
+    expect(await read()).toMatchObject({ role: "admin" });
+    const [stale] = await sessions.all();
+    await send("/destroy");
+    await sessions.set(stale.id, stale);
+    expect(await read()).toEqual({});
+  });
+
+  test("a new session that is saved again after a pipelined logout stays deleted", async () => {
+    const { sessions } = await startSessionApp(store.client);
+    const fresh = { cookie: {} };
+    await Promise.all([sessions.set("a", fresh), sessions.destroy("a"), sessions.set("a", fresh)]);
+    expect(await sessions.get("a")).toBeNull();
+  });
+
   test("a late touch does not undo another request's save", async () => {
     const { app, logIn } = await startSessionApp(store.client);
     const { send, read } = await logIn();
@@ -88,6 +108,18 @@ function raceTests(store) {
     const replies = await Promise.all(Array.from({ length: 45 }, (_, at) => send(paths[at % 3])));
     expect(replies.filter(({ status }) => status !== 200)).toEqual([]);
     expect(await read()).toEqual({ user: "ann" });
+  });
+}
+
+function touchTests(store) {
+  test("with disableTouch, only a save extends a session", async () => {
+    const { logIn } = await startSessionApp(store.client, { ttlMs: hourMs, disableTouch: true });
+    const [reader, writer] = [await logIn(), await logIn()];
+    skipTime(0.7 * hourMs);
+    expect(await reader.read()).toEqual({ user: "ann" });
+    await writer.send("/set?cart=1");
+    skipTime(0.7 * hourMs);
+    expect([await reader.read(), await writer.read()]).toEqual([{}, { user: "ann", cart: "1" }]);
   });
 }
 

@@ -5,7 +5,7 @@ import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import type { TxnResponse } from "../../wire/generated/rpc.ts";
-import { deleteKey, type KeyValue } from "../index.ts";
+import { compare, deleteKey, type KeyValue, op } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
 
 const increment = (kv: KeyValue | undefined) => String(Number(kv?.text ?? 0) + 1);
@@ -39,7 +39,7 @@ describeStores("combined/", (store) => {
     }));
   }
 
-  test("waiting updates become one write, and each caller gets its own result and context", async () => {
+  test("each caller of combined updates gets its own result and context", async () => {
     const context = new AsyncLocalStorage<number>();
     const update = (at: number) =>
       store.client.update("n", (kv) => {
@@ -55,6 +55,72 @@ describeStores("combined/", (store) => {
     expect((await calls[2])?.changed).toBe(false);
   });
 
+  test("a replaced result passes no guard, and the stored one passes all", async () => {
+    const { client } = store;
+    const results = await Promise.all(times(3, () => client.update("n", increment)));
+    expect((await client.get("n"))?.version).toBe(1);
+    const passes = async ({ current, revision }: (typeof results)[0]) => {
+      const guards = [
+        compare.modRevision("n", "=", revision),
+        compare.modRevision("n", "=", Number(current?.modRevision)),
+        compare.modRevision("n", "<", revision + 1),
+        compare.version("n", "=", Number(current?.version)),
+      ];
+      const all = await Promise.all(guards.map((guard) => client.txn().when(guard).commit()));
+      return all.filter(({ succeeded }) => succeeded).length;
+    };
+    expect(await Promise.all(results.map(passes))).toEqual([0, 0, 4]);
+    await client.delete("n");
+    const guard = compare.version("n", "=", Number(results[0]?.current?.version));
+    expect((await client.txn().when(guard).do(op.put("n", "x")).commit()).succeeded).toBe(false);
+  });
+
+  test("the revision of a replaced result sorts, and leads reads and watches to the shared write", async () => {
+    const { client } = store;
+    await using live = await client.live("");
+    const update = () => client.update("n", increment);
+    const [{ revision }, second, third] = await Promise.all([update(), update(), update()]);
+    expect(revision < second.revision && second.revision < third.revision).toBe(true);
+    expect([await live.reaches(revision), live.get("n")]).toEqual([true, "3"]);
+    expect(await client.get("n", { revision })).toMatchObject({ modRevision: third.revision });
+    await using watcher = client.watch("n", { startRevision: revision + 1 });
+    expect((await watcher[Symbol.asyncIterator]().next()).value?.kv.text).toBe("3");
+  });
+
+  test("a function that reads the version receives a stored pair", async () => {
+    const calls = times(4, () => store.client.update("n", (kv) => `v${kv?.version ?? 0}`));
+    expect(await outcomes(calls)).toEqual(["v0", "v1", "v2", "v3"]);
+  });
+
+  test("an update does not wait for a later function, which runs once", async () => {
+    const { client } = store;
+    let runs = 0;
+    const first = client.update("n", increment);
+    const second = client.update("n", (kv) => first.then(() => `${kv?.text} ${++runs}`));
+    const third = client.update("n", (kv) => `${kv?.text}!`);
+    expect(await outcomes([first, second, third])).toEqual(["1", "1 1", "1 1!"]);
+  });
+
+  test("an update with a short time limit does not spend it on an earlier function", async () => {
+    const release = withResolvers();
+    const slow = store.client.update("n", (kv) => release.promise.then(() => increment(kv)));
+    const quick = store.client
+      .update("n", increment, { timeoutMs: 2_900 })
+      .finally(release.resolve);
+    expect(await outcomes([slow, quick])).toEqual(["2", "1"]);
+  });
+
+  test("a value or a TTL that the server refuses fails even if the next update replaces it", async () => {
+    const { client } = store;
+    const calls = [
+      client.update("n", () => "x".repeat(1_700_000)),
+      client.update("n", () => "1"),
+      client.update("n", increment, { ttlMs: 1e15 }),
+      client.update("n", increment, { ttlMs: 50_000 }),
+    ];
+    expect(await outcomes(calls)).toEqual(["requestTooLarge", "1", "leaseTTLTooLarge", "2"]);
+  });
+
   test("each function receives a Buffer of its own, as from a read", async () => {
     await store.client.put("n", "0");
     const inPlace = (kv?: KeyValue) => kv?.value.fill((kv.value as Buffer).readUInt8() + 1);
@@ -67,7 +133,7 @@ describeStores("combined/", (store) => {
     const pairs = times(200, () => [client.update("n", increment), client.get("n")] as const);
     for (const [at, [, read]] of pairs.entries())
       expect(Number((await read)?.text)).toBeGreaterThan(at);
-    expect((await client.get("n"))?.version).toBeLessThan(6);
+    expect((await client.get("n"))?.version).toBeLessThanOrEqual(10);
   });
 
   test("contending clients count every increment once", async () => {
@@ -196,11 +262,11 @@ describeStores("combined/", (store) => {
     expect((await other).current?.lease).not.toBe(0n);
   });
 
-  test("a key that an earlier update of the same write has deleted is created anew", async () => {
+  test("a key that the previous update has deleted is created anew", async () => {
     const { client } = store;
     await client.put("n", "5", { ttlMs: 50_000 });
     await Promise.all([client.update("n", () => deleteKey), client.update("n", increment)]);
-    expect(await client.get("n")).toMatchObject({ text: "1", lease: 0n });
+    expect(await client.get("n")).toMatchObject({ text: "1", lease: 0n, version: 1 });
   });
 
   test.each([

@@ -1,0 +1,103 @@
+// Computes the states that the updates of one write pass through, and each caller's result.
+
+import { fractionOf, isInterim } from "./interim-revisions.ts";
+import { KeyValue } from "./key-value.ts";
+import type { Pairs } from "./swap.ts";
+import type { Attachment, Outcome, UpdateCall } from "./update-call.ts";
+
+/** The keys after some of the updates. */
+export interface State {
+  readonly pairs: Pairs;
+  readonly leases: readonly Attachment[];
+  /** The fraction of the last update that changed a key, or 0. */
+  readonly fraction: number;
+}
+
+/** An update's part in a write. */
+export interface Link extends State {
+  readonly call: UpdateCall;
+  readonly outcome: Outcome;
+  readonly changed: boolean;
+}
+
+/** Every practical server accepts a value of this size. */
+const smallValueBytes = 16_384;
+
+export class UpdateChain {
+  readonly links: Link[] = [];
+  readonly stored: Pairs;
+  /** The state after all links. */
+  last: State;
+  readonly #keys: readonly Uint8Array[];
+  readonly #revision: number;
+
+  /** `stored` are the pairs of `keys` at `revision`. */
+  constructor(keys: readonly Uint8Array[], stored: Pairs, revision: number) {
+    this.#keys = keys;
+    this.#revision = revision;
+    this.stored = stored;
+    this.last = { pairs: stored, leases: [], fraction: 0 };
+  }
+
+  /** A deletion ends the chain, because a key that is created again needs a new `createRevision`. */
+  get isOpen(): boolean {
+    return this.stored.every((pair, at) => !pair || this.last.pairs[at]);
+  }
+
+  /** Appends an update, and returns false instead if it needs a write of its own. */
+  add(call: UpdateCall, outcome: Outcome): boolean {
+    const { last, stored } = this;
+    const changes = "changes" in outcome ? outcome.changes : [];
+    if (changes.some((value, at) => value !== undefined && !this.#mayReplace(at, value)))
+      return false;
+    const [own, leases] = [fractionOf(this.links.length), [...last.leases]];
+    const { expiry, initialExpiry } = call.request;
+    const pairs = this.#keys.map((key, at) => {
+      const [pair, value] = [last.pairs[at], changes[at]];
+      if (!value) return value === null ? undefined : pair;
+      leases[at] = expiry ?? (pair ? leases[at] : (initialExpiry ?? call.formerLeases[at] ?? 0n));
+      const modRevision = this.#revision + own;
+      const { createRevision = modRevision, version = 0, lease = 0n } = stored[at] ?? {};
+      return new KeyValue({
+        key,
+        value,
+        createRevision,
+        modRevision,
+        version: version + own,
+        lease,
+      });
+    });
+    const changed = pairs.some((pair, at) => pair !== last.pairs[at]);
+    if (changed) this.last = { pairs, leases, fraction: own };
+    this.links.push({ call, outcome, changed, pairs, leases, fraction: this.last.fraction });
+    return true;
+  }
+
+  /** Returns a state as its caller sees it, after the write at `revision`. */
+  resultOf(state: State, revision: number, idOf: (lease: Attachment) => bigint | undefined) {
+    const current = state.pairs.map((pair, at) => {
+      if (!pair || !isInterim(pair.modRevision)) return pair;
+      const step = pair === this.last.pairs[at] ? 1 : pair.modRevision % 1;
+      return new KeyValue({
+        ...pair,
+        createRevision: this.stored[at]?.createRevision ?? revision,
+        modRevision: revision - 1 + step,
+        version: Math.floor(pair.version) + step,
+        lease: idOf(state.leases[at]) ?? pair.lease,
+      });
+    });
+    const isLast = state.fraction === this.last.fraction;
+    return { current, revision: isLast ? revision : revision - 1 + state.fraction };
+  }
+
+  /**
+   * An interim value may go unwritten only if the write proves that the server would have accepted it.
+   * It must therefore leave something to write, and must not be the largest of its key.
+   */
+  #mayReplace(at: number, value: Uint8Array | null): boolean {
+    const [stored, bytes] = [this.stored[at], this.last.pairs[at]?.value.length];
+    if (bytes === undefined) return true;
+    const provenBytes = Math.max(smallValueBytes, stored?.value.length ?? 0, value?.length ?? 0);
+    return Boolean(stored ?? value) && bytes <= provenBytes;
+  }
+}
