@@ -7,7 +7,7 @@ const files = [
   "test/store-examples.process.test.ts",
   "src/client/connection/call-order.member.test.ts",
   "src/client/kv/update.member.test.ts",
-  "src/client/kv/update-queue.member.test.ts",
+  "src/client/kv/update-batch.member.test.ts",
   "src/client/lease/ttl-leases.member.test.ts",
 ];
 const etcd = await startEtcd();
