@@ -30,8 +30,6 @@ export interface Access {
   readonly followsChecks?: boolean;
 }
 
-/** How long the application's own code can delay the calls behind it. */
-export const maxHoldMs = 3_000;
 /** The limit of unfinished calls. Further ones fail. */
 export const maxCalls = 200_000;
 /**
@@ -87,8 +85,8 @@ export class CallOrder {
   #keepsLine = true;
   #flight: Flight | undefined;
   #lastSent: Turn | undefined;
-  /** Waiting turns whose readiness depends on more than their neighbours: releases and retries. */
-  readonly #watched = new Set<Turn>();
+  /** The writes that may be sent again once the fate of their riders is known. */
+  readonly #retries = new Set<Turn>();
   #stalls = 0;
   #calls = 0;
 
@@ -163,7 +161,7 @@ export class CallOrder {
 
   /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
   whenReady(turn: Turn): Promise<void> {
-    if (turn.hasRider || turn.access.heldSince !== undefined) this.#watched.add(turn);
+    if (turn.hasRider) this.#retries.add(turn);
     return new Promise((resolve) => {
       turn.onReady = resolve;
       this.#wake(turn);
@@ -228,11 +226,12 @@ export class CallOrder {
   delay(turn: Turn, cause: Delay): () => void {
     const count = (step: number) => {
       for (const lane of turn.written) lane.delays[cause] += step;
-      if (cause === "stall") this.#stalls += step;
+      if (cause !== "stall") return;
+      this.#stalls += step;
       this.#advance();
     };
     count(1);
-    for (const other of cause === "stall" ? turn.later : this.#watched) this.#wake(other);
+    if (cause === "stall") for (const other of turn.later) this.#wake(other);
     return () => count(-1);
   }
 
@@ -246,9 +245,12 @@ export class CallOrder {
       const mayBeOwn = delays.function > 0 || (delays.schema > 0 && !followsChecks);
       if (kind !== "read" || !mayBeOwn) found.add(lastWrite);
     }
-    if (heldSince !== undefined)
-      for (const lane of this.#lanes.all())
-        if (lane.writtenAt > heldSince) found.add(lane.lastWrite);
+    for (const { delays, lastWrite, writtenAt } of heldSince === undefined
+      ? []
+      : this.#lanes.all()) {
+      const mayBeOwn = delays.function > 0 && lastWrite?.access.kind === "update";
+      if (writtenAt > Number(heldSince) && !mayBeOwn) found.add(lastWrite);
+    }
     return [...found].filter((turn) => turn !== undefined);
   }
 
@@ -259,7 +261,6 @@ export class CallOrder {
     if (access.kind === "read")
       return isDelayed(other, "stall") && !(access.followsChecks && isDelayed(other, "schema"));
     const isRelease = access.heldSince !== undefined;
-    if (isRelease && isDelayed(other, "function")) return true;
     if (access.kind !== "write" || other.state !== "sent" || !this.#keepsOrder()) return false;
     return other.flight === this.#flight || (isRelease && !isDelayed(other, "stall"));
   }
@@ -271,7 +272,7 @@ export class CallOrder {
   #land(turn: Turn, state: Turn["state"]): void {
     const isLast = turn.state === "sent" && --(turn.flight as Flight).unanswered === 0;
     turn.state = state;
-    if (isLast) for (const other of this.#watched) this.#wake(other);
+    if (isLast) for (const other of this.#retries) this.#wake(other);
   }
 
   /** Moves the head to the first unsent write, and wakes the writes that the line no longer holds. */
@@ -288,7 +289,7 @@ export class CallOrder {
     if (!turn?.onReady || (turn.calls > 0 && !this.isReady(turn))) return;
     turn.onReady();
     turn.onReady = undefined;
-    this.#watched.delete(turn);
+    this.#retries.delete(turn);
   }
 
   #admit(): number {
@@ -308,6 +309,11 @@ export class CallOrder {
     turn.calls += step;
     return turn.calls;
   }
+}
+
+/** Returns how long a call's function or schema can delay the calls behind it. */
+export function holdMsOf({ timeoutMs }: { readonly timeoutMs: number }): number {
+  return Math.min(3_000, timeoutMs / 3);
 }
 
 function areWrites(one: Turn, other: Turn): boolean {

@@ -1,7 +1,7 @@
 // Tests the order of plain writes across keys, which only Portal keeps.
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { Portal } from "../../portal.ts";
 import { Client, op, prefix } from "../index.ts";
@@ -64,19 +64,26 @@ test.each([false, true])("an unlock follows the writes under its lock (lease: %s
   const lock = await client.lock("l", own ? { lease: await client.lease({ ttlMs: 60_000 }) } : {});
   await using watcher = client.watch(lock.key);
   await watcher.ready;
-  const calls = [client.put("g", "1"), client.put("g", "2"), client.update("h", () => "1")];
+  const calls = [
+    client.put("g", "1"),
+    client.put("g", "2"),
+    client.update("h", () => sleep(20, "1")),
+  ];
   await lock.unlock();
   const { value } = await watcher[Symbol.asyncIterator]().next();
   for (const { revision } of await Promise.all(calls))
     expect(revision).toBeLessThan(Number(value?.revision));
 });
 
-test("an unlock does not wait for an update's function", async () => {
+test("an update's function can release a lock without losing its place", async () => {
   const client = connect();
-  const [lock, unlocked] = [await client.lock("l"), withResolvers<string>()];
-  const update = client.update("f", () => unlocked.promise);
+  const lock = await client.lock("l");
+  const update = client.update("f", () =>
+    sleep(1)
+      .then(() => lock.unlock())
+      .then(() => "first"),
+  );
   const append = client.update("f", (kv) => `${kv?.text}!`);
-  unlocked.resolve(await lock.unlock().then(() => "first"));
   await update;
   expect((await append).current?.text).toBe("first!");
 });

@@ -6,7 +6,7 @@ import { withoutIndex } from "../../base/options/ttl.ts";
 import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
-import { maxHoldMs, type Turn } from "../connection/call-order.ts";
+import { holdMsOf, type Turn } from "../connection/call-order.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
 import type { TtlLeases } from "../lease/ttl-leases.ts";
@@ -146,8 +146,7 @@ export class Kv {
     const { order, clock } = this.#caller;
     const limits = remaining();
     const ends = [order.delay(turn, "schema")];
-    const holdMs = Math.min(maxHoldMs, limits.timeoutMs / 3);
-    const timer = clock.setTimer(holdMs, () => ends.push(order.delay(turn, "stall")));
+    const timer = clock.setTimer(holdMsOf(limits), () => ends.push(order.delay(turn, "stall")));
     try {
       const value = toBytes(await this.#caller.waitFor("the schema", limits, check));
       timer.cancel();

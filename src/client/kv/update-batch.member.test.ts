@@ -101,13 +101,16 @@ describeStores("combined/", (store) => {
     expect(await outcomes([first, second, third])).toEqual(["1", "1 1", "1 1!"]);
   });
 
-  test("an update with a short time limit does not spend it on an earlier function", async () => {
-    const release = withResolvers();
-    const slow = store.client.update("n", (kv) => release.promise.then(() => increment(kv)));
-    const quick = store.client
-      .update("n", increment, { timeoutMs: 2_900 })
-      .finally(release.resolve);
-    expect(await outcomes([slow, quick])).toEqual(["2", "1"]);
+  test("the time limit of a later update does not cost an earlier one its place", async () => {
+    const { client } = store;
+    const release = withResolvers<string>();
+    const slow = client.update("n", () => release.promise);
+    const quick = client.update("n", increment, { timeoutMs: 100 });
+    const last = client.put("n", "last");
+    expect(await outcomes([quick])).toEqual(["deadlineExceeded"]);
+    release.resolve("slow");
+    await Promise.all([slow, last]);
+    expect(await stored()).toBe("last");
   });
 
   test("a value or a TTL that the server refuses fails even if the next update replaces it", async () => {

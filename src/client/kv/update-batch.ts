@@ -14,7 +14,7 @@
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
-import type { Turn } from "../connection/call-order.ts";
+import { holdMsOf, type Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, PortalError } from "../errors.ts";
 import type { Expiry, TtlLeases } from "../lease/ttl-leases.ts";
@@ -59,8 +59,6 @@ export class UpdateBatch implements Place {
   #round = new AbortController();
   /** The waiting calls whose changes the round is writing. */
   #writing: { readonly calls: Set<UpdateCall>; copies: number } | undefined;
-  /** Shortens the wait for the first call's function. */
-  #limitWait: ((patienceMs: number) => void) | undefined;
   #conflicts = 0;
   #maxLinks = maxCombined;
   #readMs = 0;
@@ -75,7 +73,6 @@ export class UpdateBatch implements Place {
   add(call: UpdateCall): void {
     call.place = this;
     if (this.#calls.add(call).size === 1) void this.#run();
-    else this.#limitWait?.(call.patienceMs);
   }
 
   remove(call: UpdateCall): void {
@@ -139,15 +136,13 @@ export class UpdateBatch implements Place {
     const { clock } = this.#dependencies.caller;
     const { links } = chain;
     const startMs = clock.now();
-    const calls = this.#first(this.#maxLinks);
-    for (const call of calls) {
+    for (const call of this.#first(this.#maxLinks)) {
       const { pairs } = chain.last;
       let attempt = this.#attemptOf(call, pairs);
       while (attempt && !attempt.outcome) {
         // A finished update waits for later functions only as long as another round would take.
         const spareMs = startMs + Math.min(maxChainMs, 2 * this.#readMs) - clock.now();
-        const limitMs = links[0] ? spareMs : Math.min(...calls.map((one) => one.patienceMs));
-        await this.#waitFor(attempt.ended, limitMs);
+        await this.#waitFor(attempt.ended, links[0] ? spareMs : holdMsOf(call.request));
         if (!attempt.outcome && links.length > 0) return;
         if (!attempt.outcome) call.leave();
         attempt = this.#attemptOf(call, pairs);
@@ -180,22 +175,11 @@ export class UpdateBatch implements Place {
     return call.place === this ? started : undefined;
   }
 
-  /** Waits for a function for up to `limitMs`, or less if a call with less patience joins. */
-  async #waitFor(ended: Promise<void> | undefined, limitMs: number): Promise<void> {
-    const { clock } = this.#dependencies.caller;
-    let [timer, endMs] = [{ cancel() {} }, Number.POSITIVE_INFINITY];
-    await new Promise<void>((resolve) => {
-      this.#limitWait = (patienceMs) => {
-        if (clock.now() + patienceMs >= endMs) return;
-        timer.cancel();
-        endMs = clock.now() + patienceMs;
-        timer = clock.setTimer(Math.max(1, patienceMs), resolve);
-      };
-      this.#limitWait(limitMs);
-      void ended?.then(resolve);
+  #waitFor(ended: Promise<void> | undefined, limitMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#dependencies.caller.clock.setTimer(Math.max(1, limitMs), resolve);
+      void ended?.then(() => resolve(timer.cancel()));
     });
-    this.#limitWait = undefined;
-    timer.cancel();
   }
 
   /** Writes the chain's last state. After a conflict, it may return the state for the next round. */

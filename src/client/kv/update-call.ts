@@ -7,7 +7,7 @@
 
 import { listenForAbort } from "../../base/async/abort.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
-import { maxHoldMs, type Turn } from "../connection/call-order.ts";
+import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import { cancelled } from "../errors.ts";
 import type { Expiry } from "../lease/ttl-leases.ts";
@@ -85,11 +85,6 @@ export class UpdateCall {
       signal?.removeEventListener("abort", cancel);
     };
     this.#enqueue();
-  }
-
-  /** How long this call lets a function wait, whether it is its own or that of an earlier update. */
-  get patienceMs(): number {
-    return Math.min(maxHoldMs, this.request.timeoutMs / 3);
   }
 
   /** Ends the call. Further results are ignored. */
