@@ -7,10 +7,8 @@ import { mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { formatWithOptions, promisify } from "node:util";
+import { promisify } from "node:util";
 import { afterAll, expect, test } from "vitest";
-import { z } from "zod";
-import * as portalKv from "../src/index.ts";
 import { removeFolder } from "./support/remove-folder.ts";
 import { runExampleIn } from "./support/run-example.ts";
 
@@ -31,29 +29,12 @@ test("examples/cluster.mjs keeps its data after the leader stops", async () => {
   expect(await runExample("cluster.mjs")).toBe("members: m1,m2,m3\nstill here\nstill here\n");
 });
 
-test.each([["docs/store/node.md", 6]])(
-  "%s prints the documented output",
-  async (name, minBlocks) => {
-    const portal = await portalKv.Portal.start({ memory: true });
-    const page = readFileSync(join(root, name), "utf8");
-    try {
-      const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
-      expect(blocks.length).toBeGreaterThanOrEqual(minBlocks);
-      // Run every block twice, because a reader may rerun the program on the same store.
-      for (const [, code] of [...blocks, ...blocks]) {
-        const promised = [...(code as string).matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
-        expect(await runBlock(code as string, portal.client), code).toEqual(promised);
-      }
-    } finally {
-      await portal.close();
-    }
-  },
-);
-
 test.each([
-  ["libraries/grpc.md", 6],
-  ["start/first-app.md", 2],
-])("docs/%s prints the documented output", async (name, minLines) => {
+  ["libraries/grpc.md", 6, 1],
+  ["start/first-app.md", 2, 1],
+  // A reader may run the program again on the same store.
+  ["store/node.md", 20, 2],
+])("docs/%s prints the documented output and exits", async (name, minLines, runs) => {
   const page = readFileSync(join(root, "docs", name), "utf8");
   const project = join(folder, name);
   for (const directory of ["node_modules", "proto"]) {
@@ -67,18 +48,9 @@ test.each([
   const program = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map((match) => match[1]).join("\n");
   writeFileSync(join(project, "page.mjs"), program);
   const promised = [...program.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
-  const { stdout } = await promisify(execFile)(process.execPath, ["page.mjs"], { cwd: project });
-  expect(stdout.trimEnd().split("\n")).toEqual(promised);
+  for (let run = 0; run < runs; run++) {
+    const { stdout } = await promisify(execFile)(process.execPath, ["page.mjs"], { cwd: project });
+    expect(stdout.trimEnd().split("\n")).toEqual(promised);
+  }
   expect(promised.length).toBeGreaterThanOrEqual(minLines);
 });
-
-/** Runs a block with `client` and the package's exports in scope, and returns the printed lines. */
-async function runBlock(code: string, client: portalKv.Client): Promise<string[]> {
-  const lines: string[] = [];
-  const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
-  const scope = { ...portalKv, z, client, console: { log } };
-  const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
-  const run = new AsyncFunction(...Object.keys(scope), code) as (...values: unknown[]) => unknown;
-  await run(...Object.values(scope));
-  return lines;
-}

@@ -5,15 +5,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
-/** The imports that independent blocks assume. */
-const imports = [
-  'import { allKeys, Client, compare, deleteKey, hasReason, op, Portal, prefix, range } from "portal-kv";',
-  'import { z } from "zod";',
-];
-/** Pages whose blocks are independent of each other, by program name. */
-const independentBlockPages = { "client-guide.mjs": "store/node.md" };
 /** Pages whose blocks together form one program, by program name. */
-const singleProgramPages = {
+const pages = {
+  "client-guide.mjs": "store/node.md",
   "groupcache-guide.mjs": "libraries/cache.md",
   "grpc-guide.mjs": "libraries/grpc.md",
   "micro-guide.mjs": "libraries/toolkit.md",
@@ -24,22 +18,16 @@ const singleProgramPages = {
 export function writeGuidePrograms(folder) {
   const write = (name, about, lines) =>
     writeFileSync(join(folder, name), `${[`// ${about}`, ...lines].join("\n").trimEnd()}\n`);
-  for (const [name, page] of Object.entries(independentBlockPages)) {
-    write(name, `The blocks of docs/${page}, one after the other.`, [
-      ...imports,
-      "const client = new Client({ endpoints: process.argv[2] });",
-      ...blocksOf(page, "js").map((block) => `{\n${block}}`),
-      "await client.close();",
-    ]);
-  }
-  for (const [name, page] of Object.entries(singleProgramPages)) {
+  for (const [name, page] of Object.entries(pages)) {
     const program = blocksOf(page, "js").join("\n");
-    const withEndpoint = program.replaceAll('"127.0.0.1:2379"', "process.argv[2]");
+    const withEndpoint = program
+      .replaceAll('"127.0.0.1:2379"', "process.argv[2]")
+      .replace('dataDir: "./data"', "memory: true");
     write(name, `The program of docs/${page}.`, [withEndpoint]);
   }
   mkdirSync(join(folder, "proto"), { recursive: true });
   writeFileSync(join(folder, "proto/greeter.proto"), blocksOf("libraries/grpc.md", "proto")[0]);
-  return Object.keys({ ...independentBlockPages, ...singleProgramPages });
+  return Object.keys(pages);
 }
 
 function blocksOf(page, language) {
