@@ -26,6 +26,7 @@ import { Leases } from "./lease/leases.ts";
 import { TtlLeases } from "./lease/ttl-leases.ts";
 import { Maintenance } from "./maintenance.ts";
 import type { SharedConnections } from "./recipes/queues.ts";
+import { Origins } from "./typed/origins.ts";
 import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 
 /** @internal */
@@ -294,7 +295,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     caller,
     ttlLeases,
     updateBatches: new Map(),
-    partialKeys: new Set(),
+    origins: new Origins(),
     multiplexer: new WatchMultiplexer(caller),
     leases: new Leases(caller, new Keyspace(), keepAlive, ttlLeases),
     keepAlive,

@@ -76,7 +76,9 @@ export type {
   TypedEvent,
   TypedKeys,
   TypedOptions,
+  TypedPutOptions,
   TypedWatcher,
+  TypedWriteOptions,
 } from "./typed/typed-keys.ts";
 export { ClientKeySource, type Entry, type KeyChange } from "./watch/key-source.ts";
 export type { LiveMap, LiveOptions } from "./watch/live-map.ts";

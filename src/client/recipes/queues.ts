@@ -34,6 +34,7 @@ import { Keyspace } from "../kv/keyspace.ts";
 import type { KvDependencies } from "../kv/kv.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Leases } from "../lease/leases.ts";
+import type { Origins } from "../typed/origins.ts";
 import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 import { Watcher } from "../watch/watcher.ts";
 import { ContenderGates } from "./contender-gates.ts";
@@ -65,8 +66,7 @@ export interface LockOptions {
 export interface SharedConnections extends KvDependencies {
   readonly multiplexer: WatchMultiplexer;
   readonly leases: Leases;
-  /** The keys in which typed views have seen data that their schema hides. */
-  readonly partialKeys: Set<string>;
+  readonly origins: Origins;
 }
 
 interface AcquireRequest {

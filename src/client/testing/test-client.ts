@@ -9,6 +9,7 @@ import { Keyspace } from "../kv/keyspace.ts";
 import { KeepAlive } from "../lease/keep-alive.ts";
 import { Leases } from "../lease/leases.ts";
 import { TtlLeases } from "../lease/ttl-leases.ts";
+import { Origins } from "../typed/origins.ts";
 import { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 
 const fastRetries: CallerOptions = {
@@ -38,7 +39,7 @@ export function testClient(
     caller,
     ttlLeases: new TtlLeases(caller),
     updateBatches: new Map(),
-    partialKeys: new Set<string>(),
+    origins: new Origins(),
     multiplexer,
     leases,
   });

@@ -1,8 +1,6 @@
 // Keeps the digits of integers above 2^53 that another program stored. JSON.parse rounds them, and
 // Node 20 gives no access to the source text of a number.
 
-import { InvalidValueError } from "../errors.ts";
-
 /** Matches strings too, so that the digits within a string are skipped. */
 const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
@@ -10,7 +8,7 @@ const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
  * Gives the rounded integers in `json` the digits that they have in `stored`. Throws if several
  * stored integers round to the same number.
  */
-export function restoreDigits(json: string, stored: string, key: string): string {
+export function restoreDigits(json: string, stored: string): string {
   if (!/\d{16}/.test(stored)) return json;
   const digits = new Map<string, string | null>();
   for (const token of stored.match(tokens) ?? []) {
@@ -20,7 +18,6 @@ export function restoreDigits(json: string, stored: string, key: string): string
   }
   return json.replace(tokens, (token) => {
     if (digits.get(token) !== null) return digits.get(token) ?? token;
-    const problem = `several stored integers round to ${token}. Store them as strings`;
-    throw new InvalidValueError("write", key, new Error(problem));
+    throw new Error(`several stored integers round to ${token}. Store them as strings`);
   });
 }

@@ -46,6 +46,7 @@ const valibot = {
 };
 
 const stored = async (key = "k"): Promise<Any> => (await client.get(key))?.json();
+const keep = { hidden: "keep" } as const;
 const bump: Edit = (one) => ({ ...one, n: one.n + 1 });
 const mapValues = (record: Any, edit: Edit) =>
   Object.fromEntries(Object.entries(record).map(([name, one]) => [name, edit(one)]));
@@ -135,9 +136,11 @@ describe.each<[string, Any]>([
       (name) => ({ media: { kind: "video", size: name.length } }),
     ],
   ])("and %s that one version lacks", (_, narrowFields, wideFields, fields) => {
+    // A fallback that the caller copies counts as written, unless the caller asks to keep the value.
+    const ofCopy = fields === note ? {} : keep;
     const document = () => documentOf(fields);
     const start = async (wrap?: Edit): Promise<View> => {
-      await client.typed("", schemaOf(s, wideFields)).put("k", document());
+      await client.typed("", schemaOf(s, wideFields)).put("k", document(), { hidden: "drop" });
       return client.typed("", schemaOf(s, narrowFields, wrap));
     };
     const expectEdited = async (edit: Edit) => {
@@ -148,7 +151,11 @@ describe.each<[string, Any]>([
     test.each(Object.entries({ ...edits, ...itemEdits, "objects in place": mutate }))(
       "an update of %s keeps it",
       async (_, edit) => {
-        await (await start()).update("k", edit);
+        await (await start()).update(
+          "k",
+          edit,
+          edit === mutate || edit === edits.nothing ? {} : ofCopy,
+        );
         await expectEdited(edit);
       },
     );
@@ -157,32 +164,36 @@ describe.each<[string, Any]>([
       "a get and a put of %s keep it",
       async (_, edit) => {
         const view = await start();
-        await view.put("k", edit(await view.get("k")));
+        await view.put(
+          "k",
+          edit(await view.get("k")),
+          edit === mutate || edit === edits.nothing ? ofCopy : keep,
+        );
         await expectEdited(edit);
       },
     );
 
     test.each(Object.entries(reads))("a put of a copy from %s keeps it", async (_, read) => {
       const view = await start();
-      await view.put("k", bump(await read(view)));
+      await view.put("k", bump(await read(view)), keep);
       await expectEdited(bump);
     });
 
     test("an update of frozen objects keeps it", async () => {
-      await (await start(s.frozen)).update("k", itemEdits["all items"] as Edit);
+      await (await start(s.frozen)).update("k", itemEdits["all items"] as Edit, ofCopy);
       await expectEdited(itemEdits["all items"] as Edit);
     });
 
     test("an update of a deep clone keeps it", async () => {
       const edit = edits["a grandchild"] as Edit;
-      await (await start()).update("k", (one) => edit(structuredClone(one)));
+      await (await start()).update("k", (one) => edit(structuredClone(one)), keep);
       await expectEdited(edit);
     });
 
     test("a move to another key keeps it", async () => {
       const view = await start();
-      await view.updateAll(["k", "moved"], ([one]) => [deleteKey, bump(one)]);
-      await view.put("k", await view.get("moved"));
+      await view.updateAll(["k", "moved"], ([one]) => [deleteKey, bump(one)], ofCopy);
+      await view.updateAll(["k", "moved"], ([, one]) => [one, deleteKey]);
       await expectEdited(bump);
     });
 
@@ -191,8 +202,8 @@ describe.each<[string, Any]>([
         await start();
         await view.put("k", itemEdits["all items"]?.(await view.get("k")));
       }
-      expect(warnings).toEqual([expect.stringMatching(/"k" drops .* in items\.0\./)]);
-      expect((await stored()).child).toEqual(document().child);
+      expect(warnings).toEqual([expect.stringMatching(/"k" drops .* Pass { hidden: "keep" }/)]);
+      if (fields === note) expect((await stored()).child).toEqual(document().child);
     });
   });
 
@@ -216,7 +227,7 @@ describe.each<[string, Any]>([
     test.each(["update", "put"])("each version sees the other's %s", async (call) => {
       const next: View = client.typed("", migrate(s.object({ name: text, n: s.number() })));
       const write = async (view: View, edit: Edit) =>
-        call === "put" ? view.put("k", edit(await view.get("k"))) : view.update("k", edit);
+        call === "put" ? view.put("k", edit(await view.get("k")), keep) : view.update("k", edit);
       await client.put("k", '{"user":"ann","n":1,"other":"ann"}');
       await write(next, (one) => ({ ...one, name: "bob" }));
       expect(await old.get("k")).toEqual({ user: "bob", n: 1 });
@@ -236,17 +247,17 @@ describe.each<[string, Any]>([
     expect(warnings).toEqual([expect.stringContaining("in full.")]);
   });
 
-  test("an update refuses to edit the fallback for a newer object", async () => {
+  test("only an edit of its fallback replaces a newer object", async () => {
     const look = s.object({ theme: s.picklist(["light"]), size: s.number() });
     const schema = s.object({ n: s.number(), look: s.fallback(look, { theme: "light", size: 1 }) });
     const view: View = client.typed("", schema);
     await client.put("k", '{"n":1,"look":{"theme":"sepia","size":5}}');
-    await expect(
-      view.update("k", (one) => ({ ...one, look: { ...one.look, size: 2 } })),
-    ).rejects.toThrow("look is a fallback");
     await view.update("k", bump);
-    await view.put("k", bump(await view.get("k")));
+    await view.put("k", bump(await view.get("k")), keep);
     expect(await stored()).toEqual({ n: 3, look: { theme: "sepia", size: 5 } });
+    await view.update("k", (one) => ({ ...one, look: { ...one.look, size: 2 } }));
+    expect((await stored()).look).toEqual({ theme: "light", size: 2 });
+    expect(warnings).toEqual([expect.stringContaining("in look.theme.")]);
   });
 
   test("an update does not add a fallback's fields to a newer variant", async () => {
@@ -265,7 +276,7 @@ describe.each<[string, Any]>([
     ["variants", media("text").media, [{ kind: "a" }, { kind: "b" }], { kind: "text", size: 1 }],
   ])("an append keeps several %s behind one fallback", async (_, item, list, added) => {
     await client.put("k", JSON.stringify(list));
-    await client.typed("", s.array(item)).update("k", (one: Any) => [...one, added]);
+    await client.typed("", s.array(item)).update("k", (one: Any) => [...one, added], keep);
     expect([await stored(), warnings]).toEqual([[...list, added], []]);
   });
 
@@ -319,25 +330,25 @@ test("a put of a copy keeps the current fields, with their digits, instead of th
   await client.put("k", JSON.stringify(bob));
   const read = await view.get("k");
   await client.put("k", '{"name":"bob","n":1,"ref":1234567890123456789}');
-  const { previous } = await view.put("k", bump(read), { prevKv: true, ttlMs: 60_000 });
+  const { previous } = await view.put("k", bump(read), { ...keep, prevKv: true, ttlMs: 60_000 });
   const now = await client.get("k");
   expect(now?.text).toBe('{"name":"bob","n":2,"ref":1234567890123456789}');
   expect([previous?.json(), now?.lease === 0n]).toMatchObject([{ n: 1 }, false]);
-  await view.put("moved", (await view.get("k")) as Any);
+  await view.updateAll(["k", "moved"], ([one]) => [deleteKey, one]);
   expect((await client.get("moved"))?.text).toBe(now?.text);
 });
 
 test("a view that is created for each call keeps the hidden fields", async () => {
   const users = () => client.namespace("app/").typed("", User);
   await client.put("app/k", JSON.stringify(bob));
-  await users().put("k", bump(await users().get("k")));
+  await users().put("k", Object.assign((await users().get("k")) as Any, { n: 2 }));
   expect([await stored("app/k"), warnings]).toEqual([bump(bob), []]);
 });
 
 test("a put that reads first is not overtaken by a plain call", async () => {
   const view = client.typed("", User);
   await client.put("k", JSON.stringify(bob));
-  const next = bump(await view.get("k"));
+  const next = Object.assign((await view.get("k")) as Any, { n: 2 });
   const [, seen] = await Promise.all([view.put("k", next), stored(), client.delete("k")]);
   expect([seen, await stored()]).toEqual([bump(bob), undefined]);
   await client.put("k", JSON.stringify(bob));
@@ -376,14 +387,14 @@ test("an edit of a list warns if the schema filters out stored items", async () 
 test("an update's function can parse its argument", async () => {
   const Team = z.object({ byName: z.record(z.string(), User) });
   await client.put("k", JSON.stringify({ byName: { bob } }));
-  await client.typed("", Team).update("k", (one) => Team.parse(one));
+  await client.typed("", Team).update("k", (one) => Team.parse(one), keep);
   expect(await stored()).toEqual({ byName: { bob } });
 });
 
 test("a get and a put keep a number behind a fallback", async () => {
   const view = client.typed("", User.extend({ size: z.number().max(50).catch(10) }));
   await client.put("k", '{"name":"bob","n":1,"size":100}');
-  await view.put("k", bump(await view.get("k")));
+  await view.put("k", bump(await view.get("k")), keep);
   expect(await stored()).toEqual({ name: "bob", n: 2, size: 100 });
 });
 
@@ -392,7 +403,7 @@ test("a put of a copy replaces a value that has become invalid", async () => {
   await client.put("k", JSON.stringify(bob));
   const read = await view.get("k");
   await client.put("k", "{");
-  await view.put("k", bump(read));
+  await view.put("k", bump(read), keep);
   expect(await stored()).toEqual({ name: "bob", n: 2 });
 });
 
@@ -407,7 +418,7 @@ test("a view keeps the fields of more keys than it remembers", async () => {
   }
   const view = client.typed("many/", User);
   const last = (await view.list()).at(-1) as Any;
-  await view.put(last.key, bump(last.value));
+  await view.put(last.key, Object.assign(last.value, { n: 2 }));
   expect(await stored(`many/${last.key}`)).toEqual(bump(bob));
 });
 

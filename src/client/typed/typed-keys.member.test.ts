@@ -168,11 +168,11 @@ test.each([
   onTestFinished(() => warn.mockRestore());
   const view = client.typed("", schema);
   const add = () => view.update("k", (one) => ({ n: (one?.n ?? 0) + 1 }), { ttlMs: 60_000 });
-  // The first put reads the key again, because the view has seen a field that it strips.
+  // The first put reads the key again, to keep the field that the view strips.
   await client.put("k", '{"n":0,"note":""}');
   await view.get("k");
   const results = await Promise.all([
-    view.put("k", { n: 10 }, { ttlMs: 60_000 }),
+    view.put("k", { n: 10 }, { ttlMs: 60_000, hidden: "keep" }),
     view.get("k"),
     add(),
     view.get("k"),

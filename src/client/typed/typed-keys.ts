@@ -1,51 +1,57 @@
 // A view of a prefix whose values are JSON that a Standard Schema checks.
 //
 // Invariant: the view can read whatever it has written. A write therefore validates the JSON that a
-// reader will see, instead of the object that the caller passed. `ValueEncoder` chooses that JSON.
+// reader will see, instead of the object that the caller passed.
 //
-// Several versions of an application can share a prefix, so a write keeps the stored data that this
-// view's schema hides. An update has that data at hand. A put has it if its argument is an object that
-// the view returned. A put of any other value reads the key first, but only if the client has seen hidden
-// data in that key. Remembering the data instead would save a request, but an unrelated put could then
-// restore a field long after its owner removed it.
+// Invariant: the stored result of a write depends only on its arguments and on the stored value.
+// Earlier reads can only cause a warning.
+//
+// Several versions of an application can share a prefix, so a stored value may hold data that this
+// view's schema hides. `merge` decides which of it a write keeps, and the encoder chooses the JSON.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { emitAsWarning, invokeCallback } from "../../base/async/invoke-callback.ts";
-import { markHandled } from "../../base/async/mark-handled.ts";
+import { toJson } from "../../base/encoding/strict-json.ts";
 import { checkSchema } from "../../base/options/check-message.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { withoutIndex } from "../../base/options/ttl.ts";
-import type { Bytes } from "../bytes.ts";
-import { type CallOptions, clientOptionRules } from "../call-options.ts";
+import { toText } from "../bytes.ts";
+import { clientOptionRules } from "../call-options.ts";
 import type { Caller } from "../connection/caller.ts";
 import { InvalidValueError, invalidArgument } from "../errors.ts";
 import { allKeys, type KeyRange, type KeySelector } from "../kv/key-range.ts";
-import type { KeyValue } from "../kv/key-value.ts";
 import type { RangeOptions, ReadOptions } from "../kv/range-request.ts";
 import type { DeleteResult, PutResult } from "../kv/results.ts";
-import {
-  type Change,
-  checkChanges,
-  deleteKey,
-  type MultiUpdater,
-  type UpdateOptions,
-  type UpdateResult,
-  type Updater,
-  whenResolved,
-} from "../kv/update.ts";
+import type { Pairs } from "../kv/swap.ts";
+import type { Change, MultiUpdater, UpdateOptions, UpdateResult, Updater } from "../kv/update.ts";
+import { checkChanges, deleteKey, whenResolved } from "../kv/update.ts";
 import type { DeleteOptions, PutOptions } from "../kv/write-requests.ts";
 import { ClientKeySource, type KeyAccess } from "../watch/key-source.ts";
 import { type LiveMap, type LiveOptions, openLiveMap } from "../watch/live-map.ts";
 import type { Watcher, WatchOptions } from "../watch/watcher.ts";
 import { restoreDigits } from "./large-integers.ts";
-import { type Base, type Origins, trace, unmark } from "./origins.ts";
-import { type Encoded, run, type Steps, ValueEncoder, type Written } from "./value-encoder.ts";
-import { isRecord } from "./value-tree.ts";
+import { type Merged, merge, type Write } from "./merge.ts";
+import { type Origins, rootOf, type Source } from "./origins.ts";
+import type { Encoded, Steps } from "./value-encoder.ts";
+import * as encoder from "./value-encoder.ts";
+import { optional, readForUpdate, readStored, run } from "./value-encoder.ts";
+import * as tree from "./value-tree.ts";
 
 export interface TypedOptions {
   /** Makes `list`, `watch` and `live` report an invalid stored value here and skip it. */
   readonly onInvalid?: (error: InvalidValueError) => void;
 }
+
+export interface TypedWriteOptions {
+  /**
+   * What happens to stored data that the schema hides. "keep" treats the value as an edited copy of
+   * the stored one, and "drop" as a replacement. By default, the data stays only with an object that
+   * the view returned or that has the same `id`.
+   */
+  readonly hidden?: "keep" | "drop";
+}
+
+export type TypedPutOptions = PutOptions & TypedWriteOptions;
 
 export interface TypedEntry<Value> {
   /** The key without the view's prefix. */
@@ -71,7 +77,13 @@ export interface TypedKeysDependencies {
   readonly caller: Caller;
   /** The namespace that contains the view's prefix. */
   readonly namespace: string;
-  readonly partialKeys: Set<string>;
+  readonly origins: Origins;
+}
+
+interface Update extends Pick<Write, "hidden"> {
+  readonly keys: readonly string[];
+  readonly updater: (values: never) => unknown;
+  readonly current: unknown[];
 }
 
 const rules = clientOptionRules<TypedOptions>(
@@ -80,28 +92,18 @@ const rules = clientOptionRules<TypedOptions>(
   { ttl: { text: "pass ttlMs to each put", isFatal: () => true } },
 );
 
-/** A client that has seen hidden data in this many keys assumes that every key has some. */
-const maxPartialKeys = 10_000;
-
 /**
  * Checked JSON values under a prefix, created with `client.typed`. Keys omit the prefix. A value
  * that does not fit the schema fails the call with an `InvalidValueError`.
  */
 export class TypedKeys<Value, Input = Value> {
   readonly #prefix: string;
-  readonly #encoder: ValueEncoder<Value>;
+  readonly #schema: StandardSchemaV1;
   readonly #onInvalid: TypedOptions["onInvalid"];
   readonly #client: KeyAccess;
   readonly #caller: Caller;
-  /** Settles when the calls that wait for an asynchronous check have been sent or have failed. */
-  #unsent: Promise<void> | undefined;
-  /** For each key, the last of those calls. `allKeys` stands for any other selector. */
-  readonly #unsentByKey = new Map<unknown, Promise<void>>();
-  /** The full names of the keys in which any view of this client has seen hidden data. */
-  readonly #partialKeys: Set<string>;
   readonly #fullPrefix: string;
-  /** The objects that this view returned without some of their stored data. */
-  readonly #origins = new WeakMap() as Origins;
+  readonly #origins: Origins;
   #hasWarned = false;
 
   /** @internal `client` must have `prefix` as its namespace. */
@@ -111,50 +113,64 @@ export class TypedKeys<Value, Input = Value> {
     options: TypedOptions,
     dependencies: TypedKeysDependencies,
   ) {
-    this.#partialKeys = dependencies.partialKeys;
+    this.#origins = dependencies.origins;
     this.#fullPrefix = dependencies.namespace + prefix;
     this.#client = dependencies.client;
     checkSchema(`The schema of "${prefix}"`, schema ?? null);
     this.#prefix = prefix;
-    this.#encoder = new ValueEncoder(schema);
+    this.#schema = schema;
     this.#onInvalid = rules.read(options)?.onInvalid;
     this.#caller = dependencies.caller;
   }
 
   /** Reads one value. Resolves to undefined if the key does not exist. */
   async get(key: string, options?: ReadOptions): Promise<Value | undefined> {
-    const kv = await this.#afterWrites([key], options, (call) => this.#client.kv.get(key, call));
+    const kv = await this.#client.kv.getAfterChecks(key, options);
     return kv && run(this.#decode(kv.keyText, kv.value));
   }
 
   /**
-   * Checks a value and writes it. If it is a value that the view has read, or an edited copy of the
-   * key's value, it keeps the stored data that the schema hides. Any other value replaces the key's.
+   * Checks a value and writes it. If the value has an `id`, or holds an object that the view returned
+   * without some of its stored fields, the put reads the key first to keep that record's fields.
    */
-  async put(key: string, value: Input, options?: PutOptions): Promise<PutResult> {
-    const origin = this.#origins.get(value);
-    const encoded = run(this.#encodePut(key, value, origin));
-    const isPartial =
-      this.#partialKeys.has(this.#fullPrefix + key) || this.#partialKeys.size >= maxPartialKeys;
+  async put(key: string, value: Input, options?: TypedPutOptions): Promise<PutResult> {
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
-    const given = withoutIndex(options, arguments[3]);
-    return this.#inOrder([key], encoded, given, (call, fresh) => {
-      // Invalid options, such as a bare TTL, go straight to the put, which refuses them.
-      const reads = isPartial && !origin && Object(value) === value && isRecord(call ?? {});
-      const revise = async (stored: Uint8Array) => {
-        // A put can always replace an invalid value.
-        const read = await (async () => run(this.#encoder.read(stored, false)))().catch(() => {});
-        return (await run(this.#encodePut(key, value, read?.base, fresh))).text;
-      };
-      return this.#client.kv.putRevised(key, fresh.text, call, reads ? revise : undefined);
+    const [hidden, call] = splitOptions(withoutIndex(options, arguments[3]));
+    const fresh = run(this.#named("write", key, encoder.encodeInput(this.#schema, value)));
+    const name = this.#fullPrefix + key;
+    const reads = tree.branchesOf(value).flatMap((one) => rootOf(this.#origins.get(one)) ?? []);
+    // A put writes every visible field, so by default it keeps none that a fallback hides.
+    const hiddenOf = (root: Source) =>
+      root.hidden.filter((one) => hidden || tree.isStripped(one) || tree.isBranch(one.given));
+    const own = reads.find((root) => root.key === name && hiddenOf(root).length > 0);
+    const sample = reads[0]?.hidden.find(tree.isStripped) ?? this.#origins.samples.get(name);
+    this.#origins.samples.delete(name);
+    if (hidden ? hidden === "drop" : !own && !tree.idOf(value)) {
+      if (!hidden && sample && tree.holds(value, sample)) this.#warn(key, sample);
+      return this.#client.kv.putRevised(key, fresh, call);
+    }
+    const mergeWith = (root: Source, one: unknown) =>
+      merge(this.#origins, { isPut: true, hidden, roots: [root], values: [one] })(0);
+    // The caller may change the value while the put waits.
+    const copy = tree.cloneOf(value);
+    const asRead = own && { ...mergeWith(own, value), written: copy };
+    return this.#client.kv.putRevised(key, fresh, call, async (bytes) => {
+      // A put can always replace an invalid value.
+      const now = await run(optional(readStored(this.#schema, bytes)));
+      if (!now) return fresh;
+      const root = this.#origins.trace(name, now.json, now.value);
+      // If the hidden data has changed since the read, the key may hold another record by now.
+      const isCurrent = own && tree.isSame(hiddenOf(own), hiddenOf(root));
+      const merged = asRead && isCurrent ? asRead : mergeWith(root, copy);
+      const steps = this.#encode(key, () => merged, toText(bytes));
+      const written = merged.kept[0] && (await run(optional(steps)));
+      if (!written) this.#warn(key, merged.kept[0] ?? merged.lost[0]);
+      return written?.text ?? fresh;
     });
   }
 
   delete(selector: KeySelector, options?: DeleteOptions): Promise<DeleteResult> {
-    const key = typeof selector === "string" ? selector : allKeys;
-    return this.#inOrder([key], undefined, options, (call) =>
-      this.#client.kv.delete(selector, call),
-    );
+    return this.#client.kv.delete(selector, options);
   }
 
   /** Counts all keys of the view, or those in `range`, without checking their values. */
@@ -209,13 +225,13 @@ export class TypedKeys<Value, Input = Value> {
   }
 
   /**
-   * Changes one value atomically. See `Kv.update`. The parts that `updater` returns unchanged keep
-   * their stored JSON, and the stored data that the schema hides stays with its object.
+   * Changes one value atomically. See `Kv.update`. A transform is not applied again to the parts that
+   * `updater` returns unchanged, and the fields that the schema strips stay with their record.
    */
   async update(
     key: string,
     updater: Updater<Value, Input>,
-    options?: UpdateOptions,
+    options?: UpdateOptions & TypedWriteOptions,
   ): Promise<UpdateResult<Value | undefined>> {
     const changeOne: MultiUpdater<Value, Input> = ([value]) =>
       whenResolved(updater(value), (change) => [change]);
@@ -227,106 +243,48 @@ export class TypedKeys<Value, Input = Value> {
   async updateAll(
     keys: readonly string[],
     updater: MultiUpdater<Value, Input>,
-    options?: UpdateOptions,
+    options?: UpdateOptions & TypedWriteOptions,
   ): Promise<UpdateResult<readonly (Value | undefined)[]>> {
+    const [hidden, call] = splitOptions(options);
     // The result is decoded before the write, so that a schema cannot fail an update that took effect.
     const current: (Value | undefined)[] = [];
-    const updateText: MultiUpdater<KeyValue, Bytes> = (pairs) =>
-      run(this.#change(keys, pairs, updater, current));
-    const result = await this.#afterWrites(keys, options, (call) =>
-      this.#client.kv.updateAll(keys, updateText, call),
-    );
-    return { ...result, current };
+    const change = (pairs: Pairs) => run(this.#change({ keys, updater, hidden, current }, pairs));
+    return { ...(await this.#client.kv.updateAll(keys, change, call)), current };
   }
 
   /** Runs an update's function, and returns the new texts. It writes their values to `current`. */
-  *#change(
-    keys: readonly string[],
-    pairs: readonly (KeyValue | undefined)[],
-    updater: MultiUpdater<Value, Input>,
-    current: unknown[],
-  ): Steps<Change<string>[]> {
-    const [origins, marked] = [new Map() as Origins, new Set<unknown>()];
-    const [bases, values]: [(Base | undefined)[], unknown[]] = [[], []];
+  *#change({ keys, updater, hidden, current }: Update, pairs: Pairs): Steps<Change<string>[]> {
+    const roots: (Source | undefined)[] = [];
     for (const kv of pairs) {
       const read =
-        kv && (yield* this.#named("read", kv.keyText, this.#encoder.read(kv.value, true)));
-      bases.push(read?.base);
-      values.push(
-        read?.base && trace(origins, read.value, read.base, read.isPartial ? marked : undefined),
-      );
+        kv && (yield* this.#named("read", kv.keyText, readForUpdate(this.#schema, kv.value)));
+      roots.push(read && this.#origins.trace(this.#fullPrefix + kv.keyText, read.json, read.value));
     }
-    let changes: readonly Change<Input>[] | undefined;
-    try {
-      changes = yield updater(values as Value[]);
-    } finally {
-      if (marked.size > 0) unmark(origins, marked.add(changes));
-    }
-    checkChanges(changes, pairs.length);
+    const values = yield* this.#origins.lend(roots, updater);
+    checkChanges(values, keys.length);
+    const mergeAt = merge(this.#origins, { hidden, roots, values: values ?? [] });
+    const former = pairs.map((kv) => kv?.text).join();
     const texts: Change<string>[] = [];
     for (const [at, key] of keys.entries()) {
-      const change = changes?.[at];
+      const [change, kv] = [values?.[at], pairs[at]];
       if (change === undefined || change === deleteKey) {
-        texts[at] = change === undefined ? undefined : deleteKey;
-        current[at] = change === undefined ? bases[at]?.read : undefined;
+        texts[at] = change as Change<never>;
+        current[at] = kv && !change ? yield* this.#decode(key, kv.value) : undefined;
       } else {
-        const steps = this.#encoder.update({ bases, origins }, at, change);
-        const encoded = yield* this.#named("write", key, steps);
-        texts[at] = this.#textOf(key, encoded, bases);
-        current[at] = encoded.value;
+        const steps = this.#encode(key, () => mergeAt(at), former);
+        const written = yield* this.#named("write", key, steps);
+        texts[at] = written.text;
+        current[at] = this.#origins.handOut(this.#fullPrefix + key, written);
       }
     }
     return texts;
   }
 
-  /** Encodes a put, and adds the hidden data that belongs to `value` if it is a copy of `base`. */
-  *#encodePut(
-    key: string,
-    value: Input,
-    base?: Base,
-    fresh?: Encoded<Value>,
-  ): Steps<Encoded<Value>> {
-    fresh ??= yield* this.#named("write", key, this.#encoder.put(value));
-    if (!base) return fresh;
-    const steps = this.#encoder.putCopy(fresh, value, base, this.#origins);
-    return { ...fresh, text: this.#textOf(key, yield* this.#named("write", key, steps), [base]) };
-  }
-
-  /** Sends a read or an update at once, unless a call on one of its keys is unsent. */
-  #afterWrites<Options extends CallOptions, Result>(
-    keys: readonly string[],
-    options: Options | undefined,
-    send: (options?: Options) => Promise<Result>,
-  ): Promise<Result> {
-    // Other keys do not count, because an asynchronous schema may read them.
-    const mustWait =
-      this.#unsent && [allKeys, keys].flat().some((key) => this.#unsentByKey.has(key));
-    return mustWait ? this.#inOrder([keys].flat(), undefined, options, send) : send(options);
-  }
-
-  /** Sends a call at once, unless its own check or that of an earlier write is still running. */
-  async #inOrder<Checked, Options extends CallOptions, Result>(
-    keys: readonly unknown[],
-    checked: Checked | Promise<Checked>,
-    options: Options | undefined,
-    send: (options: Options | undefined, checked: Checked) => Promise<Result>,
-  ): Promise<Result> {
-    const earlier = this.#unsent;
-    if (!earlier && !(checked instanceof Promise)) return send(options, checked);
-    const ready = markHandled(Promise.all([checked, earlier]));
-    const remaining = this.#caller.shareTimeLimit(options ?? {});
-    const turn = this.#caller.waitFor("the schema", remaining(), () => ready);
-    const unsent = Promise.allSettled([earlier, turn]).then(() => {
-      if (this.#unsent === unsent) this.#unsent = undefined;
-      for (const key of keys)
-        if (this.#unsentByKey.get(key) === unsent) this.#unsentByKey.delete(key);
-    });
-    this.#unsent = unsent;
-    for (const key of keys) this.#unsentByKey.set(key, unsent);
-    const [value] = await turn;
-    // A copy would turn invalid options, such as a bare TTL or a Date, into empty ones.
-    if (options !== undefined && !isRecord(options)) return send(options ?? undefined, value);
-    return send({ ...(options as Options), timeoutMs: remaining().timeoutMs }, value);
+  /** Encodes the result of a merge with the stored text `former`. */
+  *#encode(key: string, merged: () => Merged, former: string): Steps<Encoded & { text: string }> {
+    const encoded = yield* encoder.encodeMerged(this.#schema, merged());
+    this.#warn(key, encoded.lost);
+    return { ...encoded, text: restoreDigits(toJson(encoded.json), former) };
   }
 
   async *#events(watcher: Watcher): AsyncGenerator<TypedEvent<Value>, void> {
@@ -340,18 +298,9 @@ export class TypedKeys<Value, Input = Value> {
     }
   }
 
-  /** Reads a value for the application, and prepares for a put of it if it lacks stored data. */
   *#decode(key: string, bytes: Uint8Array, advice?: string): Steps<Value> {
-    const { value, base } = yield* this.#named(
-      "read",
-      key,
-      this.#encoder.read(bytes, false),
-      advice,
-    );
-    if (base) trace(this.#origins, value, base);
-    if (base && this.#partialKeys.size < maxPartialKeys)
-      this.#partialKeys.add(this.#fullPrefix + key);
-    return value;
+    const read = yield* this.#named("read", key, readStored(this.#schema, bytes), advice);
+    return this.#origins.handOut(this.#fullPrefix + key, read) as Value;
   }
 
   async #decodeOrSkip(key: string, bytes: Uint8Array, onInvalid: TypedOptions["onInvalid"]) {
@@ -365,28 +314,29 @@ export class TypedKeys<Value, Input = Value> {
     }
   }
 
-  /** Returns the text to store. It warns of the first write that drops hidden data. */
-  #textOf(key: string, { text, dropped }: Written, bases: readonly (Base | undefined)[]): string {
-    if (dropped && !this.#hasWarned) {
-      this.#hasWarned = true;
-      emitAsWarning(
-        `A write of ${JSON.stringify(this.#prefix + key)} drops stored data that the schema hides, in ${dropped.join(".") || "the value"}. If another version needs that data, use update with spread copies, or let the schema pass it through`,
-      );
-    }
-    return restoreDigits(text, bases.map((base) => base?.text).join(), this.#prefix + key);
+  /** Warns of the view's first write that drops hidden data. */
+  #warn(key: string, dropped: tree.Pin | undefined): void {
+    if (!dropped || this.#hasWarned) return;
+    this.#hasWarned = true;
+    emitAsWarning(
+      `A write of ${JSON.stringify(this.#prefix + key)} drops stored data that the schema hides, in ${dropped.path.join(".") || "the value"}. Pass { hidden: "keep" } for an edit of the same record, or { hidden: "drop" } for a replacement`,
+    );
   }
 
-  /** Runs the steps of the encoder, and names the key if they fail. */
-  *#named<Result>(
-    action: "read" | "write",
-    key: string,
-    steps: Steps<Result>,
-    advice?: string,
-  ): Steps<Result> {
+  /** Runs `steps`, and names the key if they fail. */
+  *#named<Out>(action: "read" | "write", key: string, steps: Steps<Out>, advice = ""): Steps<Out> {
     try {
       return yield* steps;
     } catch (cause) {
       throw new InvalidValueError(action, this.#prefix + key, cause, advice);
     }
   }
+}
+
+/** Separates `hidden` from the other options. Invalid ones pass through, for `Kv` to refuse. */
+function splitOptions<Options extends TypedWriteOptions>(options: Options | undefined) {
+  if (!tree.isRecord(options) || !options.hidden) return [undefined, options] as const;
+  const { hidden, ...others } = options as Options;
+  if (hidden === "keep" || hidden === "drop") return [hidden, others] as const;
+  throw invalidArgument('The option hidden must be "keep" or "drop"');
 }

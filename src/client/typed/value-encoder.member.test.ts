@@ -91,7 +91,7 @@ test.each<Case>([
     "keeps a value that a fallback hides",
     z.object({ a: z.literal("old").catch("old"), stock: z.number() }),
     { a: "new", stock: 1 },
-    sell,
+    (one) => Object.assign(one, { stock: 0 }),
     { a: "new", stock: 0 },
   ],
   [
@@ -312,10 +312,17 @@ test.each<Case>([
     ambiguous,
   ],
   [
-    "refuses a copy under a new key",
+    "transforms a copy under a new key once",
     z.record(z.string(), Item),
     { a: { price: 1, stock: 1 } },
     ({ a }) => ({ b: sell(a) }),
+    { b: { price: 1, stock: 0 } },
+  ],
+  [
+    "refuses a clone under a new key",
+    z.record(z.string(), Item),
+    { a: { price: 1, stock: 1 } },
+    ({ a }) => ({ b: structuredClone(a) }),
     ambiguous,
   ],
 ])("an update %s", async (_, schema, json, change, expected) => {
@@ -359,18 +366,41 @@ test("a value keeps its transformed fields when it moves to another key", async 
   expect([...live]).toEqual([["b", { price: 1999, stock: 1 }]]);
 });
 
-test.each([
-  z.object({}).transform(() => ({ at: Date.now() })),
-  z.object({
-    at: z
-      .number()
-      .default(() => Math.floor(Date.now() / 1000))
-      .transform((s) => s * 1000),
-  }),
-])("refuses a schema that would read the clock on every read", async (schema) => {
-  await expect(client.typed("", schema as Any).put("k", {})).rejects.toThrow(
-    "at could read back differently",
-  );
+test.each<[string, (time: number) => unknown]>([
+  ["number", (time) => time],
+  ["date", (time) => new Date(time)],
+  ["text", (time) => new Date(time).toISOString()],
+])("accepts a %s that is computed from the time, whenever the clock ticks", async (_, convert) => {
+  for (const object of [z.object, z.strictObject])
+    for (let ticks = 0; ticks < 16; ticks++) {
+      let [runs, time] = [0, Date.now()];
+      const schema = object({ ...Item.shape, token: z.string().default(uuid) }).transform((one) => {
+        time += (ticks >> (runs++ % 4)) & 1;
+        return { ...one, at: convert(time) };
+      });
+      const view = client.typed("", schema);
+      const extra = object === z.object ? { secret: 1 } : {};
+      await view.put("k", { price: 1, stock: 3, ...extra }, { hidden: "drop" });
+      const token = (await view.get("k"))?.token;
+      await view.update("k", sell, { hidden: "keep" });
+      await view.update("k", ({ at: _, ...one }: Any) => sell(one));
+      const json: Any = (await client.get("k"))?.json();
+      expect({ ...json, at: undefined }, `ticks ${ticks}`).toEqual({ price: 1, stock: 1, token });
+    }
+});
+
+test("an update runs the schema on the stored value and on the new one", async () => {
+  const check = vi.fn((value: unknown) => value);
+  await updated(z.preprocess(check, z.object({ stock: z.number() })), { stock: 1, views: 1 }, sell);
+  expect(check.mock.calls.map(([one]) => one)).toEqual([
+    { stock: 1, views: 1 },
+    { stock: 0, views: 1 },
+  ]);
+});
+
+test("an update refuses a value that contains itself", async () => {
+  const tie = (one: Any) => Object.assign(one, { self: one });
+  expect(await updated(User, bob, tie)).toContain('Cannot write "k"');
 });
 
 test("validates a large value a fixed number of times", async () => {

@@ -1,407 +1,229 @@
 // Chooses the JSON that a typed view stores. A read is always `schema(stored JSON)`.
 //
-// Invariants: a stored value reads back the same every time, and an update changes only what its
-// function changed. A write that cannot meet them throws.
+// A Standard Schema is opaque and has no inverse. The encoder therefore "pins" each part of the output,
+// by storing it in place of the input, wherever it reads back unchanged. That fixes generated defaults,
+// removes stripped input and overwrites a value that a fallback hid. The input stays only where a
+// transform would apply twice. Storing the output in a wrapper would be simpler, but other clients could
+// not read it. The schema sees only stored JSON and candidates for it.
 //
-// A Standard Schema is opaque and has no inverse, so the encoder experiments. It "pins" each part of
-// the output by storing it in place of the input, and keeps the pins that read back unchanged. That
-// fixes generated defaults and fallbacks, and leaves the input in place where a transform would
-// apply twice. Storing the output in a wrapper would be simpler, but other clients could not read it.
-//
-// The same experiment keeps the data that a schema hides. If a write has to replace the stored JSON,
-// the encoder puts back each hidden part that leaves the output unchanged.
-//
-// The methods are generators that yield the schema's results, so that one implementation serves both
-// kinds of schema. A put with a synchronous schema must not wait, or later calls would overtake it.
+// The functions are generators that yield the schema's results, so that one implementation serves both
+// kinds of schema, and a write with a synchronous schema never waits.
 
-import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { StandardSchemaV1 as Schema } from "@standard-schema/spec";
 import { isThenable, toJson } from "../../base/encoding/strict-json.ts";
 import { validValue } from "../../base/options/check-message.ts";
 import { Status } from "../../base/status.ts";
-import { parseJson, toText } from "../bytes.ts";
-import { type Merged, mergeUpdate, resembles } from "./merge-update.ts";
-import {
-  type Base,
-  conversionsOf,
-  hasSameId,
-  isAligned,
-  isHiding,
-  type Origins,
-  partOf,
-} from "./origins.ts";
-import {
-  at,
-  type Difference,
-  differences,
-  isRecord,
-  isSame,
-  kindOf,
-  leavesOf,
-  nameOf,
-  type Path,
-  prefixesOf,
-  show,
-} from "./value-tree.ts";
+import { parseJson } from "../bytes.ts";
+import type { Edit, Merged } from "./merge.ts";
+import type { Difference, Pin } from "./value-tree.ts";
+import * as tree from "./value-tree.ts";
 
-export interface Written {
-  readonly text: string;
-  /** A position at which the write drops hidden data that the application may have meant to keep. */
-  readonly dropped?: Path | undefined;
-}
+const { at, differences, holds, isSame, kindOf, show, within, withPins } = tree;
 
-export type Encoded<Value> = Written & { readonly value: Value };
-type Decoded<Value> = { value: Value; isPartial: boolean; base?: Base };
-type Settled<Value> = { encoded: Encoded<Value>; unpinned: Difference[] };
-type Restored = Written & { lost: Difference[] };
-type Pinned = { json: unknown; read: unknown; kept?: ReadonlySet<Difference> };
-/** The values that an update's function received, for all of its keys. */
-type Received = { readonly bases: readonly (Base | undefined)[]; readonly origins: Origins };
 export type Steps<Result> = Generator<unknown, Result, never>;
+/** Some JSON, with the output that a schema gave for it. */
+type Reading = { readonly schema: Schema; readonly json: unknown; readonly value: unknown };
+/** `lost` is the first hidden data that the write drops without being asked to. */
+export type Encoded = Reading & { readonly lost: Pin | undefined };
 
-export class ValueEncoder<Value> {
-  /** The schemas that have given the same recent time before and after a tick of the clock. */
-  static readonly #ignoresClock = new WeakSet<object>();
-  readonly #schema: StandardSchemaV1<unknown, Value>;
-  /** Whether the schema changed its own output, when it first converted a stored value. */
-  #hasTransform: boolean | undefined;
+/** Runs the schema, which may mutate its input, on a copy of `json`. Throws if the schema refuses it. */
+function* read(schema: Schema, json: unknown, copy = withPins(json)): Steps<Reading> {
+  const result = yield* validate(schema, copy);
+  return { schema, json, value: validValue(result, Status.INVALID_ARGUMENT, doesNotFit) };
+}
 
-  constructor(schema: StandardSchemaV1<unknown, Value>) {
-    this.#schema = schema;
+export function* readStored(schema: Schema, bytes: Uint8Array): Steps<Reading> {
+  return yield* read(schema, parseJson(bytes), parseJson(bytes));
+}
+
+/** Reads a value for an update, and pins the generated defaults that its function will see. */
+export function* readForUpdate(schema: Schema, bytes: Uint8Array): Steps<Reading> {
+  const stored = yield* readStored(schema, bytes);
+  const defaults = differences(stored.json, stored.value).filter((one) => one.given === undefined);
+  if (defaults.length === 0) return stored;
+  // A nested constant may be part of a fallback, and does not belong in the data that this hides.
+  const nested = defaults.filter(({ path }) => path.length > 1);
+  const isConstant = within(yield* steady(stored, nested));
+  const pins = defaults.filter((one) => !isConstant(one));
+  return (yield* optional(applyPins(stored, pins))) ?? stored;
+}
+
+/** Encodes a value that replaces the key's content. */
+export function* encodeInput(schema: Schema, input: unknown): Steps<string> {
+  return toJson((yield* pin(yield* read(schema, withPins(input)))).json);
+}
+
+/** Encodes the result of a merge. Throws if an edit would be lost or transformed twice. */
+export function* encodeMerged(schema: Schema, merged: Merged): Steps<Encoded> {
+  const { written, kept } = merged;
+  let draft = yield* optional(read(schema, withPins(merged.draft)));
+  // An output that the schema derived from dropped data now needs an input of its own.
+  const orphans = merged.derived.filter((one) => !draft || !holds(draft.value, one));
+  if (!draft || orphans[0]) draft = yield* read(schema, withPins(merged.draft, orphans));
+  const edits = merged.edits.concat(orphans);
+  draft = yield* enforceEdits(draft, merged);
+  // Usually, the draft reads back as it was written, and hides only the data that it has to keep.
+  if (isSame(written, draft.value) && differences(draft.json, draft.value).every(within(kept)))
+    return { ...draft, lost: lostIn(draft, merged) };
+  // Positions mean nothing in a list that the schema sorts or filters.
+  const isMoved = within(tree.unalignedIn(draft.json, draft.value));
+  const wasMoved = ({ path }: Pin) => path.length > 0 && isMoved({ path: path.slice(0, -1) });
+  const [isEdited, isKept] = [within(edits), within(kept.filter((one) => !wasMoved(one)))];
+  // The edits must read back without their effects on other fields. Otherwise, those are not computed
+  // fields, but a fallback that has replaced the edited object.
+  const effects = differences(written, draft.value).filter((one) => !isEdited(one));
+  const isEffect = within(effects.filter((one) => one.given !== undefined && !isMoved(one)));
+  refuse(effects.filter(isMoved).filter(isEmptied), wouldChange);
+  const edited = yield* pin(draft, (one) => !isKept(one) && !isEffect(one));
+
+  // A new part is input, unless it repeats the output of a transform.
+  const isReplaced = within(edits.filter(({ source }) => source));
+  const outputs = new Set(merged.roots.flatMap((root) => root?.hidden.map((one) => one.read)));
+  const unclear = differences(edited.json, edited.value)
+    .filter((one) => kindOf(one.given) === kindOf(one.read) && !merged.isPut)
+    .filter((one) => isReplaced(one) || (isEdited(one) && outputs.has(one.given)))
+    .filter((one) => isSame(one.given, at(written, one.path)));
+  refuse(yield* steady(draft, unclear), isAmbiguous);
+
+  const result = effects.length > 0 ? yield* pin(edited, isEffect) : edited;
+  const lost = merged.lost.filter((one) => !isEffect(one)).concat(kept.filter(wasMoved));
+  return { ...result, lost: lostIn(result, { ...merged, lost }) };
+}
+
+/** Returns the first hidden data that `json` no longer holds, unless a transform's input replaced it. */
+function lostIn({ json, value }: Reading, { kept, lost }: Merged): Pin | undefined {
+  const gone = kept.filter(({ path }) => at(json, path) === undefined);
+  const overwritten = lost.filter(({ path }) => isSame(at(json, path), at(value, path)));
+  return gone.concat(overwritten).find((one) => !holds(json, one));
+}
+
+/** Makes sure that no stored data, such as a field of a former format, overrides an edit. */
+function* enforceEdits(draft: Reading, { written, edits, kept, isPut }: Merged): Steps<Reading> {
+  const attempt = (json: unknown, pins?: Pin[]) =>
+    optional(read(draft.schema, withPins(json, pins)));
+  const isUndone = (one: Edit) => show(at(draft.value, one.path)) === (one.source?.shown ?? show());
+  const suspects = edits.filter((one) => !holds(draft.value, one));
+  if (suspects.length === 0) return draft;
+  // The schema may read a renamed field from its former name, which then gets the edit too.
+  for (const name of [...new Set(kept.flatMap(({ path }) => path.slice(-1)))].slice(0, maxTrials)) {
+    const moved = (one: Pin) => ({ ...one, path: [...one.path.slice(0, -1), name] });
+    const isEqual = (one: Pin) =>
+      holds(draft.json, moved({ ...one, read: at(draft.value, one.path) }));
+    const renamed = suspects.filter(isUndone).filter(isEqual);
+    const trial = renamed[0] && (yield* attempt(draft.json, renamed.map(moved)));
+    if (trial && renamed.some((one) => holds(trial.value, one))) draft = trial;
   }
+  const undone = isPut ? suspects : suspects.filter(isUndone);
+  if (undone.length === 0 || isSame(draft.json, written)) return draft;
+  // If the edit has no effect without the stored data either, the schema has only normalized it.
+  const removals = kept.map(({ path }) => ({ path, read: undefined }));
+  const bare = (yield* attempt(written)) ?? (yield* attempt(draft.json, removals));
+  const differs = ({ path }: Pin) => !bare || !isSame(at(bare.value, path), at(draft.value, path));
+  const overridden = yield* steady(draft, undone.filter(differs));
+  if (overridden.length === 0) return draft;
+  const changes = differences(written, bare?.value).filter((one) => one.given !== undefined);
+  if ((yield* steady(draft, changes))[0]) refuse(overridden, isIgnored);
+  return yield* applyPins(bare as Reading, kept);
+}
 
-  /**
-   * Returns the schema's output, and whether that lacks some of the stored data. In that case, or with
-   * `needsBase`, it also returns the base. The base pins the defaults in the output, and shares no
-   * object with it, because the application may mutate it.
-   */
-  *read(bytes: Uint8Array, needsBase: boolean): Steps<Decoded<Value>> {
-    const value = checkedValue<Value>(yield this.#schema["~standard"].validate(parseJson(bytes)));
-    const stored = parseJson(bytes);
-    const conversions = conversionsOf({ stored, read: value });
-    let isPartial = conversions.some(isHiding);
-    if (!isPartial && conversions.length > 0) {
-      this.#hasTransform ??= !isSame(value, (yield* this.#attempt(value))?.value);
-      isPartial = !this.#hasTransform;
-    }
-    if (!needsBase && !(isPartial && hasJson(stored))) return { value, isPartial };
-    const defaults = differences(stored, value).filter(({ given }) => given === undefined);
-    // The fields of a fallback do not belong in the data that it stands for.
-    const fallbacks = yield* this.#fallbacksAround(stored, value, defaults);
-    const pins = defaults.filter(({ path }) => !isWithin(path, fallbacks));
-    const { json, read } = yield* this.#pin(stored, value, pins);
-    return { value, isPartial, base: { stored: json, read, text: toText(bytes) } };
+/** Pins the selected parts of the output. Throws if a random text cannot be pinned. */
+function* pin(draft: Reading, selects = (_: Difference) => true): Steps<Reading> {
+  const pins = differences(draft.json, draft.value).filter(selects);
+  const pinned = yield* applyPins(draft, pins);
+  // A random text has other letters on each read, whereas a time differs in its digits.
+  const letters = ({ value }: Reading, one: Pin) =>
+    show(at(value, one.path)).replace(/\P{L}/gu, "");
+  let texts = pins.filter((one) => typeof one.read === "string" && !holds(pinned.json, one));
+  for (let round = 0, last = pinned; round < 2 && texts.length > 0; round++) {
+    const next = yield* read(draft.schema, pinned.json);
+    [texts, last] = [texts.filter((one) => letters(last, one) !== letters(next, one)), next];
   }
+  refuse(texts, isUnstable);
+  return pinned;
+}
 
-  /** Encodes a value that replaces the key's content. */
-  *put(input: unknown): Steps<Encoded<Value>> {
-    const draft: unknown = JSON.parse(toJson(input));
-    const value = checkedValue(yield* this.#validate(draft));
-    return (yield* this.#settle(draft, value, differences(draft, value))).encoded;
+/** Applies the pins that leave the output as it is. A long list needs no more runs than a short one. */
+function* applyPins(reading: Reading, pins: readonly Pin[]): Steps<Reading> {
+  const groups = [pins.filter((one) => tree.changesJson(reading.json, one))];
+  for (const group of groups) {
+    if (group.length === 0) continue;
+    const json = withPins(reading.json, group);
+    // A transform may throw when it is given its own output.
+    const trial = (yield* optional(validate(reading.schema, withPins(json)))) ?? { issues: [] };
+    const changes = trial.issues ? [] : differences(reading.value, trial.value);
+    const failed = trial.issues?.map(pathOf) ?? changes.map(({ path }) => path);
+    const blamed = new Set(failed.flatMap(tree.prefixesOf));
+    const isBlamed = ({ path }: Pin) => blamed.has(tree.nameOf(path));
+    // `z.date().default(...)` generates a date, but refuses every JSON for it.
+    const isNewDate = (one: Pin) =>
+      tree.isDate(one.read) && at(reading.json, one.path) === undefined;
+    if (trial.issues) refuse(group.filter(isNewDate).filter(isBlamed), isUnstable);
+    if (group.some(isBlamed)) groups.push(group.filter((one) => !isBlamed(one)));
+    else if (trial.issues || (yield* steady(reading, changes))[0])
+      groups.push(...split(group, reading));
+    else reading = { ...reading, json, value: trial.value };
   }
+  return reading;
+}
 
-  /** Adds to the put `fresh` the hidden data of the objects that `input` came from, or of `own`. */
-  *putCopy(fresh: Encoded<Value>, input: unknown, own: Base, origins: Origins): Steps<Written> {
-    const isOwn = origins.has(input) || Array.isArray(input) || resembles(own.read, input);
-    const merge = mergeUpdate(origins, own, input, isOwn, false);
-    yield* this.#followRenames(merge, input);
-    const { text, dropped } = yield* this.#keepHidden(fresh, merge, input);
-    const isUnrelated = !isOwn && hasSameId(own.read, input) && conversionsOf(own).some(isHiding);
-    return { text, dropped: isUnrelated ? [] : dropped };
-  }
+function* validate(schema: Schema, json: unknown): Steps<Schema.Result<unknown>> {
+  return yield schema["~standard"].validate(json);
+}
 
-  /** Encodes `next`, which an update's function returned for the key at `index`. */
-  *update({ bases, origins }: Received, index: number, next: unknown): Steps<Encoded<Value>> {
-    if (!bases.some(Boolean)) return yield* this.put(next);
-    const own = bases[index];
-    // The function may have copied the value of another key.
-    const copied = own && isRecord(next) ? own : bases.find((one) => one && isSame(one.read, next));
-    const base = (own && isSame(own.read, next) ? own : (copied ?? own)) ?? missing;
-    const isOwn = base === own && hasSameId(own.read, next);
-    const merge = mergeUpdate(origins, base, next, isOwn, origins.has(next));
-    yield* this.#followRenames(merge, next);
-    try {
-      return { ...(yield* this.#merge(merge, bases, next)), dropped: merge.doubt };
-    } catch (error) {
-      // The stored JSON may be in the way, for example in a former format. The result can replace it
-      // if the schema only completes, sorts or shortens it, and then accepts its own output.
-      const result = yield* this.#attempt(next);
-      if (!result) throw error;
-      const changes = differences(next, result.value);
-      const isKept = ({ given, read }: Difference) =>
-        given === undefined || (Array.isArray(given) && Array.isArray(read) && read.length > 0);
-      if (!changes.every(isKept) && !holdsAll(result.value, next)) throw error;
-      const draft: unknown = JSON.parse(toJson(next));
-      const pins = differences(draft, result.value);
-      const { encoded, unpinned } = yield* this.#settle(draft, result.value, pins);
-      if (changes.some(({ given }) => given !== undefined) && unpinned.some(hasOneKind))
-        throw error;
-      const { text, dropped, lost } = yield* this.#keepHidden(encoded, merge, next);
-      const fallbacks = yield* this.#fallbacksAround(base.stored, base.read, lost);
-      const overwritten = lost.find(({ path }) => isWithin(path, fallbacks));
-      if (overwritten) throw refusal(overwritten.path.slice(0, -1), isFallback);
-      return { ...encoded, text, dropped };
-    }
-  }
+/** Valibot and ArkType name the unknown field of a strict object, but that issue is the object's. */
+function pathOf({ path = [], expected }: Schema.Issue & { expected?: unknown }): tree.Path {
+  if (expected === "never" || expected === "removed") return [];
+  return Array.from(path, (one) => String(typeof one === "object" ? one.key : one));
+}
 
-  /**
-   * Copies each edit to the hidden field from which the schema derives the edited one. The version
-   * that uses the former name then sees the edit, and that field cannot undo it.
-   */
-  *#followRenames({ draft, edits }: Merged, next: unknown): Steps<void> {
-    const isRenamed = new Map<string, boolean>();
-    for (const { path, given, read } of edits.size > 0 ? differences(next, draft) : []) {
-      const parent = at(draft, path.slice(0, -1)) as Record<string, unknown>;
-      for (const name of given === undefined ? Object.keys(parent) : []) {
-        const current = path.with(-1, name);
-        if (!isSame(edits.get(nameOf(current)), read)) continue;
-        const pair = nameOf([name, ...path.slice(-1)]);
-        if (!isRenamed.has(pair)) isRenamed.set(pair, yield* this.#derives(draft, current, path));
-        if (isRenamed.get(pair)) parent[path.at(-1) as string] = parent[name];
-      }
-    }
-  }
+/** Divides pins whose failure names none of them, as with a union, by their types or else by name. */
+function split(pins: readonly Pin[], { json }: Reading): Pin[][] {
+  const byKind = ({ path, read }: Pin) => kindOf(at(json, path)) + kindOf(read);
+  const byName = ({ path }: Pin) => path.findLast((name) => Number.isNaN(Number(name)));
+  const nameOf = new Set(pins.map(byKind)).size > 1 ? byKind : byName;
+  const names = [...new Set(pins.map(nameOf))];
+  if (names.length === 1 || names.length > maxTrials) return [];
+  return names.map((name) => pins.filter((one) => nameOf(one) === name));
+}
 
-  /** Returns true if the output at `current` follows the input at `former` when it has no input. */
-  *#derives(draft: unknown, current: Path, former: Path): Steps<boolean> {
-    if (!hasJson(draft)) return false;
-    const json = withPins(draft, [{ path: current, read: undefined }]);
-    const before = yield* this.#attempt(json);
-    const after = yield* this.#attempt(
-      withPins(json, [{ path: former, read: at(draft, current) }]),
-    );
-    const follows = (result: typeof before) =>
-      isSame(at(result?.value, current), at(draft, former));
-    return after !== undefined && follows(before) && !follows(after);
-  }
+/**
+ * Omits the parts that differ when the same JSON is read again, such as a field that is computed from
+ * the time. Such a difference says nothing about a candidate, so it must not decide a write.
+ */
+function* steady({ schema, json, value }: Reading, parts: Pin[]): Steps<Pin[]> {
+  const varies = within(parts[0] ? differences(value, (yield* read(schema, json)).value) : []);
+  return parts.filter((part) => !varies(part));
+}
 
-  /** Puts the hidden data of a merge back into an encoded value, as far as its output stays the same. */
-  *#keepHidden({ text, value }: Encoded<Value>, merge: Merged, next: unknown): Steps<Restored> {
-    const hidden = differences(next, merge.draft).filter(
-      ({ path, read }) => read !== undefined && !isWithin(path, merge.borrowed),
-    );
-    // The positions in `next` do not apply to a list that the schema has sorted or filtered.
-    const moved = new Set(unalignedIn({ stored: next, read: value }).map(nameOf));
-    const pins = hidden.filter(({ path }) => !isWithin(path.slice(0, -1), moved));
-    let { json, kept = new Set() } = yield* this.#pin(JSON.parse(text), value, pins);
-    // A field of a former format makes another field fail, so the rest are tried by name.
-    const names = new Set(pins.filter((one) => !kept.has(one)).map(({ path }) => path.at(-1)));
-    for (const name of [...names].slice(0, maxTrials)) {
-      const group = pins.filter(({ path }) => path.at(-1) === name);
-      const trial = withPins(json, group);
-      if (isSame(value, (yield* this.#attempt(trial))?.value))
-        [json, kept] = [trial, new Set([...kept, ...group])];
-    }
-    const lost = hidden.filter((one) => !kept.has(one));
-    const data = lost.find(({ path, given, read }) => isHiding({ path, given: read, read: given }));
-    return { text: toJson(json), dropped: data?.path ?? merge.doubt, lost };
-  }
+/** Runs `steps`. The result is a promise only if one of them yields a promise. */
+export function run<Result>(steps: Steps<Result>, step = steps.next()): Result | Promise<Result> {
+  while (!step.done && !isThenable(step.value)) step = steps.next(step.value as never);
+  if (step.done) return step.value;
+  const resume = (result: unknown) => run(steps, steps.next(result as never));
+  return Promise.resolve(step.value).then(resume, (error) => run(steps, steps.throw(error)));
+}
 
-  /** Applies the function's changes to the stored JSON, and throws if that has other effects. */
-  *#merge(merge: Merged, bases: Received["bases"], next: unknown): Steps<Encoded<Value>> {
-    const { draft } = merge;
-    const value = checkedValue(yield* this.#validate(draft));
-    const all = differences(draft, value);
-    const surprises = differences(next, value);
-    const isEdited = ({ path }: Difference) => isWithin(path, merge.edits);
-    const drifted = surprises.filter((one) => !isEdited(one));
-    // Only a field that the schema computes may follow an edit. It ignores its input, so the edits
-    // settle without it. The other fields of an object that a fallback has replaced do not.
-    for (const { path, given } of drifted) {
-      const kept = at(draft, path);
-      if (isRecord(kept) || (kept !== undefined && !isSame(kept, given)))
-        throw refusal(path, wouldChange);
-    }
-    const undone = surprises.filter(isEdited);
-    const fallbacks = yield* this.#fallbacksAround(draft, value, undone);
-    for (const { path } of undone) if (isWithin(path, fallbacks)) throw refusal(path, isIgnored);
-    const hidden = all.filter(({ path, read }) => (read ?? at(next, path)) === undefined);
-    if (hidden.length > 0 && surprises.length > 0) {
-      // Pins would sort the visible fields of the items, and leave the hidden ones behind.
-      const moved = surprises.find(({ given }) => given !== undefined);
-      if (moved && holdsAll(value, next)) throw refusal(moved.path, wouldChange);
-      // A hidden field, such as a former name, may override an edit or bring a removed field back.
-      const bare = (yield* this.#attempt(withPins(draft, hidden)))?.value;
-      for (const { path, given, read } of undone) {
-        const isUndone = isSame(read, merge.edits.get(nameOf(path)));
-        if (isUndone ? !isSame(read, at(bare, path)) : bare && isSame(given, at(bare, path)))
-          throw refusal(path, isIgnored);
-      }
-    }
-    const pins = all.filter((one) => isEdited(one) || isWithin(one.path, merge.borrowed));
-    const { encoded, unpinned } = yield* this.#settle(draft, value, pins);
-    const unclear = unpinned.filter((one) => hasOneKind(one) && isEdited(one));
-    const fresh = unclear.length > 0 ? freshParts(merge, bases) : new Set<string>();
-    for (const { path } of unclear) if (!isWithin(path, fresh)) throw refusal(path, isAmbiguous);
-    for (const one of unpinned)
-      if (one.read === undefined && !isEdited(one)) throw refusal(one.path, isBorrowed);
-    if (drifted.length === 0) return encoded;
-    const computed = drifted.map((one) => ({ ...one, given: at(draft, one.path) }));
-    return (yield* this.#settle(draft, value, [...pins, ...computed])).encoded;
-  }
-
-  /** Names the parents of `fields` that are fallbacks, which give the same output for any input. */
-  *#fallbacksAround(json: unknown, value: unknown, fields: Difference[]): Steps<Set<string>> {
-    const junk = new Map<string, Difference>();
-    for (const path of fields.flatMap((one) => (one.path.length ? [one.path.slice(0, -1)] : [])))
-      junk.set(nameOf(path), { path, given: null, read: "junk" });
-    const pinned = junk.size > 0 ? yield* this.#pin(json, value, [...junk.values()]) : undefined;
-    return new Set([...(pinned?.kept ?? [])].map(({ path }) => nameOf(path)));
-  }
-
-  /** Pins what it can, and throws unless the result reads back as `value`. */
-  *#settle(draft: unknown, value: Value, pins: readonly Difference[]): Steps<Settled<Value>> {
-    const proven = ValueEncoder.#ignoresClock;
-    const needsTick = !proven.has(this.#schema) && pins.some(({ read }) => holdsRecentTime(read));
-    // Two reads within one millisecond would hide a schema that reads the clock. This blocks once
-    // for each schema, because waiting asynchronously would change the order of writes.
-    if (needsTick) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
-    const { json, read, kept } = yield* this.#pin(draft, value, pins);
-    const unpinned = pins.filter((pin) => !kept?.has(pin));
-    // A default that is the current time in seconds or days would survive the tick.
-    const unstable =
-      differences(value, read)[0] ??
-      unpinned.find((pin) => pin.given === undefined && holdsRecentTime(pin.read));
-    if (unstable) throw refusal(unstable.path, isUnstable);
-    if (needsTick) proven.add(this.#schema);
-    return { encoded: { text: toJson(json), value }, unpinned };
-  }
-
-  /** Tries all pins at once and drops those that fail, so that a large value needs few rounds. */
-  *#pin(draft: unknown, value: unknown, pins: readonly Difference[]): Steps<Pinned> {
-    for (let kept = pins.filter(({ read }) => hasJson(read)); kept.length > 0; ) {
-      const json = withPins(draft, kept);
-      let failed: Path[] = [];
-      try {
-        const result = yield* this.#validate(json);
-        if (!result.issues && isSame(value, result.value))
-          return { json, read: result.value, kept: new Set(kept) };
-        failed =
-          result.issues?.map(pathOf) ??
-          differences(value, checkedValue(result)).map(({ path }) => path);
-      } catch {
-        // A transform may throw when it is given its own output.
-      }
-      const blamed = new Set(failed.flatMap(prefixesOf));
-      const others = kept.filter(({ path }) => !blamed.has(nameOf(path)));
-      // A union or an exception names no field. The defaults are then the last pins to go.
-      const defaults = kept.filter(({ given }) => given === undefined);
-      kept = [others, defaults].find(({ length }) => length < kept.length) ?? [];
-    }
-    return { json: draft, read: checkedValue(yield* this.#validate(draft)) };
-  }
-
-  /** Returns the schema's output, or undefined if the schema refuses the value or throws. */
-  *#attempt(json: unknown): Steps<{ value: Value } | undefined> {
-    try {
-      return { value: checkedValue(yield* this.#validate(json)) };
-    } catch {
-      return undefined;
-    }
-  }
-
-  /** Validates a fresh copy of the JSON, because a schema may mutate or return its input. */
-  *#validate(value: unknown): Steps<StandardSchemaV1.Result<Value>> {
-    return yield this.#schema["~standard"].validate(JSON.parse(toJson(value)));
+/** Returns the result of `steps`. It is undefined if they throw. */
+export function* optional<Result>(steps: Steps<Result>): Steps<Result | undefined> {
+  try {
+    return yield* steps;
+  } catch {
+    return undefined;
   }
 }
 
+/** Throws if there are any `parts`, and names the first. */
+function refuse([part]: readonly Pin[], problem: string): void {
+  if (part) throw new Error(`${part.path.join(".") || "the value"} ${problem}`);
+}
+
+const isEmptied = (one: Difference) => tree.isBranch(one.given) && !tree.field(one.read, "length");
+
+/** Limits the fields that a write tries one by one. */
+const maxTrials = 32;
+const doesNotFit = "its JSON does not fit the schema";
 const usePut = "Write the whole value with put, or convert it outside the schema";
 const isAmbiguous = `has a transform, so its new value could be input or output. ${usePut}`;
 const wouldChange = `would change, although the function did not change it. ${usePut}`;
 const isIgnored = `would keep its former value, because the schema ignores the change. ${usePut}`;
-const isBorrowed =
-  "may belong to an object that was replaced. Change the object in place, or use put";
-const isFallback = `is a fallback for stored data that does not fit the schema, and the change would overwrite that data. To replace it, use put`;
-const isUnstable =
-  "could read back differently. Make the schema accept its own output as JSON, as z.coerce.date() does";
-const missing: Base = { stored: undefined, read: undefined };
-/** Limits the validations that one write spends on the fields of a former format. */
-const maxTrials = 32;
-const yearMs = 365 * 24 * 60 * 60 * 1000;
-
-/** Runs the steps of an encoder. The result is a promise only if the schema is asynchronous. */
-export function run<Result>(steps: Steps<Result>, step = steps.next()): Result | Promise<Result> {
-  while (!step.done && !isThenable(step.value)) step = steps.next(step.value as never);
-  if (step.done) return step.value;
-  return Promise.resolve(step.value).then(
-    (result) => run(steps, steps.next(result as never)),
-    (error) => run(steps, steps.throw(error)),
-  );
-}
-
-function checkedValue<Value>(result: StandardSchemaV1.Result<Value>): Value {
-  return validValue(result, Status.INVALID_ARGUMENT, "its JSON does not fit the schema");
-}
-
-/** Lists the objects and lists whose parts do not correspond between a schema's input and output. */
-function unalignedIn(base: Base, path: Path = []): Path[] {
-  if (!isAligned(base, base.read)) return Object(base.read) === base.read ? [path] : [];
-  return Object.keys(base.read as object).flatMap((name) =>
-    unalignedIn(partOf(base, name), [...path, name]),
-  );
-}
-
-function withPins(draft: unknown, pins: readonly Omit<Difference, "given">[]): unknown {
-  const root = { json: JSON.parse(toJson(draft)) };
-  for (const { path, read: value } of pins) {
-    const parents = ["json", ...path];
-    const name = parents.pop() as string;
-    Reflect.defineProperty(Object(at(root, parents)), name, { value, enumerable: true });
-  }
-  return root.json;
-}
-
-function hasJson(value: unknown): boolean {
-  try {
-    return Boolean(toJson([value]));
-  } catch {
-    return false;
-  }
-}
-
-/** Returns true if the value holds a Date, an ISO date or a Unix time within a year of now. */
-function holdsRecentTime(value: unknown): boolean {
-  if (isRecord(value) || Array.isArray(value)) return Object.values(value).some(holdsRecentTime);
-  const text = String(value instanceof Date ? value.getTime() : value);
-  return [Number(text), Number(text) * 1000, Date.parse(text)].some(
-    (ms) => Math.abs(ms - Date.now()) < yearMs,
-  );
-}
-
-/** Returns true if `value` has every leaf of `other`, possibly in other items of its arrays. */
-function holdsAll(value: unknown, other: unknown): boolean {
-  const wanted = leavesOf(other).map(show).sort().reverse();
-  for (const leaf of leavesOf(value).map(show).sort()) if (leaf === wanted.at(-1)) wanted.pop();
-  return wanted.length === 0;
-}
-
-/**
- * Returns the added parts that can only be input. A part that shares a string or the result of a
- * transform with a received value may be a copy, and so may hold output.
- */
-function freshParts({ added }: Merged, bases: Received["bases"]): Set<string> {
-  const marks = bases.flatMap((base) => [
-    ...leavesOf(base?.read).filter(([, leaf]) => typeof leaf === "string"),
-    ...leavesOf(differences(base?.stored, base?.read).map(({ read }) => read)),
-  ]);
-  const known = new Set(marks.map(([, leaf]) => show(leaf)));
-  const isFresh = (part: unknown) => leavesOf(part).every(([, leaf]) => !known.has(show(leaf)));
-  const copies = new Set(added.filter(([, part]) => !isFresh(part)).map(([path]) => nameOf(path)));
-  return new Set(added.filter(([path]) => !isWithin(path, copies)).map(([path]) => nameOf(path)));
-}
-
-function hasOneKind({ given, read }: Difference): boolean {
-  return kindOf(given) === kindOf(read);
-}
-
-function isWithin(path: Path, names: ReadonlySet<string> | ReadonlyMap<string, unknown>): boolean {
-  return names.size > 0 && prefixesOf(path).some((one) => names.has(one));
-}
-
-function pathOf({ path = [] }: StandardSchemaV1.Issue): Path {
-  return Array.from(path, (one) => String(typeof one === "object" ? one.key : one));
-}
-
-function refusal(path: Path, problem: string): Error {
-  return new Error(`${path.join(".") || "the value"} ${problem}`);
-}
+const isUnstable = `could read back differently. Make the schema accept its own output as JSON, as z.coerce.date() does`;
