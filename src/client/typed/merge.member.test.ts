@@ -140,26 +140,33 @@ describe.each<[string, Any, Any]>([
   });
 });
 
-test.each([true, false])(
-  "an equal ID keeps the current fields (after a read: %s)",
-  async (reads) => {
-    const view = client.typed(`${reads}/`, Seat);
-    await store(`${reads}/k`, { ...fullAnn, id: 1 });
-    const value = (reads && (await view.get("k"))) || { ...ann, id: 1 };
-    await store(`${reads}/k`, { ...ann, id: 1, secret: "new" });
-    await view.put("k", value);
-    expect(await stored(`${reads}/k`)).toEqual({ ...ann, id: 1, secret: "new" });
-    await view.put("k", { ...value, secret: undefined });
-    expect(await stored(`${reads}/k`)).toEqual({ ...ann, id: 1 });
-  },
-);
+test("a read object with an ID keeps the current fields, and a literal with that ID keeps none", async () => {
+  const view: View = client.typed("", Seat);
+  await store("k", { ...fullAnn, id: 1 });
+  const value = await view.get("k");
+  await store("k", { ...ann, id: 1, secret: "new" });
+  await view.put("k", value);
+  expect(await stored("k")).toEqual({ ...ann, id: 1, secret: "new" });
+  await view.get("k");
+  await view.put("k", { ...ann, id: 1 });
+  expect([await stored("k"), warnings]).toEqual([{ ...ann, id: 1 }, 1]);
+});
+
+test("a put with an asynchronous schema keeps its place among plain writes", async () => {
+  const view = client.typed(
+    "",
+    Seat.refine(() => client.count(allKeys).then(() => true)),
+  );
+  const calls = [view.put("a", { ...ann, id: 1 }), view.put("b", bob), client.put("c", "1")];
+  const revisions = (await Promise.all(calls)).map(({ revision }) => revision);
+  expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
+});
 
 const Role = z.enum(["guest", "admin"]).catch("guest");
 const Member = Seat.extend({ role: Role });
 const guest = { role: "guest" };
 
 test.each<[string, (view: View) => Promise<unknown>]>([
-  ["a put", (view) => view.put("k", { ...ann, id: 1, ...guest })],
   ["a read object", async (view) => view.put("k", Object.assign(await view.get("k"), guest))],
   ["a literal", (view) => view.update("k", () => ({ ...ann, id: 1, ...guest }))],
   ["a spread copy", (view) => view.update("k", (one) => ({ ...one, ...guest }))],
@@ -168,6 +175,14 @@ test.each<[string, (view: View) => Promise<unknown>]>([
   await store("k", { ...fullAnn, id: 1, role: "owner" });
   await write(client.typed("", Member));
   expect([await stored("k"), warnings]).toEqual([{ ...fullAnn, id: 1, ...guest }, 1]);
+});
+
+test("a fallback's value in a put of a literal replaces the stored one, even after a read", async () => {
+  await store("k", { ...ann, role: "owner" });
+  const view = client.typed("", Member);
+  await view.list();
+  await view.put("k", { ...ann, ...guest });
+  expect(await stored("k")).toEqual({ ...ann, ...guest });
 });
 
 const tags = z.string().transform((text) => text.split(","));

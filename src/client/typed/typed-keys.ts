@@ -46,7 +46,7 @@ export interface TypedWriteOptions {
   /**
    * What happens to stored data that the schema hides. "keep" treats the value as an edited copy of
    * the stored one, and "drop" as a replacement. By default, the data stays only with an object that
-   * the view returned or that has the same `id`.
+   * the view returned, and in an update with one that has the same `id`.
    */
   readonly hidden?: "keep" | "drop";
 }
@@ -130,8 +130,8 @@ export class TypedKeys<Value, Input = Value> {
   }
 
   /**
-   * Checks a value and writes it. If the value has an `id`, or holds an object that the view returned
-   * without some of its stored fields, the put reads the key first to keep that record's fields.
+   * Checks a value and replaces the key's. If the value is or holds an object that the view returned for
+   * this key without some of its stored fields, the put reads the key first to keep that record's fields.
    */
   async put(key: string, value: Input, options?: TypedPutOptions): Promise<PutResult> {
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
@@ -145,7 +145,7 @@ export class TypedKeys<Value, Input = Value> {
     const own = reads.find((root) => root.key === name && hiddenOf(root).length > 0);
     const sample = reads[0]?.hidden.find(tree.isStripped) ?? this.#origins.samples.get(name);
     this.#origins.samples.delete(name);
-    if (hidden ? hidden === "drop" : !own && !tree.idOf(value)) {
+    if (hidden ? hidden === "drop" : !own) {
       if (!hidden && sample && tree.holds(value, sample)) this.#warn(key, sample);
       return this.#client.kv.putRevised(key, fresh, call);
     }
