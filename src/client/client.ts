@@ -174,7 +174,7 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
    * stops both.
    */
   as(token: string): Client {
-    const transport = { ...this.#connections.transport, close: async () => {} };
+    const transport = { ...this.#connections.caller.transport, close: async () => {} };
     return new Client({ ...this.#options, auth: { token } }, { ...this.#dependencies, transport });
   }
 
@@ -191,11 +191,11 @@ export class Client extends KeyspaceClient implements AsyncDisposable {
    * until they expire.
    */
   async close(): Promise<void> {
-    const { caller, multiplexer, keepAlive, transport } = this.#connections;
+    const { caller, multiplexer, keepAlive } = this.#connections;
     if (caller.closed) return;
     caller.close();
     await Promise.all([multiplexer.close(), keepAlive.close()]);
-    await transport.close();
+    await caller.transport.close();
   }
 
   /** @internal Like `close`, but first gives the unfinished writes up to `limitMs`. */
@@ -248,7 +248,6 @@ function expandEndpoints(
 
 interface Connections extends SharedConnections {
   readonly endpoints: readonly string[];
-  readonly transport: Transport;
   readonly keepAlive: KeepAlive;
 }
 
@@ -291,7 +290,6 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
   const keepAlive = new KeepAlive(caller, dependencies.clock ?? suspendAwareClock());
   return {
     endpoints,
-    transport,
     caller,
     ttlLeases,
     updateBatches: new Map(),

@@ -51,25 +51,30 @@ interface Flight {
 }
 
 /** A call's place in the order. Only `CallOrder` changes it. */
-export interface Turn {
+export class Turn {
   readonly access: Access;
   readonly position: number;
-  readonly written: readonly Lane<Turn>[];
-  readonly read: readonly Lane<Turn>[];
+  readonly written: Lane<Turn>[] = [];
+  readonly read: Lane<Turn>[] = [];
   /** The turns that directly precede and follow this one in a lane. */
-  readonly earlier: Turn[];
-  readonly later: Turn[];
+  earlier: Turn[] = [];
+  readonly later: Turn[] = [];
   /** A finished turn is cleared once the earlier writes are, since its call may give up before them. */
-  state: "waiting" | "sent" | "finished" | "cleared";
-  unclearedWrites: number;
+  state: "waiting" | "sent" | "finished" | "cleared" = "waiting";
+  unclearedWrites = 0;
   /** The number of unfinished calls that share the turn. */
-  calls: number;
-  hasLaterWrite: boolean;
+  calls = 0;
+  hasLaterWrite = false;
   flight: Flight | undefined;
-  hasRider: boolean;
+  hasRider = false;
   /** True if the turn has had to wait for a write of its key in an earlier flight. */
-  hasMissedFlight: boolean;
+  hasMissedFlight = false;
   onReady: (() => void) | undefined;
+
+  constructor(access: Access, position: number) {
+    this.access = access;
+    this.position = position;
+  }
 }
 
 export class CallOrder {
@@ -98,26 +103,12 @@ export class CallOrder {
   /** Takes a place behind the conflicting calls. The caller must `finish` the turn. */
   enter(access: Access): Turn {
     const { kind, reads = [], writes = [] } = access;
-    const position = this.#admit();
-    const earlier = this.#conflictsOf(access);
-    const turn: Turn = {
-      access,
-      position,
-      written: writes.map((keys) => this.#lanes.join(keys)),
-      // A range can take long to read, so its reader does not delay later writes.
-      read: reads.filter((keys) => !keys.rangeEnd?.length).map((keys) => this.#lanes.join(keys)),
-      earlier,
-      later: [],
-      state: "waiting",
-      unclearedWrites: 0,
-      calls: 0,
-      hasLaterWrite: false,
-      flight: undefined,
-      hasRider: false,
-      hasMissedFlight: false,
-      onReady: undefined,
-    };
-    for (const other of earlier) {
+    const turn = new Turn(access, this.#admit());
+    turn.earlier = this.#conflictsOf(access);
+    for (const keys of writes) turn.written.push(this.#lanes.join(keys));
+    // A range can take long to read, so its reader does not delay later writes.
+    for (const keys of reads) if (!keys.rangeEnd?.length) turn.read.push(this.#lanes.join(keys));
+    for (const other of turn.earlier) {
       other.later.push(turn);
       other.hasLaterWrite ||= writes.length > 0;
       if (areWrites(turn, other)) turn.unclearedWrites++;
@@ -128,7 +119,7 @@ export class CallOrder {
       lane.lastWrite = turn;
     }
     this.#count(turn, 1);
-    if (kind === "write") this.#line.set(position, turn);
+    if (kind === "write") this.#line.set(turn.position, turn);
     this.#advance();
     return turn;
   }
@@ -245,9 +236,8 @@ export class CallOrder {
       const mayBeOwn = delays.function > 0 || (delays.schema > 0 && !followsChecks);
       if (kind !== "read" || !mayBeOwn) found.add(lastWrite);
     }
-    for (const { delays, lastWrite, writtenAt } of heldSince === undefined
-      ? []
-      : this.#lanes.all()) {
+    const guarded = heldSince === undefined ? [] : this.#lanes.all();
+    for (const { delays, lastWrite, writtenAt } of guarded) {
       const mayBeOwn = delays.function > 0 && lastWrite?.access.kind === "update";
       if (writtenAt > Number(heldSince) && !mayBeOwn) found.add(lastWrite);
     }

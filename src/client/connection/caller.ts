@@ -7,7 +7,7 @@
 import { anySignal, orAborted } from "../../base/async/abort.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { delay, waitAtMost } from "../../io/time/delay.ts";
+import { delay } from "../../io/time/delay.ts";
 import { patienceFor } from "../../io/time/failover-timing.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
@@ -38,7 +38,13 @@ export type CallKind = "read" | "write";
 /** Returns the options for an operation's next call. See `Caller.shareTimeLimit`. */
 export type TimeLimit = () => CallOptions & { readonly timeoutMs: number };
 
-type Stub<Request, Response> = (request: Request, options: RpcCallOptions) => Promise<Response>;
+type Send = <Request, Response>(
+  stub: (request: Request, options: RpcCallOptions) => Promise<Response>,
+  request: NoInfer<Request>,
+  options: CallOptions,
+  rules?: CallRules,
+  turn?: Turn,
+) => Promise<Response>;
 type Limits = { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number };
 type CallRules = { read(options: CallOptions): CallOptions };
 
@@ -104,26 +110,12 @@ export class Caller {
   }
 
   /** Sends a request that is always safe to repeat. See `unary`. */
-  read<Request, Response>(
-    stub: Stub<Request, Response>,
-    request: NoInfer<Request>,
-    options: CallOptions,
-    rules?: CallRules,
-    turn?: Turn,
-  ): Promise<Response> {
-    return this.unary((rpc) => stub(request, rpc), "read", options, rules, turn);
-  }
+  readonly read: Send = (stub, request, options, rules, turn) =>
+    this.unary((rpc) => stub(request, rpc), "read", options, rules, turn);
 
   /** Sends a request that changes the store. See `unary`. */
-  write<Request, Response>(
-    stub: Stub<Request, Response>,
-    request: NoInfer<Request>,
-    options: CallOptions,
-    rules?: CallRules,
-    turn?: Turn,
-  ): Promise<Response> {
-    return this.unary((rpc) => stub(request, rpc), "write", options, rules, turn);
-  }
+  readonly write: Send = (stub, request, options, rules, turn) =>
+    this.unary((rpc) => stub(request, rpc), "write", options, rules, turn);
 
   /** Gives a call its place in the order. `run` must pass it to `unary`. */
   async inOrder<Result>(access: Access, run: (turn: Turn) => Promise<Result>): Promise<Result> {
@@ -354,25 +346,11 @@ export class Caller {
    * Waits for a token. If this call times out or is cancelled, the shared login continues for other
    * calls.
    */
-  async #logIn(
-    tokens: TokenSource,
-    signal: AbortSignal | undefined,
-    deadlineMs: number,
-  ): Promise<string> {
-    const login = signal ? orAborted(tokens.get(), signal) : tokens.get();
-    try {
-      // The login may have the same deadline as this call, and its own error is more informative.
-      // The grace period lets that error arrive first.
-      const token = await waitAtMost(
-        this.clock,
-        deadlineMs + loginGraceMs - this.clock.now(),
-        login,
-      );
-      if (token !== undefined) return token;
-    } catch (error) {
-      throw signal?.aborted ? cancelled(signal) : error;
-    }
-    throw timedOut("while waiting for the login");
+  #logIn(tokens: TokenSource, signal: AbortSignal | undefined, deadlineMs: number) {
+    // The login may have the same deadline as this call, and its own error is more informative.
+    // The grace period lets that error arrive first.
+    const timeoutMs = deadlineMs + loginGraceMs - this.clock.now();
+    return this.waitFor("the login", { signal, timeoutMs }, () => tokens.get());
   }
 
   #newRetries(): Retries {

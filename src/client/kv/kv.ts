@@ -9,7 +9,6 @@ import { type CallOptions, callKinds, clientOptionRules } from "../call-options.
 import { holdMsOf, type Turn } from "../connection/call-order.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
-import type { TtlLeases } from "../lease/ttl-leases.ts";
 import { compare } from "./compare.ts";
 import { revisionKind, toWhole } from "./interim-revisions.ts";
 import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
@@ -30,6 +29,7 @@ import {
 } from "./results.ts";
 import { Txn } from "./txn.ts";
 import {
+  type KvDependencies,
   type MultiUpdater,
   type UpdateOptions,
   type UpdateResult,
@@ -37,7 +37,6 @@ import {
   updateKeys,
   whenResolved,
 } from "./update.ts";
-import type { UpdateBatch } from "./update-batch.ts";
 import {
   type DeleteOptions,
   deleteRules,
@@ -45,14 +44,6 @@ import {
   preparePut,
   readPutOptions,
 } from "./write-requests.ts";
-
-/** The state that all namespaces of a client share. */
-export interface KvDependencies {
-  readonly caller: Caller;
-  readonly ttlLeases: TtlLeases;
-  /** The latest batch of each list of keys that has unfinished updates. */
-  readonly updateBatches: Map<string, UpdateBatch>;
-}
 
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
 
@@ -112,33 +103,25 @@ export class Kv {
     const checked = value instanceof Promise && markHandled(value);
     const request = preparePut(key, checked ? "" : (value as Bytes), options)(this.#keyspace);
     const remaining = caller.shareTimeLimit(readPutOptions(options));
-    return caller.inOrder(
-      { kind: revise ? "update" : "write", writes: [request] },
-      async (turn) => {
-        if (checked) request.value = await this.#check(turn, remaining, () => checked);
-        while (revise) {
-          const [kv] = (await this.txn().do(op.get(key)).commitInTurn(remaining(), turn)).results;
-          const revised = kv && (await this.#check(turn, remaining, () => revise(kv.value)));
-          const { results, header, revision } = await this.txn()
-            .when(compare.modRevision(key, "=", kv?.modRevision ?? 0))
-            .do(op.put(key, revised ?? request.value, options))
-            .commitInTurn(remaining(), turn);
-          if (results[0]) return { header, revision, previous: results[0].previous };
-        }
-        const { expiry } = request;
-        return ttlLeases.attach(expiry ? [expiry] : [], remaining, async (idOf) => {
-          if (expiry) request.lease = idOf(expiry);
-          const response = await caller.write(
-            this.#stubs.put,
-            request,
-            remaining(),
-            undefined,
-            turn,
-          );
-          return putResult(response, this.#keyspace);
-        });
-      },
-    );
+    const access = { kind: revise ? "update" : "write", writes: [request] } as const;
+    return caller.inOrder(access, async (turn) => {
+      if (checked) request.value = await this.#check(turn, remaining, () => checked);
+      while (revise) {
+        const [kv] = (await this.txn().do(op.get(key)).commitInTurn(remaining(), turn)).results;
+        const revised = kv && (await this.#check(turn, remaining, () => revise(kv.value)));
+        const { results, header, revision } = await this.txn()
+          .when(compare.modRevision(key, "=", kv?.modRevision ?? 0))
+          .do(op.put(key, revised ?? request.value, options))
+          .commitInTurn(remaining(), turn);
+        if (results[0]) return { header, revision, previous: results[0].previous };
+      }
+      const { expiry } = request;
+      return ttlLeases.attach(expiry ? [expiry] : [], remaining, async (idOf) => {
+        if (expiry) request.lease = idOf(expiry);
+        const response = await caller.write(this.#stubs.put, request, remaining(), undefined, turn);
+        return putResult(response, this.#keyspace);
+      });
+    });
   }
 
   /** Waits for a schema. One that is overdue, perhaps on a call of its own, delays only its key. */
@@ -190,11 +173,7 @@ export class Kv {
     updater: MultiUpdater<KeyValue, Bytes>,
     options: UpdateOptions = {},
   ): Promise<UpdateResult<readonly (KeyValue | undefined)[]>> {
-    return updateKeys(keys, updater, options, {
-      txn: this.txn(),
-      keyspace: this.#keyspace,
-      ...this.#shared,
-    });
+    return updateKeys(keys, updater, options, this.#keyspace, this.#shared);
   }
 
   async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
@@ -208,7 +187,7 @@ export class Kv {
 
   /** Returns an empty transaction builder. See `Txn`. */
   txn(): Txn {
-    return new Txn(this.#shared, this.#keyspace, { conditions: [], success: [], failure: [] });
+    return new Txn(this.#shared, this.#keyspace);
   }
 
   /**

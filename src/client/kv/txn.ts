@@ -38,7 +38,6 @@ export type TxnResult<Success extends Operations, Failure extends Operations> = 
   | { readonly succeeded: false; readonly results: OperationResults<Failure> }
 );
 
-/** @internal */
 export type TxnDependencies = { readonly caller: Caller; readonly ttlLeases: TtlLeases };
 
 type OnSent = (response: Promise<TxnResponse>) => void;
@@ -70,10 +69,10 @@ export class Txn<Success extends Operations = [], Failure extends Operations = [
   readonly #clauses: TxnClauses<Success, Failure>;
 
   /** @internal */
-  constructor(shared: TxnDependencies, keyspace: Keyspace, clauses: TxnClauses<Success, Failure>) {
+  constructor(shared: TxnDependencies, keyspace: Keyspace, clauses?: TxnClauses<Success, Failure>) {
     this.#shared = shared;
     this.#keyspace = keyspace;
-    this.#clauses = clauses;
+    this.#clauses = clauses ?? { conditions: [], success: [] as never, failure: [] as never };
   }
 
   /** Adds conditions, all of which must hold. A transaction without conditions always succeeds. */

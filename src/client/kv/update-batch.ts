@@ -15,13 +15,12 @@ import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
 import { holdMsOf, type Turn } from "../connection/call-order.ts";
-import type { Caller } from "../connection/caller.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, PortalError } from "../errors.ts";
-import type { Expiry, TtlLeases } from "../lease/ttl-leases.ts";
+import type { Expiry } from "../lease/ttl-leases.ts";
 import { isInterim, maxCombined } from "./interim-revisions.ts";
 import { op } from "./operation.ts";
 import { namesOf, type Pairs, type SwapResult, swap } from "./swap.ts";
-import type { Txn } from "./txn.ts";
+import type { Txn, TxnDependencies } from "./txn.ts";
 import type { Attachment, Place, UpdateCall } from "./update-call.ts";
 import { type Link, UpdateChain } from "./update-chain.ts";
 
@@ -32,9 +31,7 @@ export interface UpdateBatchOptions {
   readonly guess: Pairs | undefined;
 }
 
-export interface UpdateBatchDependencies {
-  readonly caller: Caller;
-  readonly ttlLeases: TtlLeases;
+export interface UpdateBatchDependencies extends TxnDependencies {
   /** An empty transaction in the keys' namespace. */
   readonly txn: Txn;
   readonly turn: Turn;
@@ -133,8 +130,8 @@ export class UpdateBatch implements Place {
 
   /** Passes the keys through as many functions as can share a write. */
   async #extend(chain: UpdateChain, { revision, covered }: Snapshot): Promise<void> {
-    const { clock } = this.#dependencies.caller;
-    const { links } = chain;
+    const { caller } = this.#dependencies;
+    const [{ clock }, { links }] = [caller, chain];
     const startMs = clock.now();
     for (const call of this.#first(this.#maxLinks)) {
       const { pairs } = chain.last;
@@ -142,7 +139,8 @@ export class UpdateBatch implements Place {
       while (attempt && !attempt.outcome) {
         // A finished update waits for later functions only as long as another round would take.
         const spareMs = startMs + Math.min(maxChainMs, 2 * this.#readMs) - clock.now();
-        await this.#waitFor(attempt.ended, links[0] ? spareMs : holdMsOf(call.request));
+        const timeoutMs = links[0] ? spareMs : holdMsOf(call.request);
+        await caller.waitFor("the function", { timeoutMs }, () => attempt?.ended).catch(() => {});
         if (!attempt.outcome && links.length > 0) return;
         if (!attempt.outcome) call.leave();
         attempt = this.#attemptOf(call, pairs);
@@ -161,11 +159,8 @@ export class UpdateBatch implements Place {
     const { attempt } = call;
     if (call.place !== this) return undefined;
     if (attempt && (!attempt.outcome || attempt.input === pairs)) return attempt;
-    if (
-      attempt &&
-      !attempt.needsStored &&
-      !attempt.input.some((kv) => isInterim(kv?.modRevision))
-    ) {
+    const isSpeculative = attempt?.input.some((kv) => isInterim(kv?.modRevision));
+    if (attempt && !attempt.needsStored && !isSpeculative) {
       if (attempt.input.every((kv, at) => kv?.modRevision === pairs[at]?.modRevision))
         return attempt;
       if (!this.#countConflict(call)) return undefined;
@@ -173,13 +168,6 @@ export class UpdateBatch implements Place {
     call.formerLeases = pairs.map((pair, at) => pair?.lease ?? call.formerLeases[at]);
     const started = call.run(pairs, this.turn);
     return call.place === this ? started : undefined;
-  }
-
-  #waitFor(ended: Promise<void> | undefined, limitMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#dependencies.caller.clock.setTimer(Math.max(1, limitMs), resolve);
-      void ended?.then(() => resolve(timer.cancel()));
-    });
   }
 
   /** Writes the chain's last state. After a conflict, it may return the state for the next round. */
@@ -192,17 +180,14 @@ export class UpdateBatch implements Place {
     const writing = { calls: new Set(writersOf(links)), copies: 0 };
     this.#writing = writing;
     const expiries = links.flatMap(({ leases }) => leases).filter((one) => typeof one === "object");
-    const { revision, found, idOf } = await ttlLeases.attach(
-      expiries,
-      remaining,
-      async (grantOf) => {
-        const idOf = (lease: Attachment) => (typeof lease === "object" ? grantOf(lease) : lease);
-        const steps = this.#options.keys.map((key, at) => {
-          return { key, before: stored[at], after: last.pairs[at], lease: idOf(last.leases[at]) };
-        });
-        return { idOf, ...(await swap(txn, steps, remaining(), this.turn, writing)) };
-      },
-    );
+    const write = async (grantOf: (expiry: Expiry) => bigint) => {
+      const idOf = (lease: Attachment) => (typeof lease === "object" ? grantOf(lease) : lease);
+      const steps = this.#options.keys.map((key, at) => {
+        return { key, before: stored[at], after: last.pairs[at], lease: idOf(last.leases[at]) };
+      });
+      return { idOf, ...(await swap(txn, steps, remaining(), this.turn, writing)) };
+    };
+    const { revision, found, idOf } = await ttlLeases.attach(expiries, remaining, write);
     this.#writing = undefined;
     if (!found) {
       this.#conflicts = 0;

@@ -57,15 +57,9 @@ export class UpdateChain {
       if (!value) return value === null ? undefined : pair;
       leases[at] = expiry ?? (pair ? leases[at] : (initialExpiry ?? call.formerLeases[at] ?? 0n));
       const modRevision = this.#revision + own;
-      const { createRevision = modRevision, version = 0, lease = 0n } = stored[at] ?? {};
-      return new KeyValue({
-        key,
-        value,
-        createRevision,
-        modRevision,
-        version: version + own,
-        lease,
-      });
+      const { createRevision = modRevision, lease = 0n } = stored[at] ?? {};
+      const version = (stored[at]?.version ?? 0) + own;
+      return new KeyValue({ key, value, createRevision, modRevision, version, lease });
     });
     const changed = pairs.some((pair, at) => pair !== last.pairs[at]);
     if (changed) this.last = { pairs, leases, fraction: own };

@@ -10,7 +10,7 @@ import { invalidArgument } from "../errors.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Pairs } from "./swap.ts";
-import type { Txn, TxnDependencies } from "./txn.ts";
+import { Txn, type TxnDependencies } from "./txn.ts";
 import { UpdateBatch } from "./update-batch.ts";
 import { type Changes, UpdateCall } from "./update-call.ts";
 
@@ -64,8 +64,8 @@ export interface UpdateResult<Current> {
   readonly revision: number;
 }
 
-/** @internal */
-export interface UpdateDependencies extends TxnDependencies {
+/** The state that all namespaces of a client share. */
+export interface KvDependencies extends TxnDependencies {
   /** The latest batch of each list of keys that has unfinished updates. */
   readonly updateBatches: Map<string, UpdateBatch>;
 }
@@ -93,9 +93,9 @@ export async function updateKeys(
   givenKeys: readonly Bytes[],
   updater: MultiUpdater<KeyValue, Bytes>,
   options: UpdateOptions,
-  dependencies: UpdateDependencies & { readonly txn: Txn; readonly keyspace: Keyspace },
+  keyspace: Keyspace,
+  { caller, ttlLeases, updateBatches }: KvDependencies,
 ): Promise<UpdateResult<Pairs>> {
-  const { caller, ttlLeases, txn, keyspace, updateBatches } = dependencies;
   const keys = distinctKeys(givenKeys);
   const read = withoutNullish(rules.read(options));
   const { maxAttempts = 100, sharesLease: isShared = false, mayApplyTwice = false } = read;
@@ -115,10 +115,9 @@ export async function updateKeys(
     const writes = keys.map((key) => ({ key: keyspace.key(key) }));
     const turn = caller.order.enter({ kind: "update", writes });
     const onEmpty = (): unknown => updateBatches.get(name) === batch && updateBatches.delete(name);
-    const batch = new UpdateBatch(
-      { keys, token, guess },
-      { caller, ttlLeases, txn, turn, onEmpty },
-    );
+    const txn = new Txn({ caller, ttlLeases }, keyspace);
+    const dependencies = { caller, ttlLeases, txn, turn, onEmpty };
+    const batch = new UpdateBatch({ keys, token, guess }, dependencies);
     updateBatches.set(name, batch);
     batch.add(call);
   };

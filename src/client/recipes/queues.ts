@@ -31,7 +31,7 @@ import {
   sessionTtlSeconds,
 } from "../key-queue/key-queue.ts";
 import { Keyspace } from "../kv/keyspace.ts";
-import type { KvDependencies } from "../kv/kv.ts";
+import type { KvDependencies } from "../kv/update.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Leases } from "../lease/leases.ts";
 import type { Origins } from "../typed/origins.ts";
