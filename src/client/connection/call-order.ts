@@ -82,6 +82,8 @@ export class CallOrder {
   position = 0;
   /** The position of the latest call that is not a read. */
   lastWrite = 0;
+  /** The puts whose schemas are running, each with a function that lets other keys go first. */
+  readonly checks = new Map<Turn, () => void>();
   readonly #keepsOrder: () => boolean | undefined;
   readonly #lanes = new Lanes<Turn>();
   /** The unfinished plain writes by position, and the position of the first that is unsent. */
@@ -112,6 +114,9 @@ export class CallOrder {
       other.later.push(turn);
       other.hasLaterWrite ||= writes.length > 0;
       if (areWrites(turn, other)) turn.unclearedWrites++;
+      // If this read is a schema's own, it must not wait for a write that waits for the schema.
+      if (kind === "read" && other.state === "waiting" && !this.checks.has(other))
+        for (const [check, stall] of this.checks) if (check.position < other.position) stall();
     }
     for (const lane of turn.read) lane.reads.add(turn);
     for (const lane of turn.written) {

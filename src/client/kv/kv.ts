@@ -124,15 +124,17 @@ export class Kv {
     });
   }
 
-  /** Waits for a schema. One that is overdue, perhaps on a call of its own, delays only its key. */
+  /** Waits for a schema. One that is overdue, or may be waiting for a later write, delays only its key. */
   async #check(turn: Turn, remaining: TimeLimit, check: () => Bytes | Promise<Bytes>) {
     const { order, clock } = this.#caller;
     const limits = remaining();
     const ends = [order.delay(turn, "schema")];
-    const timer = clock.setTimer(holdMsOf(limits), () => ends.push(order.delay(turn, "stall")));
+    const stall = () => order.checks.delete(turn) && ends.push(order.delay(turn, "stall"));
+    const timer = clock.setTimer(holdMsOf(limits), stall);
+    if (turn.access.kind === "write") order.checks.set(turn, stall);
     try {
-      const value = toBytes(await this.#caller.waitFor("the schema", limits, check));
-      timer.cancel();
+      const checked = this.#caller.waitFor("the schema", limits, check);
+      const value = toBytes(await checked.finally(() => order.checks.delete(turn)));
       // Reads keep passing while the put waits for earlier ones, whose schemas may read its key.
       await this.#caller.waitForTurn(turn, remaining());
       return value;

@@ -5,8 +5,9 @@ import fc from "fast-check";
 import * as v from "valibot";
 import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
+import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
-import { allKeys, deleteKey, type TypedKeys } from "../index.ts";
+import { allKeys, Client, deleteKey, type TypedKeys } from "../index.ts";
 
 const portal = await Portal.start({ memory: true });
 const { client } = portal;
@@ -155,11 +156,21 @@ test("a read object with an ID keeps the current fields, and a literal with that
 test("a put with an asynchronous schema keeps its place among plain writes", async () => {
   const view = client.typed(
     "",
-    Seat.refine(() => client.count(allKeys).then(() => true)),
+    Seat.refine(() => client.count({ from: "a", to: "c" }).then(() => true)),
   );
   const calls = [view.put("a", { ...ann, id: 1 }), view.put("b", bob), client.put("c", "1")];
   const revisions = (await Promise.all(calls)).map(({ revision }) => revision);
   expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
+});
+
+test("a schema can read a key that a later call writes", async () => {
+  const clock = { ...systemClock, setTimer: () => ({ cancel() {} }) };
+  await using withoutTimers = new Client({ endpoints: portal.endpoints }, { clock });
+  const exists = async () =>
+    (await withoutTimers.count("x")) + (await withoutTimers.count("y")) > 0;
+  const view = withoutTimers.typed("", Seat.refine(exists));
+  await Promise.all([view.put("a", ann), withoutTimers.put("y", "1")]);
+  expect(await stored("a")).toEqual(ann);
 });
 
 const Role = z.enum(["guest", "admin"]).catch("guest");

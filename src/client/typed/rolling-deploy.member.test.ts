@@ -315,14 +315,14 @@ test("a put of a fresh value replaces the key with one request", async () => {
 });
 
 test.each([
-  [{ name: "eve", n: 2 }, 1],
-  [{ name: "bob", n: 1, id: 2 }, 0],
-])("a put of the unrelated value %j inherits nothing after a read", async (value, warned) => {
+  { name: "eve", n: 2 },
+  { name: "bob", n: 1, id: 2 },
+])("a put of the unrelated value %j inherits nothing after a read", async (value) => {
   const view = client.typed("", User.extend({ id: z.number().optional() }));
   await client.put("k", JSON.stringify(bob));
   await view.get("k");
   await view.put("k", value);
-  expect([await stored(), warnings.length]).toEqual([value, warned]);
+  expect([await stored(), warnings.length]).toEqual([value, 1]);
 });
 
 test("a put of a copy keeps the current fields, with their digits, instead of those it read", async () => {
