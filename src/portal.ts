@@ -100,7 +100,7 @@ export class Portal implements AsyncDisposable {
     const options = rules.read(rawOptions);
     keepNodeRunning();
     const url = `http://${options.listen ?? "127.0.0.1:0"}`;
-    const texts = new Map<FlagName, string>([
+    const given = new Map<FlagName, string>([
       ["listen-client-urls", url],
       ["advertise-client-urls", url],
       // The native protocol is off unless `flags` enables it.
@@ -115,26 +115,26 @@ export class Portal implements AsyncDisposable {
       { shareServer },
       { checkFlagValue, unknownFlag },
       { flags, isFlagName },
+      { withEmbeddedDefaults },
     ] = await Promise.all([
       import("./store/config/server-config.ts"),
       import("./store/server/start-server.ts"),
       import("./store/server/shared-server.ts"),
       import("./store/config/sources/arguments.ts"),
       import("./store/config/flags/flag-table.ts"),
+      import("./store/config/embedded-compaction.ts"),
     ]);
     for (const [flag, text] of Object.entries(options.flags ?? {})) {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);
-      else if (text !== undefined && text !== null) texts.set(flag, String(text));
+      else if (text !== undefined && text !== null) given.set(flag, String(text));
     }
-    // A retention is the caller's own decision on how much history to keep.
-    const upkeep = texts.has("auto-compaction-retention") ? "auto-disarm" : "compact-when-full";
-    if (!texts.has(upkeep)) texts.set(upkeep, "true");
+    const texts = withEmbeddedDefaults(given);
     if (!choosesAccess(options)) refuseWebPages(texts);
     for (const [flag, text] of texts) checkFlagValue(flags[flag], text, `--${flag}`, 2);
     const { config } = buildServerConfig("portal", texts);
     const memory = options.memory === true;
     const start = () =>
-      startServer(config, options.log ?? silentLogger, { memory, embedded: true }).catch(
+      startServer(config, options.log ?? silentLogger, { memory, embedded: true, texts }).catch(
         (error: unknown) => Promise.reject(withReason(error)),
       );
     if (memory) return new Portal(await start());

@@ -179,7 +179,9 @@ function withDefaults(userArguments) {
   // A retention is the user's own decision on how much history to keep.
   const upkeep =
     settingOf("auto-compaction-retention") === undefined ? "compact-when-full" : "auto-disarm";
-  if (settingOf(upkeep) === undefined) defaults.push(`--${upkeep}`);
+  // The server takes the flags of a directory that was embedded from this record.
+  const record = join(settingOf("data-dir") || "portal-data", "member", "compaction");
+  if (settingOf(upkeep) === undefined && !existsSync(record)) defaults.push(`--${upkeep}`);
   // By default, a member lets any web page read its keys, which include the secrets of workers.
   setDefault("cors", address);
   const urls = (settingOf("listen-client-urls") ?? address).split(",");

@@ -15,13 +15,16 @@ import type { Program, ServerConfig } from "./resolve-settings.ts";
 
 /** Returns true if the settings select a WAL that exists, which is also etcd's test. */
 export function hasData(program: Program, texts: FlagTexts): boolean {
-  const dataDir = texts.get("data-dir") || defaultDataDirs[program](texts.get("name") || "default");
   try {
-    const walDir = texts.get("wal-dir") || join(dataDir, "member", "wal");
+    const walDir = texts.get("wal-dir") || join(dataDirOf(program, texts), "member", "wal");
     return readdirSync(walDir).some((name) => name.endsWith(".wal"));
   } catch {
     return false;
   }
+}
+
+export function dataDirOf(program: Program, texts: FlagTexts): string {
+  return texts.get("data-dir") || defaultDataDirs[program](texts.get("name") || "default");
 }
 
 export function toleratedWarning({ message }: ConfigError): string {

@@ -2,6 +2,7 @@
 // etcd's defaults and precedence.
 
 import { ConfigError } from "./config-error.ts";
+import { withRecordedCompaction } from "./embedded-compaction.ts";
 import { type FlagName, type FlagTexts, flags, readFlagSettings } from "./flags/flag-table.ts";
 import { isIgnoredFlag } from "./flags/ignored-flags.ts";
 import { translateLegacyFlags } from "./flags/legacy-flags.ts";
@@ -9,6 +10,7 @@ import { type LoggableSettings, loggableSettings } from "./flags/loggable-settin
 import { type Program, resolveSettings, type ServerConfig } from "./resolve-settings.ts";
 import {
   buildLeniently,
+  dataDirOf,
   hasData,
   toleratedWarning,
   withoutUnusedTlsFiles,
@@ -81,7 +83,8 @@ export async function parseServerConfig(
   const current = translateLegacyFlags(texts, warnings);
   if (deferred.length > 0 && !hasData(program, current)) throw deferred[0];
   warnings.push(...deferred.map(toleratedWarning));
-  const built = buildServerConfig(program, current, { fromFile: path !== "" });
+  const complete = withRecordedCompaction(dataDirOf(program, current), current, warnings);
+  const built = buildServerConfig(program, complete, { fromFile: path !== "" });
   return { ...built, warnings: [...warnings, ...built.warnings] };
 }
 

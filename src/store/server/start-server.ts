@@ -20,6 +20,8 @@ import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
+import { recordCompaction } from "../config/embedded-compaction.ts";
+import type { FlagTexts } from "../config/flags/flag-table.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
@@ -62,6 +64,8 @@ export interface StartOptions {
    * settings require it, and serves no key that expired while it was closed.
    */
   readonly embedded?: boolean;
+  /** An embedded member's flags. Those for compaction are recorded in its data directory. */
+  readonly texts?: FlagTexts;
   /** Connects to the discovery service. It is required if discovery is configured. */
   readonly openRegistry?: (settings: DiscoverySettings) => Promise<Registry>;
   /** Aborts the start. Without it, a member that cannot reach a quorum waits indefinitely. */
@@ -175,11 +179,25 @@ export async function startServer(
     const { failure } = host;
     const started = Promise.race([failure, serving]);
     await (signal ? orAborted(started, signal) : started);
+    await recordFlags(config, disk, log, options);
     return { clientUrls, nativeUrls, failure, failedChecks: () => host.failedChecks(), close };
   } catch (error) {
     await close();
     throw error;
   }
+}
+
+/** Never rejects, because a member must also start on a full disk. The next start tries again. */
+async function recordFlags(
+  { dataDir }: ServerConfig,
+  disk: Disk,
+  log: Logger,
+  { texts, memory }: StartOptions,
+): Promise<void> {
+  if (!texts || memory) return;
+  await recordCompaction(disk, dataDir, texts).catch((error: unknown) =>
+    log.named("api/server").warn("cannot record the compaction flags", { error }),
+  );
 }
 
 async function loadTls(config: ServerConfig, log: Logger): Promise<ServerTls | undefined> {
