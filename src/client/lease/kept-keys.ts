@@ -4,8 +4,9 @@
 // The keys share one lease. They are written again if another client deletes them, or if the lease
 // is lost because of a process pause, a network partition or a cluster outage.
 //
-// A write that was repeated on another member may still be executed by the first one, and would then
-// undo a later write. Every write depends on the lease, so replacing the lease prevents that.
+// A member may execute a failed or repeated write late. Every write depends on the lease, so the keys
+// then move to a new lease, and the old one is revoked before any call resolves. Until that revoke,
+// a put's comparison of revisions keeps its late copy from moving a key back.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
@@ -16,10 +17,16 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { type Bytes, toBytes, toText } from "../bytes.ts";
-import { type CallOptions, clientOptionRules } from "../call-options.ts";
-import { ClosedError, cleanUpQuietly, hasReason, invalidArgument } from "../errors.ts";
+import { clientOptionRules } from "../call-options.ts";
+import {
+  ClosedError,
+  cleanUpQuietly,
+  hasReason,
+  invalidArgument,
+  isFinalFailure,
+} from "../errors.ts";
 import type { KeyspaceClient } from "../keyspace-client.ts";
-import { compare } from "../kv/compare.ts";
+import { type Comparison, compare } from "../kv/compare.ts";
 import { type Operation, op } from "../kv/operation.ts";
 import type { Lease } from "./lease.ts";
 
@@ -86,13 +93,8 @@ export class KeptKeys implements AsyncDisposable {
   readonly #replacedLeases: Lease[] = [];
   /** Cancels the writes that `close` has stopped waiting for. */
   readonly #givenUp = new AbortController();
-  readonly #writeOptions: CallOptions = {
-    signal: this.#givenUp.signal,
-    repeatable: true,
-    onResend: () => {
-      this.#hasStrayWrite = true;
-    },
-  };
+  /** The revision of the last response. */
+  #revision = 0;
   readonly #writeQueue = new SerialQueue();
   #timer: Timer | undefined;
   #isClosed = false;
@@ -119,9 +121,7 @@ export class KeptKeys implements AsyncDisposable {
    * deleted, or this object is closed.
    */
   put(key: string, value: Bytes): Promise<void> {
-    if (this.#isClosed) {
-      return markHandled(Promise.reject(new ClosedError("KeptKeys")));
-    }
+    if (this.#isClosed) return markHandled(Promise.reject(new ClosedError("KeptKeys")));
     try {
       // Validate the key and value now, because an invalid one would fail the transaction that also
       // writes the other keys.
@@ -160,9 +160,9 @@ export class KeptKeys implements AsyncDisposable {
     const limit = this.#clock.setTimer(maxCleanupMs, () => this.#givenUp.abort());
     await this.#writeQueue.run(async () => {
       limit.cancel();
-      if (this.#lease !== undefined) this.#replacedLeases.push(this.#lease);
-      this.#lease = undefined;
-      await this.#revokeReplaced();
+      this.#replaceLease();
+      for (const lease of this.#replacedLeases) lease.release();
+      await cleanUpQuietly(() => this.#revokeReplaced());
     });
   }
 
@@ -187,31 +187,31 @@ export class KeptKeys implements AsyncDisposable {
 
   async #writeOnce(): Promise<void> {
     await this.#applyDeletes();
-    this.#replaceLeaseIfNeeded();
-    while (this.#pendingWrites.size > 0 && !this.#isClosed) {
+    while ((this.#pendingWrites.size > 0 || this.#hasStrayWrite) && !this.#isClosed) {
+      // The lease is replaced only after the writes succeed, so that an outage does not pile up leases.
+      if (this.#pendingWrites.size === 0) this.#replaceLease();
+      if (this.#pendingWrites.size === 0) break;
       const lease = this.#lease ?? (await this.#acquireLease());
       const keys = [...this.#pendingWrites].slice(0, maxTxnOperations);
       const values = keys.map((key) => this.#desired.get(key) as Uint8Array);
       const puts = keys.map((key, i) => op.put(key, values[i] as Uint8Array, { lease }));
+      const unchanged = keys.map((key) => compare.modRevision(key, "<", this.#revision + 1));
       try {
-        await this.#commit(puts);
+        if (!(await this.#commit(puts, unchanged))) continue;
       } catch (error) {
         if (!hasReason(error, "leaseNotFound")) throw error;
-        this.#discardLease(lease);
-        continue;
+        this.#replaceLease();
       }
       // The lease was lost during the write, so these keys will be deleted with it.
       if (this.#lease !== lease) continue;
       keys.forEach((key, i) => {
         if (this.#desired.get(key) === values[i]) this.#pendingWrites.delete(key);
       });
-      this.#replaceLeaseIfNeeded();
     }
-    await this.#revokeReplaced();
+    if (!this.#isClosed) await this.#revokeReplaced();
   }
 
-  #replaceLeaseIfNeeded(): void {
-    if (!this.#hasStrayWrite) return;
+  #replaceLease(): void {
     this.#hasStrayWrite = false;
     if (this.#lease !== undefined) this.#replacedLeases.push(this.#lease);
     this.#lease = undefined;
@@ -219,10 +219,10 @@ export class KeptKeys implements AsyncDisposable {
   }
 
   async #revokeReplaced(): Promise<void> {
-    for (const lease of this.#replacedLeases.splice(0)) {
+    for (const lease of [...this.#replacedLeases]) {
       // After one TTL the lease has expired anyway.
-      const signal = AbortSignal.timeout(Math.min(this.#ttlMs, maxCleanupMs));
-      await cleanUpQuietly(() => lease.revoke({ signal }));
+      await lease.revoke({ timeoutMs: Math.min(this.#ttlMs, maxCleanupMs) });
+      this.#replacedLeases.shift();
     }
   }
 
@@ -245,18 +245,11 @@ export class KeptKeys implements AsyncDisposable {
     lease.onLost((error) => {
       if (this.#lease !== lease) return;
       this.#log.warn("the lease was lost; writing the keys again", { error });
-      this.#discardLease(lease);
+      this.#replaceLease();
       // `#write` logs its own failures and schedules the retry.
       void this.#write().catch(() => undefined);
     });
     return lease;
-  }
-
-  #discardLease(lease: Lease): void {
-    lease.release();
-    this.#lease = undefined;
-    this.#pendingDeletes.clear();
-    for (const key of this.#desired.keys()) this.#pendingWrites.add(key);
   }
 
   /**
@@ -284,21 +277,27 @@ export class KeptKeys implements AsyncDisposable {
     await this.#write();
   }
 
-  #schedule(
-    delayMs: number,
-    work: () => Promise<void>,
-    options: { readonly unref: boolean },
-  ): void {
+  #schedule(delayMs: number, work: () => Promise<void>, options: { unref: boolean }): void {
     this.#timer?.cancel();
-    if (this.#isClosed || this.#desired.size + this.#pendingDeletes.size === 0) return;
+    const left = this.#desired.size + this.#pendingDeletes.size + this.#replacedLeases.length;
+    if (this.#isClosed || left === 0) return;
     // `#write` logs its own failures and schedules the retry.
     const run = () => void work().catch(() => undefined);
     this.#timer = this.#clock.setTimer(delayMs, run, options);
   }
 
-  #commit(steps: readonly Operation<unknown>[]): Promise<unknown> {
-    const txn = this.#client.txn().do(...steps);
-    return txn.commit(this.#writeOptions);
+  async #commit(steps: Operation<unknown>[], conditions: Comparison[] = []): Promise<boolean> {
+    const onResend = () => (this.#hasStrayWrite = true);
+    const options = { signal: this.#givenUp.signal, repeatable: true, onResend };
+    const txn = this.#client.txn().when(...conditions);
+    try {
+      const { succeeded, revision } = await txn.do(...steps).commit(options);
+      this.#revision = revision;
+      return succeeded;
+    } catch (error) {
+      this.#hasStrayWrite ||= !isFinalFailure(error);
+      throw error;
+    }
   }
 }
 
