@@ -9,7 +9,8 @@ const order = wish.extend({ email: z.email(), cents: z.int(), placedAt: z.date()
 
 export const catalog = defineService("catalog", {
   price: { request: item, response: z.int(), idempotent: true },
-  setPrice: { request: z.object({ item, cents: z.int().positive() }), idempotent: true },
+  // This call is not retried, because a late first attempt could overwrite a newer price.
+  setPrice: { request: z.object({ item, cents: z.int().positive() }) },
 });
 
 export const stock = defineService("stock", {

@@ -7,7 +7,6 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { parseJson } from "../../client/bytes.ts";
-import { orderedWrite } from "../../client/call-options.ts";
 import { compare, type KeyspaceClient, op } from "../../client/index.ts";
 import { ClientKeySource, type KeyChange } from "../../client/watch/key-source.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
@@ -94,20 +93,16 @@ class PortalRecords implements AuthRecords {
   }
 
   async deleteAccount(id: string): Promise<void> {
-    await this.#client.delete(accountKey(id), orderedWrite);
+    await this.#client.delete(accountKey(id));
   }
 
   async setRule(rule: Rule): Promise<void> {
-    const { revision } = await this.#client.put(
-      ruleKey(rule.id),
-      JSON.stringify(rule),
-      orderedWrite,
-    );
+    const { revision } = await this.#client.put(ruleKey(rule.id), JSON.stringify(rule));
     await this.#view?.reaches(revision);
   }
 
   async deleteRule(id: string): Promise<void> {
-    const { revision, deleted } = await this.#client.delete(ruleKey(id), orderedWrite);
+    const { revision, deleted } = await this.#client.delete(ruleKey(id));
     if (deleted > 0) await this.#view?.reaches(revision);
   }
 

@@ -5,7 +5,6 @@ import { isUtf8 } from "node:buffer";
 import { hint, Kind } from "../../base/options/option-rules.ts";
 import { withoutIndex } from "../../base/options/ttl.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
-import { orderedWrite } from "../../client/call-options.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/kv/key-range.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -77,17 +76,15 @@ export class PortalStore implements Store {
     // biome-ignore lint/complexity/noArguments: the argument is not part of the signature
     const { bytes, ttlMs } = checkRecord(key, value, withoutIndex(options, arguments[3]));
     if (ttlMs === undefined) {
-      await this.#client.put(key, bytes, orderedWrite);
+      await this.#client.put(key, bytes);
       return;
     }
-    await this.#leases.write(ttlMs, (lease) =>
-      this.#client.put(key, bytes, { lease, ...orderedWrite }),
-    );
+    await this.#leases.write(ttlMs, (lease) => this.#client.put(key, bytes, { lease }));
   }
 
   async delete(key: string): Promise<void> {
     checkKey(key);
-    await this.#client.delete(key, orderedWrite);
+    await this.#client.delete(key);
   }
 
   async list(options: ListOptions = {}): Promise<readonly string[]> {

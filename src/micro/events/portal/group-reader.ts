@@ -75,13 +75,18 @@ export class GroupReader implements TopicReader {
   #advanceTimer: Timer | undefined;
 
   private constructor(
-    membership: { readonly topic: TopicKeys; readonly group: string; readonly at: number },
+    membership: {
+      readonly topic: TopicKeys;
+      readonly group: string;
+      readonly id: string;
+      readonly at: number;
+    },
     { client, kept, clock, log = silentLogger }: GroupDependencies,
   ) {
     this.#topic = membership.topic;
     this.#group = membership.group;
     this.#keys = membership.topic.group(membership.group);
-    this.#id = randomBytes(8).toString("hex");
+    this.#id = membership.id;
     this.#client = client;
     this.#kept = kept;
     this.#clock = clock;
@@ -98,16 +103,20 @@ export class GroupReader implements TopicReader {
     start: () => Promise<number>,
     dependencies: GroupDependencies,
   ): Promise<GroupReader> {
-    const { client, kept } = dependencies;
-    const at = await loadAckFloor(client, topic.group(group), start);
-    const reader = new GroupReader({ topic, group, at }, dependencies);
+    const { client, kept, clock } = dependencies;
+    const id = randomBytes(8).toString("hex");
+    const keys = topic.group(group);
+    let reader: GroupReader | undefined;
     try {
-      await kept.put(reader.#keys.member(reader.#id), "");
+      const at = await joinGroup(client, kept, keys, id, start);
+      reader = new GroupReader({ topic, group, id, at }, dependencies);
       await Promise.all(reader.#views.map((view) => view.ready));
       return reader;
     } catch (error) {
       // Report the original error, not a failure to clean up.
-      await reader.close().catch(() => undefined);
+      const left =
+        reader?.close() ?? waitAtMost(clock, leaveTimeoutMs, kept.delete(keys.member(id)));
+      await left.catch(() => undefined);
       throw error;
     }
   }
@@ -181,8 +190,7 @@ export class GroupReader implements TopicReader {
    */
   async #resetAfterRollback(): Promise<void> {
     this.#log.error("the store was rolled back: the group resumes from its stored position");
-    const at = await loadAckFloor(this.#client, this.#keys, async () => 0);
-    await this.#kept.put(this.#keys.member(this.#id), "");
+    const at = await joinGroup(this.#client, this.#kept, this.#keys, this.#id, async () => 0);
     await Promise.all(this.#views.map((view) => view.close()));
     this.#state = new GroupState(this.#group, this.#id, at);
     this.#views = this.#follow();
@@ -230,8 +238,13 @@ export class GroupReader implements TopicReader {
     const { revision } = await this.#client.kv.count(this.#keys.at);
     this.#isRolledBack ||= revision < reached;
     if (this.#isRolledBack) return;
-    await loadAckFloor(this.#client, this.#keys, async () => this.#state.ackFloor);
-    await this.#kept.put(this.#keys.member(this.#id), "");
+    await joinGroup(
+      this.#client,
+      this.#kept,
+      this.#keys,
+      this.#id,
+      async () => this.#state.ackFloor,
+    );
   }
 
   #taken(message: StoredMessage, claim: Claim): TakenMessage {
@@ -321,15 +334,31 @@ export class GroupReader implements TopicReader {
   }
 }
 
-/** Returns the group's acknowledgement floor. For a new group, initializes it from `start`. */
-async function loadAckFloor(
+/**
+ * Writes the member's key, and returns the group's acknowledgement floor. For a new group, it
+ * initializes the floor from `start`.
+ */
+async function joinGroup(
   client: KeyspaceClient,
-  { at }: GroupKeys,
+  kept: KeptKeys,
+  keys: GroupKeys,
+  id: string,
   start: () => Promise<number>,
 ): Promise<number> {
-  const found = await client.get(at);
-  if (found !== undefined) return Number(found.text);
-  const create = op.put(at, revisionText(await start()));
-  await client.txn().when(compare.missing(at)).do(create).commit({ repeatable: true });
-  return Number((await client.get(at))?.text);
+  const member = keys.member(id);
+  for (;;) {
+    const found = await client.get(keys.at);
+    const floor = found ? Number(found.text) : await start();
+    await kept.put(member, "");
+    if (found) return floor;
+    const own = await client.get(member);
+    if (!own) continue;
+    // `forgetGroup` deletes the member's key too, so a late copy cannot bring the group back.
+    const { succeeded } = await client
+      .txn()
+      .when(compare.missing(keys.at), compare.createRevision(member, "=", own.createRevision))
+      .do(op.put(keys.at, revisionText(floor)))
+      .commit({ repeatable: true });
+    if (succeeded) return floor;
+  }
 }

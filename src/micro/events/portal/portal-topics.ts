@@ -6,7 +6,6 @@ import type { Logger } from "../../../base/log/logger.ts";
 import { warningLog } from "../../../base/log/text-log.ts";
 import { Kind } from "../../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../../base/options/ttl.ts";
-import { orderedWrite } from "../../../client/call-options.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { waitAtMost } from "../../../io/time/delay.ts";
@@ -33,6 +32,7 @@ import {
 } from "../topics.ts";
 import { GroupReader, leaveTimeoutMs } from "./group-reader.ts";
 import { LogReader, messageOf, readAfter } from "./log-reader.ts";
+import { putMessage } from "./put-message.ts";
 import { Retention } from "./retention.ts";
 import { ignoreClosed } from "./store-errors.ts";
 import { TopicKeys } from "./topic-keys.ts";
@@ -109,11 +109,11 @@ export class PortalTopics implements Topics {
     await this.#retention.beforePublishing(topic);
     const keys = new TopicKeys(topic);
     const key = keys.newMessage(this.#dependencies.clock.wallNow(), options.group);
-    // Retrying is safe, because readers ignore a second write to the same key.
+    const id = key.slice(keys.log.length);
     await this.#retention.withLease((lease) =>
-      this.#dependencies.client.put(key, value, { lease, repeatable: true }),
+      putMessage(this.#dependencies.client, { key, marker: keys.resent(id), value, lease }),
     );
-    return key.slice(keys.log.length);
+    return id;
   }
 
   async open(topic: string, { group, from }: ReaderOptions): Promise<TopicReader> {
@@ -146,7 +146,7 @@ export class PortalTopics implements Topics {
 
   async forgetGroup(topic: string, group: string): Promise<void> {
     const { prefix } = new TopicKeys(topic).group(group);
-    await this.#dependencies.client.delete({ prefix }, orderedWrite);
+    await this.#dependencies.client.delete({ prefix });
   }
 
   async close(): Promise<void> {

@@ -2,6 +2,7 @@
 // range. Messages are ordered by create revision, which is unique.
 //
 //     <topic>/log/<time>-<random>[@<group>]     a message: a line of JSON headers, then the body
+//     <topic>/resent/<message id>               marks a message that was sent twice (put-message.ts)
 //     <topic>/groups/<group>/at                 the acknowledgement floor, as a revision
 //     <topic>/groups/<group>/claims/<revision>  the claim on the message with that create revision
 //     <topic>/groups/<group>/members/<id>       a live member, attached to its lease
@@ -29,6 +30,10 @@ export class TopicKeys {
 
   message(id: string): string {
     return this.log + id;
+  }
+
+  resent(id: string): string {
+    return `${this.#topic}/resent/${id}`;
   }
 
   /** Returns the lower bound of the keys of messages published at or after `timeMs`. */
