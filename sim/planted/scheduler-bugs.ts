@@ -34,13 +34,15 @@ const keyOf = (condition: Condition) =>
 
 export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
-    // Drop all three kinds of condition, because any one of them usually compensates for the
+    // Drop all four kinds of condition, because any one of them usually compensates for the
     // others.
     name: "the planner commits plans that are based on stale state",
     maxSeeds: 20,
     plant: () =>
       withoutConditions((one) =>
-        ["claims", "agents", "planner"].some((kind) => keyOf(one).startsWith(`scheduler/${kind}/`)),
+        ["claims/", "agents/", "planner/", "commit-fence"].some((kind) =>
+          keyOf(one).startsWith(`scheduler/${kind}`),
+        ),
       ),
   },
   {
@@ -60,7 +62,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     name: "an agent that resumes its lease assumes that it never expires",
     maxSeeds: 20,
-    likelySeed: 5,
+    likelySeed: 2,
     plant: () =>
       replaceMethod(
         MemoryClient,

@@ -14,6 +14,7 @@ import { repeat } from "../../io/time/repeat.ts";
 import type { Instance, LogTail } from "../instance/types.ts";
 import { keys } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";
+import { CommitFence } from "../store/commit-fence.ts";
 import type { StoreDependencies } from "../store/store.ts";
 
 export interface LogTailsDependencies extends StoreDependencies {
@@ -39,6 +40,7 @@ const budget = { bytesPerMs: 0.1, maxBytes: 512 * 1024 } as const;
 
 export class LogTails {
   readonly #agent: string;
+  readonly #fence: CommitFence;
   readonly #dependencies: LogTailsDependencies;
   /** Logs of running instances by key, in round-robin order. */
   readonly #followed = new Map<
@@ -57,6 +59,7 @@ export class LogTails {
   constructor(agent: string, dependencies: LogTailsDependencies) {
     this.#agent = agent;
     this.#dependencies = dependencies;
+    this.#fence = new CommitFence(dependencies.store);
     this.#timer = repeat(dependencies.clock, pollMs, () => this.#poll());
   }
 
@@ -141,12 +144,12 @@ export class LogTails {
   }
 
   async #write(): Promise<void> {
-    const { store, clock } = this.#dependencies;
+    const { clock } = this.#dependencies;
     if (clock.now() >= this.#renewAtMs) await this.#renewLease();
     while (this.#unwritten.size > 0) {
       const lease = this.#lease ?? (await this.#grantLease());
       const batch = [...this.#unwritten].slice(0, tailsPerCommit);
-      await store.commit(
+      await this.#fence.commit(
         [],
         batch.map(([key, value]) =>
           value === undefined ? { delete: key } : { put: key, value, lease },

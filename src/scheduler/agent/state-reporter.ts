@@ -4,6 +4,7 @@
 
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import { keys } from "../model/keys.ts";
+import { CommitFence, maxFencedSteps } from "../store/commit-fence.ts";
 import type { Change, Condition, StoreDependencies } from "../store/store.ts";
 import type { Assignment } from "./assignment.ts";
 
@@ -14,12 +15,13 @@ export interface StateReporterOptions {
 
 const batchDelayMs = 250;
 const retryMs = 1_000;
-/** Each state needs one condition and one change, and a transaction allows 100 in total. */
-const statesPerCommit = 50;
+/** Each state needs one condition and one change. */
+const statesPerCommit = Math.floor(maxFencedSteps / 2);
 
 export class StateReporter {
   readonly #options: StateReporterOptions;
-  readonly #dependencies: StoreDependencies<"commit">;
+  readonly #fence: CommitFence;
+  readonly #dependencies: StoreDependencies<"commit" | "readKeys">;
   /**
    * Assignments with unreported changes, by instance id. A transaction can write each key only
    * once.
@@ -29,9 +31,13 @@ export class StateReporter {
   readonly #wakeup: AutoResetEvent;
   #isClosed = false;
 
-  constructor(options: StateReporterOptions, dependencies: StoreDependencies<"commit">) {
+  constructor(
+    options: StateReporterOptions,
+    dependencies: StoreDependencies<"commit" | "readKeys">,
+  ) {
     this.#options = options;
     this.#dependencies = dependencies;
+    this.#fence = new CommitFence(dependencies.store);
     this.#wakeup = new AutoResetEvent(dependencies.clock);
     void this.#run();
   }
@@ -100,8 +106,10 @@ export class StateReporter {
       const { createRevision } = assignment;
       conditions.push({ key: keys.order(agent, worker, slot), createRevision });
       changes.push({ put: keys.state(agent, worker, slot), value, lease });
+      // If the commit fails, the stored state is unknown.
+      this.#reported.delete(assignment);
     }
-    const { committed } = await this.#dependencies.store.commit(conditions, changes);
+    const { committed } = await this.#fence.commit(conditions, changes);
     if (committed)
       for (const { assignment, value } of updates) this.#reported.set(assignment, value);
     else if (updates.length > 1) {

@@ -13,6 +13,7 @@ import { LiveView } from "../../client/watch/live-view.ts";
 import { delay, waitAtMost } from "../../io/time/delay.ts";
 import { doorRecordSchema } from "../model/door-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
+import { CommitFence } from "../store/commit-fence.ts";
 import { recordOf, textOf } from "../store/record.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { MachineProbe, type MachineProbeDependencies } from "../traffic/machine-probe.ts";
@@ -37,6 +38,7 @@ export class DoorGroup {
   lease = 0n;
   readonly #key: string;
   readonly #record: string;
+  readonly #fence: CommitFence;
   readonly #dependencies: DoorGroupDependencies;
   readonly #view: LiveView;
   readonly #closed = new AbortController();
@@ -48,6 +50,7 @@ export class DoorGroup {
     this.#key = keys.door(agent);
     this.#record = JSON.stringify({ address, authority: storage.authority });
     this.#dependencies = dependencies;
+    this.#fence = new CommitFence(dependencies.store);
     const watched = [prefixes.doors, prefixes.certificates];
     this.#view = new LiveView({ prefixes: watched, onChange }, dependencies);
     this.certificates = new SharedCertificates({ ...dependencies, view: this.#view });
@@ -65,13 +68,13 @@ export class DoorGroup {
 
   /** Writes or deletes this door's record, unless that is already done. Never rejects. */
   async announce(isWorking: boolean): Promise<void> {
-    const { store, clock } = this.#dependencies;
+    const { clock } = this.#dependencies;
     const write = async () => {
       await this.#view.ready;
       const entry = this.#view.get(this.#key);
       if (isWorking ? entry && textOf(entry) === this.#record : !entry) return;
       const put = { put: this.#key, value: this.#record, lease: this.lease };
-      const { revision } = await store.commit([], [isWorking ? put : { delete: this.#key }]);
+      const { revision } = await this.#fence.commit([], [isWorking ? put : { delete: this.#key }]);
       await this.#view.reaches(revision);
     };
     await waitAtMost(clock, storeTimeoutMs, write()).catch(() => undefined);

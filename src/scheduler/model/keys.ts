@@ -97,6 +97,7 @@ export const keys = {
   /** Event keys sort by time. `unique` distinguishes events within one millisecond. */
   event: (at: number, unique: string) =>
     `${prefixes.events}${String(at).padStart(14, "0")}-${unique}`,
+  commitFence: `${root}commit-fence`,
   webhook: `${prefixes.webhooks}default`,
   /** `unique` distinguishes alerts within one millisecond. */
   alert: (at: number, unique: string) =>

@@ -2,7 +2,8 @@
 // each conditional on the planner's leadership. If a batch's conditions fail, it is split in half
 // and retried, so that one stale action does not block the others.
 
-import { type Change, type Condition, maxCommitSteps, type Store } from "../store/store.ts";
+import { maxFencedSteps } from "../store/commit-fence.ts";
+import type { Change, Condition, Store } from "../store/store.ts";
 import type { Action } from "./plan-builder.ts";
 
 /** Maximum size of a batch. It stays well below etcd's request limit of 1.5 MiB. */
@@ -76,7 +77,7 @@ function toBatches(actions: readonly Action[]): Batch[] {
         conditions.length +
         batch.changes.length +
         action.changes.length <=
-        maxCommitSteps &&
+        maxFencedSteps &&
       batch.bytes + bytes <= maxBytes &&
       !action.changes.some((change) => keys.has(keyOf(change)));
     if (batch === undefined || !fits) {

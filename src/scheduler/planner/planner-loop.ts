@@ -15,6 +15,7 @@ import { startEventPruner } from "../events/event-pruner.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
 import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
+import { CommitFence } from "../store/commit-fence.ts";
 import type { Leadership, Store } from "../store/store.ts";
 import { AnonymousAccessMonitor } from "./anonymous-access-monitor.ts";
 import { ClusterState, clusterStatePrefixes } from "./cluster-state.ts";
@@ -48,6 +49,7 @@ const maxIdleMs = 30_000;
 /** Campaigns for leadership and plans while it leads, from `start` until `stop`. */
 export class PlannerLoop {
   readonly #options: PlannerLoopOptions;
+  readonly #fence: CommitFence;
   readonly #dependencies: Required<PlannerLoopDependencies>;
   readonly #abort = new AbortController();
   #running: Promise<void> | undefined;
@@ -59,6 +61,7 @@ export class PlannerLoop {
 
   constructor(options: PlannerLoopOptions, dependencies: PlannerLoopDependencies) {
     this.#options = options;
+    this.#fence = new CommitFence(dependencies.store);
     const { store, clock = systemClock, log = silentLogger, post = postAlert } = dependencies;
     this.#dependencies = { store, clock, post, log: log.named("scheduler/planner") };
     this.#refusals = new Reminder(clock);
@@ -209,7 +212,7 @@ export class PlannerLoop {
       done,
       revision,
       conflicts: refused,
-    } = await commitActions(store, leadership.isOurs, actions);
+    } = await commitActions(this.#fence, leadership.isOurs, actions);
     for (const { event } of done) if (event) log.info(event.message);
     await Promise.all([
       events.write(done.flatMap(({ event }) => (event ? [event] : []))),

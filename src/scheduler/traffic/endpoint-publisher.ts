@@ -1,8 +1,8 @@
 // Keeps the endpoint records and discovery keys of this agent's instances equal to their state.
 //
 // A record lists the discovery keys that were written with it, and all change in one transaction.
-// That transaction is conditional on the record's revision in the agent's view, so a delayed write
-// cannot bring back a withdrawn instance. Every change that the view sees is compared again. The
+// That transaction is conditional on the record's revision in the agent's view and fenced, so a delayed
+// write cannot bring back a withdrawn instance. Every change that the view sees is compared again. The
 // publisher therefore also repairs what an earlier agent left on a resumed lease, and what expired
 // with a lost one.
 
@@ -12,6 +12,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { type EndpointRecord, endpointRecordSchema } from "../model/endpoint-records.ts";
 import { isAuthError } from "../store/auth-errors.ts";
+import { CommitFence } from "../store/commit-fence.ts";
 import { recordOf, textOf } from "../store/record.ts";
 import { type Change, type Store, unchangedKey } from "../store/store.ts";
 
@@ -24,7 +25,7 @@ export interface Publication {
 }
 
 export interface EndpointPublisherDependencies {
-  readonly store: Pick<Store, "commit">;
+  readonly store: Pick<Store, "commit" | "readKeys">;
   readonly clock: Clock;
   readonly view: Pick<LiveView, "get" | "ready" | "reaches">;
   /** Returns what a key should hold. With "unknown", the key is left as it is. */
@@ -41,6 +42,7 @@ const deniedRetryMs = 10_000;
 /** Serves one registration of the agent. */
 export class EndpointPublisher {
   readonly #lease: bigint;
+  readonly #fence: CommitFence;
   readonly #dependencies: EndpointPublisherDependencies;
   readonly #changed = new Set<string>();
   /** Records whose discovery keys were denied. They are retried together. */
@@ -52,6 +54,7 @@ export class EndpointPublisher {
   constructor(lease: bigint, dependencies: EndpointPublisherDependencies) {
     this.#lease = lease;
     this.#dependencies = dependencies;
+    this.#fence = new CommitFence(dependencies.store);
     this.#wakeup = new AutoResetEvent(dependencies.clock, this.#closed.signal);
     void this.#run();
   }
@@ -88,7 +91,7 @@ export class EndpointPublisher {
   }
 
   async #publish(key: string): Promise<void> {
-    const { store, clock, view, publicationOf } = this.#dependencies;
+    const { clock, view, publicationOf } = this.#dependencies;
     const entry = view.get(key);
     const stored = entry && recordOf(endpointRecordSchema, entry);
     const wanted = publicationOf(key, stored);
@@ -104,7 +107,7 @@ export class EndpointPublisher {
       ];
       const unchanged = unchangedKey(key, entry);
       // After a conflict, the view delivers the conflicting change, which enqueues the key again.
-      const { committed, revision } = await store.commit([unchanged], changes);
+      const { committed, revision } = await this.#fence.commit([unchanged], changes);
       if (committed) await view.reaches(revision);
     };
     const discovery = (!this.#denied.has(key) && wanted?.discovery) || new Map<string, string>();

@@ -1,19 +1,20 @@
 // Writes this agent's listener records, on its lease. Only the latest record of a worker is kept
 // while a write is in flight.
 //
-// A write that timed out can still be applied after a later one. For some time after a failure,
-// the stored records are therefore read and compared again.
+// The fence does not cover a late write of an earlier registration, or one to a full store. For some
+// time after a start or a failure, the stored records are therefore read and compared again.
 
 import { AutoResetEvent } from "../../base/async/wakeup.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { ListenerRecord } from "../model/endpoint-records.ts";
 import { keys, prefixes } from "../model/keys.ts";
+import { CommitFence, maxFencedSteps } from "../store/commit-fence.ts";
 import { textOf } from "../store/record.ts";
-import { type Change, maxCommitSteps, type Store } from "../store/store.ts";
+import type { Change, Store } from "../store/store.ts";
 
 export interface ListenerReportsDependencies {
-  readonly store: Pick<Store, "read" | "commit">;
+  readonly store: Pick<Store, "read" | "readKeys" | "commit">;
   readonly clock: Clock;
   /** Returns the current record for a worker, or undefined if there should be none. */
   readonly recordOf: (worker: string) => ListenerRecord | undefined;
@@ -27,6 +28,7 @@ const maxRechecks = 60;
 export class ListenerReports {
   readonly #agent: string;
   readonly #lease: bigint;
+  readonly #fence: CommitFence;
   readonly #dependencies: ListenerReportsDependencies;
   readonly #changed = new Set<string>();
   /** The stored values by worker. An empty string stands for an unknown value. */
@@ -38,6 +40,7 @@ export class ListenerReports {
     this.#agent = agent;
     this.#lease = lease;
     this.#dependencies = dependencies;
+    this.#fence = new CommitFence(dependencies.store);
     this.#wakeup = new AutoResetEvent(dependencies.clock, this.#closed.signal);
     void this.#run();
   }
@@ -90,10 +93,10 @@ export class ListenerReports {
   }
 
   async #write(): Promise<void> {
-    const { store, recordOf } = this.#dependencies;
+    const { recordOf } = this.#dependencies;
     const values = new Map<string, string | undefined>();
     const changes: Change[] = [];
-    for (const worker of [...this.#changed].slice(0, maxCommitSteps)) {
+    for (const worker of [...this.#changed].slice(0, maxFencedSteps)) {
       this.#changed.delete(worker);
       const record = recordOf(worker);
       const value = record && JSON.stringify(record);
@@ -104,7 +107,7 @@ export class ListenerReports {
       this.#stored.set(worker, "");
     }
     if (changes.length === 0) return;
-    await store.commit([], changes).catch((error: unknown) => {
+    await this.#fence.commit([], changes).catch((error: unknown) => {
       for (const worker of values.keys()) this.#changed.add(worker);
       throw error;
     });
