@@ -92,8 +92,9 @@ export class StoreTarget implements ImportTarget<PortalError> {
       )
       .otherwise(...rows.map(({ key }) => op.get(key)))
       // If an earlier attempt was committed, the repetition fails its conditions and finds the
-      // values that it was going to write.
-      .commit({ repeatable: true });
+      // values that it was going to write. Only an existing key defeats a late copy, because new keys
+      // can be deleted again.
+      .commit({ repeatable: writes.some(({ expected }) => expected > 0) });
     for (const [index, write] of writes.entries()) {
       const current = reply.succeeded ? undefined : reply.results[index];
       if (reply.succeeded || (current && latin1(current.value) === write.value)) {

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
 import type { KeyValue } from "../../client/kv/key-value.ts";
-import type { Change } from "./commit-changes.ts";
+import type { Change } from "./change-writer.ts";
 
 export interface Pair {
   readonly key: Uint8Array;

@@ -12,7 +12,7 @@ import { allKeys } from "../../client/kv/key-range.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { type Change, changeLimits, changeOf, commitChanges } from "./commit-changes.ts";
+import { type Change, ChangeWriter, changeLimits, changeOf } from "./change-writer.ts";
 import { differences, type Pair, pairsOf } from "./compare-stores.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
 import { maxBatchesAhead, readInBatches } from "./read-in-batches.ts";
@@ -38,6 +38,7 @@ export class Migration {
   readonly #destination: Client;
   readonly #events: MigrationEvents;
   readonly #signal: AbortSignal;
+  readonly #writer: ChangeWriter;
   readonly #leases: LeaseMirror;
   /** Cancels the watch, so that a new base copy starts. */
   #rebase = new AbortController();
@@ -49,6 +50,7 @@ export class Migration {
   constructor(source: Client, destination: Client, events: MigrationEvents, signal: AbortSignal) {
     this.#source = source;
     this.#destination = destination;
+    this.#writer = new ChangeWriter(destination);
     this.#events = events;
     this.#signal = signal;
     this.#leases = new LeaseMirror(source, destination, (id) =>
@@ -187,9 +189,7 @@ export class Migration {
       for (let tries = 0; ; tries++) {
         const alive = await this.#activeLeases(changes);
         try {
-          await commitChanges(this.#destination, changes, (lease) =>
-            alive.has(lease) ? lease : undefined,
-          );
+          await this.#writer.commit(changes, (lease) => (alive.has(lease) ? lease : undefined));
           return;
         } catch (error) {
           const isGone = error instanceof SideError && hasReason(error.cause, "leaseNotFound");

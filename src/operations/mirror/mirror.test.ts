@@ -3,7 +3,7 @@ import { batchesOf } from "../../base/collections/batches.ts";
 import { Random } from "../../base/random.ts";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
-import { type Change, changeLimits } from "./commit-changes.ts";
+import { type Change, changeLimits } from "./change-writer.ts";
 import { differences, type Pair } from "./compare-stores.ts";
 import { readInBatches } from "./read-in-batches.ts";
 import { onSide, retryTransient } from "./retry-transient.ts";

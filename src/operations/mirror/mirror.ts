@@ -4,7 +4,7 @@
 import { batchesOf } from "../../base/collections/batches.ts";
 import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
-import { type Change, changeLimits, changeOf, commitChanges } from "./commit-changes.ts";
+import { type Change, ChangeWriter, changeLimits, changeOf } from "./change-writer.ts";
 import { maxBatchesAhead, readInBatches } from "./read-in-batches.ts";
 import { iterateOnSide, type RetryOptions, retryTransient } from "./retry-transient.ts";
 
@@ -32,11 +32,12 @@ export async function mirror(
   const { source, destination, signal, onCopied, onUnavailable } = dependencies;
   const limits = { ...changeLimits, maxItems: options.maxTxnOperations };
   const moved = (key: Uint8Array) => concatBytes(destinationPrefix, key.subarray(prefix.length));
+  const writer = new ChangeWriter(destination, destinationPrefix);
   let { startRevision } = options;
 
   async function send(changes: Iterable<Change> | AsyncIterable<Change>): Promise<void> {
     for await (const batch of batchesOf(changes, limits)) {
-      await retryTransient(() => commitChanges(destination, batch), dependencies);
+      await retryTransient(() => writer.commit(batch), dependencies);
       onCopied(batch.length);
     }
   }

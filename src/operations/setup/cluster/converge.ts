@@ -96,7 +96,9 @@ export function memberStep(
 export function putServer({ client }: ClusterAccess, record: ServerRecord): Promise<unknown> {
   const { id, name, address, publicAddress, isRemoved } = record;
   const text = JSON.stringify({ id, name, address, publicAddress, isRemoved });
-  return client.put(serverKeys.records + id, text);
+  // `converge` repeats failed steps. Records are never deleted, so a compare-and-swap defeats the late
+  // copy, which could otherwise bring back a removed server.
+  return client.update(serverKeys.records + id, () => text);
 }
 
 function stuck(step: string, cause: string): OperationError {

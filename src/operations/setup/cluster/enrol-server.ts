@@ -2,6 +2,7 @@
 // record and peer URL, because only setup knows that the member has loaded the same settings.
 
 import { OperationError } from "../../../base/operation-error.ts";
+import { deleteKey } from "../../../client/index.ts";
 import { keys, serverKeys } from "../../../scheduler/model/keys.ts";
 import type { ServerRecord } from "../../../scheduler/store/server-records.ts";
 import { peerPort, urlOf } from "../layout.ts";
@@ -72,7 +73,7 @@ export function enrolmentStep(
   const apply = async () => {
     // The removal of an earlier server with this name has drained its agent.
     if (!stored && roster.removed.some(({ name }) => name === self.name))
-      await access.client.delete(keys.drain(self.name));
+      await access.client.update(keys.drain(self.name), () => deleteKey);
     await putServer(access, self);
   };
   return { text: `Record the server ${self.name} at ${self.address}`, apply };
