@@ -12,6 +12,7 @@ import {
   reachable,
   typeExceptions,
 } from "./layers.mjs";
+import { repeatableImplementation, repeatableWrites } from "./repeatable-writes.mjs";
 import { codeOnly, importsOf, lineAt } from "./source-text.mjs";
 
 export const maxLines = 500;
@@ -54,6 +55,7 @@ export function checkFile(path, text, allowance) {
   // Tests need no header comment, because their file name identifies the subject.
   if (isTest(path)) return problems;
   problems.push(...checkHeader(path, text));
+  if (/^(?:src|examples)\//.test(path)) problems.push(...checkRepeatable(path, text));
   const folder = folderOf(path);
   if (folder === undefined) return problems;
   if (layers[folder] === undefined) {
@@ -101,6 +103,16 @@ function checkLength(path, text, allowance) {
     ];
   }
   return [];
+}
+
+function checkRepeatable(path, text) {
+  if (repeatableImplementation.includes(path)) return [];
+  const code = codeOnly(text);
+  const uses = [...code.matchAll(/(?<!#)\brepeatable\b(?!: false\b)/g)];
+  const { length } = repeatableWrites[path] ?? [];
+  if (uses.length === length) return [];
+  const message = `uses of "repeatable": ${uses.length}, but tools/tidy/repeatable-writes.mjs lists ${length}; give each write a condition that defeats its late copy, and state it there`;
+  return [{ path, line: lineAt(code, uses.at(-1)?.index ?? 0), message }];
 }
 
 function checkImports(path, text, folder) {

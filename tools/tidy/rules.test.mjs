@@ -8,6 +8,18 @@ import { codeOnly, importsOf } from "./source-text.mjs";
 const header = "// A header that says what the file owns.\n";
 const messages = (path, body) => checkFile(path, header + body).map((problem) => problem.message);
 
+it("requires a listed reason for each repeatable write", () => {
+  const write = "put(key, value, { repeatable: true });\n";
+  const listed = "src/micro/events/portal/portal-topics.ts";
+  expect(messages(listed, write)).toEqual([]);
+  for (const body of ["", write + write]) expect(messages(listed, body)).toHaveLength(1);
+  for (const path of ["src/micro/a.ts", "examples/a.mjs"]) {
+    expect(messages(path, write)[0]).toContain("defeats its late copy");
+    expect(messages(path, "put(key, value, { repeatable });")).toHaveLength(1);
+    expect(messages(path, 'f("repeatable", this.#repeatable, { repeatable: false });')).toEqual([]);
+  }
+});
+
 describe("imports", () => {
   it("allows the imports that the table lists", () => {
     expect(messages("src/store/wal/wal.ts", 'import { a } from "../../io/disk.ts";\n')).toEqual([]);
