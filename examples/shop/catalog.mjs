@@ -16,8 +16,10 @@ async function price(item) {
   return cents;
 }
 
-async function setPrice({ item, cents }) {
-  await database.put(`price/${item}`, String(cents));
+async function setPrice({ item, cents, version }) {
+  await database.updateAll([`price/${item}`, `price-version/${item}`], ([, stored]) =>
+    stored && Number(stored.text) >= version ? undefined : [String(cents), String(version)],
+  );
   await prices.remove(item);
 }
 

@@ -9,8 +9,11 @@ const order = wish.extend({ email: z.email(), cents: z.int(), placedAt: z.date()
 
 export const catalog = defineService("catalog", {
   price: { request: item, response: z.int(), idempotent: true },
-  // This call is not retried, because a late first attempt could overwrite a newer price.
-  setPrice: { request: z.object({ item, cents: z.int().positive() }) },
+  // The highest version wins, so a late first attempt cannot overwrite a newer price.
+  setPrice: {
+    request: z.object({ item, cents: z.int().positive(), version: z.int() }),
+    idempotent: true,
+  },
 });
 
 export const stock = defineService("stock", {

@@ -7,7 +7,7 @@ import { catalog, orders, stock } from "./contracts.mjs";
 const count = Number(process.argv[3] ?? 1_000);
 await waitForServices(registry, [catalog, stock, orders], { log });
 const calls = new NetworkClient({ registry });
-await createClient(catalog, calls).setPrice({ item: "tea", cents: 320 });
+await createClient(catalog, calls).setPrice({ item: "tea", cents: 320, version: Date.now() });
 await createClient(stock, calls).setLeft({ item: "tea", count });
 
 const { place } = createClient(orders, calls);

@@ -42,7 +42,9 @@ async function stop(program) {
 async function shopFor(item, { catalog, orders }, state) {
   for (let i = 0; state.isOpen; i++) {
     const cents = 100 + Math.floor(i / 3);
-    if (i % 3 === 0) await catalog.setPrice({ item, cents });
+    if (i % 3 === 0) await catalog.setPrice({ item, cents, version: i });
+    // This stands for a late copy of the first call.
+    if (i === 4) await catalog.setPrice({ item, cents: 100, version: 0 });
     const order = await orders.place({
       id: `${item}-${i}`,
       item,
