@@ -45,9 +45,6 @@ export interface CallOptions {
   readonly heldSince?: number | undefined;
 }
 
-/** Options for a write that would undo a later write if it were sent twice. */
-export const orderedWrite: CallOptions = {};
-
 /** Returns rules that reject invalid options with a PortalError. */
 export function clientOptionRules<Options extends object>(
   owner: string,
