@@ -100,3 +100,20 @@ test("retries a deletion that failed because the store was unreachable", async (
   await keys.close();
   await client.close();
 });
+
+test("keeps the keys of a user who may write but not read them", async () => {
+  await using secured = await Portal.start({ memory: true, flags: { "bcrypt-cost": "4" } });
+  const { auth } = secured.client;
+  for (const name of ["root", "writer"]) {
+    await auth.userAdd(name, { password: name });
+    await auth.roleAdd(name);
+    await auth.userGrantRole(name, name);
+  }
+  await auth.roleGrantPermission("writer", "write", "a");
+  await auth.enable();
+  await using writer = secured.client.as(await auth.authenticate("writer", "writer"));
+  await using keys = new KeptKeys(writer);
+  await keys.put("a", "1");
+  const token = await auth.authenticate("root", "root");
+  expect((await secured.client.get("a", { token }))?.text).toBe("1");
+});

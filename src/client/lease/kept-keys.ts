@@ -295,6 +295,8 @@ export class KeptKeys implements AsyncDisposable {
       this.#revision = revision;
       return succeeded;
     } catch (error) {
+      // A user who may only write cannot compare, and relies on the lease alone.
+      if (conditions[0] && hasReason(error, "permissionDenied")) return this.#commit(steps);
       this.#hasStrayWrite ||= !isFinalFailure(error);
       throw error;
     }
