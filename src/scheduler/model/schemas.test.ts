@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { plannerElection, prefixes } from "./keys.ts";
+import { keys, plannerElection, prefixes } from "./keys.ts";
 import { jsonSchemaOf, recordSchemas } from "./schemas.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
 
@@ -20,7 +20,8 @@ test("the page about keys has a row for each kind of record", () => {
     const row = rows.find((line) => line.startsWith(`| \`${prefix}`));
     expect(row, prefix).toBeDefined();
   }
-  expect(rows).toHaveLength(Object.keys(recordSchemas).length + 6);
+  expect(rows).toHaveLength(Object.keys(recordSchemas).length + 7);
+  expect(page).toContain(`| \`${keys.commitFence}\``);
   expect(page).toContain(`| \`${plannerElection}/`);
   expect(page).toContain(`| \`${prefixes.logChunks}`);
   expect(page).toContain(`| \`${prefixes.artifactChunks}`);

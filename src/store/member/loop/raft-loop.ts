@@ -332,7 +332,8 @@ export class RaftLoop {
   #offerProposals(nowMs: number): void {
     const isLeader = this.#raw.role === "leader";
     if (!isLeader) this.#proposals.dropLeaderProposals();
-    if (this.#raw.leader === 0n || (isLeader && this.#isBatching(nowMs))) return;
+    if (this.#proposals.waiting === 0 || this.#raw.leader === 0n) return;
+    if (isLeader && this.#isBatching(nowMs)) return;
     this.#proposals.dropWithdrawn();
     while (this.#proposals.waiting > 0) {
       const batch = this.#proposals.peek(isLeader ? undefined : maxForwardedBytes);
