@@ -36,6 +36,7 @@ export interface BaseSessionStore<Session> {
   createSession(request: never, session: Session): object;
 }
 
+type Origin = { readonly id: string; readonly item?: Item | undefined };
 type Stored = { cookie?: { expires?: Date | string | null; originalMaxAge?: number | null } };
 
 const rules = adapterRules({ disableTouch: Kind.boolean });
@@ -63,16 +64,17 @@ export function createSessionStore<Store, Session>(
   const store = new (module.Store as new () => Store & BaseSessionStore<Stored>)();
   const { createSession } = store;
   /** The ID and the item with which each session object was last loaded or saved. */
-  const origins = new WeakMap<object, { id: string; item?: Item | undefined } | undefined>();
-  const load = (id: string, session: object, item?: Item) => {
-    if (session) origins.set(session, { id, item });
+  const origins = new WeakMap<object, Origin | undefined>();
+  /** A spread copy of a session is recognized by its cookie. */
+  const load = (session: Stored, origin: Origin | undefined) => {
+    for (const one of [session, session?.cookie]) if (one) origins.set(Object(one), origin);
     return session;
   };
   /** Unlike a plain delete, an update continues on another member if one fails. */
   const destroy = async (id: string) => void (await keys.update(id, 0, () => deleteKey));
   /** A second save of the same object is conditional, even while this one is in flight. */
   const create = (id: string, session: Stored, json: string, ttlMs: number) => {
-    load(id, session);
+    origins.set(session, { id });
     return keys.set(id, json, ttlMs).catch((error: unknown) => {
       origins.delete(session);
       throw error;
@@ -85,7 +87,7 @@ export function createSessionStore<Store, Session>(
     const nowMs = Date.now();
     const idleAtMs = cookie?.expires ? new Date(cookie.expires).getTime() : nowMs + defaultMs;
     const expiresAtMs = idleAtMs + slackMs;
-    const origin = origins.get(session)?.id === id ? origins.get(session) : undefined;
+    const origin = [origins.get(session), origins.get(Object(cookie))].find((it) => it?.id === id);
     const spareMs = Number(origin?.item?.expiresAtMs) - idleAtMs;
     if (isTouch && (disableTouch || (spareMs >= 0 && spareMs <= slackMs))) return;
     const json = isTouch ? undefined : JSON.stringify(session);
@@ -96,17 +98,14 @@ export function createSessionStore<Store, Session>(
     if (json && !origin) return create(id, session, json, expiresAtMs - nowMs);
     if (expiresAtMs <= nowMs) return destroy(id);
     const item = await keys.update(id, expiresAtMs - nowMs, change, { guess: origin?.item });
-    if (origin && origins.has(session)) load(id, session, item);
+    if (origin && origins.has(session)) origins.set(session, { id, item });
   };
   return Object.assign(store, {
-    createSession(request: never, data: Stored) {
-      const session = createSession.call(store, request, data);
-      origins.set(session, origins.get(data));
-      return session;
-    },
+    createSession: (request: never, data: Stored) =>
+      load(createSession.call(store, request, data), origins.get(data)),
     get: withCallback(async (id: string) => {
       const item = await keys.get(id);
-      return item ? load(id, parse(item.value), item) : null;
+      return item ? load(parse(item.value), { id, item }) : null;
     }),
     set: withCallback((id: string, session: Stored) => write(id, session, false)),
     touch: withCallback((id: string, session: Stored) => write(id, session, true)),
@@ -115,7 +114,7 @@ export function createSessionStore<Store, Session>(
     all: withCallback(async () => {
       const sessions = [];
       for await (const [id, value] of keys.entries())
-        sessions.push(load(id, { ...parse(value), id }));
+        sessions.push(load({ ...parse(value), id } as Stored, { id }));
       return sessions;
     }),
     length: withCallback(async () => {

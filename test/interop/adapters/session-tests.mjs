@@ -80,6 +80,7 @@ function raceTests(store) {
     const [stale] = await sessions.all();
     await send("/destroy");
     await sessions.set(stale.id, stale);
+    await sessions.set(stale.id, { ...stale, role: "guest" });
     expect(await read()).toEqual({});
   });
 
