@@ -5,9 +5,8 @@ import fc from "fast-check";
 import * as v from "valibot";
 import { afterAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
-import { allKeys, Client, deleteKey, type TypedKeys } from "../index.ts";
+import { allKeys, deleteKey, type TypedKeys } from "../index.ts";
 
 const portal = await Portal.start({ memory: true });
 const { client } = portal;
@@ -164,13 +163,20 @@ test("a put with an asynchronous schema keeps its place among plain writes", asy
 });
 
 test("a schema can read a key that a later call writes", async () => {
-  const clock = { ...systemClock, setTimer: () => ({ cancel() {} }) };
-  await using withoutTimers = new Client({ endpoints: portal.endpoints }, { clock });
-  const exists = async () =>
-    (await withoutTimers.count("x")) + (await withoutTimers.count("y")) > 0;
-  const view = withoutTimers.typed("", Seat.refine(exists));
-  await Promise.all([view.put("a", ann), withoutTimers.put("y", "1")]);
+  const exists = async () => (await client.count("x")) + (await client.count("y")) > 0;
+  const view = client.typed("", Seat.refine(exists));
+  await Promise.all([view.put("a", ann), client.put("y", "1")]);
   expect(await stored("a")).toEqual(ann);
+});
+
+test("an object that is saved twice keeps the fields that are still stored", async () => {
+  const view: View = client.typed("", Team);
+  await store("k", { lead: fullAnn, list: [{ ...eve, secret: "eve" }, fullBob] });
+  const team = await view.get("k");
+  team.list.shift();
+  await view.put("k", team);
+  await view.put("k", team);
+  expect([await stored("k"), warnings]).toEqual([{ lead: fullAnn, list: [fullBob] }, 0]);
 });
 
 const Role = z.enum(["guest", "admin"]).catch("guest");

@@ -82,6 +82,17 @@ export function merge(origins: Origins, write: Write) {
   };
 }
 
+/** Limits a merge with an earlier read to the hidden fields that `root` still holds unchanged. */
+export function stillIn(root: Source, merged: Merged): Merged {
+  const nameOf = ({ path, read }: tree.Pin) => tree.show([path.at(-1), read]);
+  const stored = root.hidden.map(({ path, given }) => ({ path, read: given }));
+  const [now, then] = [new Set(stored.map(nameOf)), new Set(merged.kept.map(nameOf))];
+  const kept = merged.kept.filter((one) => now.has(nameOf(one)));
+  const bare = merged.kept.map(({ path }) => ({ path, read: tree.at(merged.written, path) }));
+  const lost = stored.filter((one) => !then.has(nameOf(one)));
+  return { ...merged, draft: tree.withPins(merged.draft, [...bare, ...kept]), kept, lost };
+}
+
 /** Returns the functions that relate the parts of the written values to the stored ones. */
 function matcher(origins: Origins, { hidden, roots, values }: Write) {
   const originOf = (value: unknown) => {

@@ -30,7 +30,7 @@ import { ClientKeySource, type KeyAccess } from "../watch/key-source.ts";
 import { type LiveMap, type LiveOptions, openLiveMap } from "../watch/live-map.ts";
 import type { Watcher, WatchOptions } from "../watch/watcher.ts";
 import { restoreDigits } from "./large-integers.ts";
-import { type Merged, merge, type Write } from "./merge.ts";
+import { type Merged, merge, stillIn, type Write } from "./merge.ts";
 import { type Origins, rootOf, type Source } from "./origins.ts";
 import type { Encoded, Steps } from "./value-encoder.ts";
 import * as encoder from "./value-encoder.ts";
@@ -160,8 +160,9 @@ export class TypedKeys<Value, Input = Value> {
       if (!now) return fresh;
       const root = this.#origins.trace(name, now.json, now.value);
       // If the hidden data has changed since the read, the key may hold another record by now.
-      const isCurrent = own && tree.isSame(hiddenOf(own), hiddenOf(root));
-      const merged = asRead && isCurrent ? asRead : mergeWith(root, copy);
+      const isCurrent = asRead && tree.isSame(hiddenOf(own), hiddenOf(root));
+      const hasNoId = asRead && !hidden && !tree.idOf(copy);
+      const merged = isCurrent ? asRead : hasNoId ? stillIn(root, asRead) : mergeWith(root, copy);
       const steps = this.#encode(key, () => merged, toText(bytes));
       const written = merged.kept[0] && (await run(optional(steps)));
       if (!written) this.#warn(key, merged.kept[0] ?? merged.lost[0]);
