@@ -13,6 +13,9 @@
 // behind an unanswered write of its key, if both leave in the same flight, which is one turn of the
 // event loop. A later flight could reach another member or another leader first, so it has to wait.
 //
+// A write that waits for a silent member or for slow application code would stop the line for all keys.
+// It is stalled instead: it steps aside with the calls that wait for it, and keeps only rule 1.
+//
 // Invariant: a write is never sent, or sent again, after a later write of its key may have taken effect.
 
 import { Status } from "../../base/status.ts";
@@ -40,9 +43,9 @@ const maxQuietWrites = 8;
 
 /**
  * What can hold up a write. New reads of its keys pass it meanwhile, because the function or the schema
- * may be waiting for them. A stalled write waits for a silent member or for an overdue schema.
+ * may be waiting for them. A silent member may never answer.
  */
-type Delay = "function" | "schema" | "stall";
+type Delay = "function" | "schema" | "member";
 
 interface Flight {
   unanswered: number;
@@ -82,8 +85,6 @@ export class CallOrder {
   position = 0;
   /** The position of the latest call that is not a read. */
   lastWrite = 0;
-  /** The puts whose schemas are running, each with a function that lets other keys go first. */
-  readonly checks = new Map<Turn, () => void>();
   readonly #keepsOrder: () => boolean | undefined;
   readonly #lanes = new Lanes<Turn>();
   /** The unfinished plain writes by position, and the position of the first that is unsent. */
@@ -94,6 +95,8 @@ export class CallOrder {
   #lastSent: Turn | undefined;
   /** The writes that may be sent again once the fate of their riders is known. */
   readonly #retries = new Set<Turn>();
+  /** The stalled turns and those that wait for them. They rejoin the line when no stall is left. */
+  readonly #aside = new Set<Turn>();
   #stalls = 0;
   #calls = 0;
 
@@ -114,9 +117,7 @@ export class CallOrder {
       other.later.push(turn);
       other.hasLaterWrite ||= writes.length > 0;
       if (areWrites(turn, other)) turn.unclearedWrites++;
-      // If this read is a schema's own, it must not wait for a write that waits for the schema.
-      if (kind === "read" && other.state === "waiting" && !this.checks.has(other))
-        for (const [check, stall] of this.checks) if (check.position < other.position) stall();
+      if (this.#aside.has(other)) this.#aside.add(turn);
     }
     for (const lane of turn.read) lane.reads.add(turn);
     for (const lane of turn.written) {
@@ -144,7 +145,7 @@ export class CallOrder {
   /** Reports whether the call may send a request now. */
   isReady(turn: Turn): boolean {
     const { earlier } = turn;
-    const isInLine = turn.access.kind === "write" && this.#keepsLine;
+    const isInLine = turn.access.kind === "write" && this.#keepsLine && !this.#aside.has(turn);
     if (isInLine && turn.position !== this.#head) return false;
     if (turn.hasRider && turn.flight?.unanswered) return false;
     while (earlier.at(-1)?.state === "cleared") earlier.pop();
@@ -152,7 +153,8 @@ export class CallOrder {
     turn.hasMissedFlight ||= obstacle?.state === "sent" && obstacle.access.kind === "write";
     // Waiting for all flights lets the whole backlog leave in one. Otherwise, two busy keys that are
     // out of step would stop the line at every write.
-    return !obstacle && !(isInLine && turn.hasMissedFlight && this.#lastSent?.state === "sent");
+    const isFlying = this.#lastSent?.state === "sent" && !this.#aside.has(this.#lastSent);
+    return !obstacle && !(isInLine && turn.hasMissedFlight && isFlying);
   }
 
   /** Resolves when the turn is ready or finished. Only one caller may wait at a time. */
@@ -205,6 +207,7 @@ export class CallOrder {
     for (const one of cleared) {
       one.state = "cleared";
       one.earlier.length = 0;
+      this.#aside.delete(one);
       for (const lane of [...one.written, ...one.read]) this.#lanes.leave(lane, one);
       for (const other of one.later.splice(0)) {
         const isLast = areWrites(one, other) && --other.unclearedWrites === 0;
@@ -215,20 +218,29 @@ export class CallOrder {
     this.#advance();
   }
 
-  /**
-   * Reports that a write is held up, until the returned function is called. During a stall, the line is
-   * not kept, so that the other keys stay available.
-   */
-  delay(turn: Turn, cause: Delay): () => void {
-    const count = (step: number) => {
-      for (const lane of turn.written) lane.delays[cause] += step;
-      if (cause !== "stall") return;
-      this.#stalls += step;
+  /** Reports that a write is held up, until the returned function is called. */
+  delay({ written }: Turn, cause: Delay): () => void {
+    for (const lane of written) lane.delays[cause]++;
+    return () => written.forEach((lane) => void lane.delays[cause]--);
+  }
+
+  /** Lets the line pass a turn and those that wait for it, until the returned function is called. */
+  stall(turn: Turn): () => void {
+    const turns = turn.state === "cleared" ? [] : [turn];
+    this.#stalls++;
+    for (const one of turns) {
+      if (one !== turn && this.#aside.has(one)) continue;
+      if (one.state !== "cleared") this.#aside.add(one);
+      for (const other of one.later) turns.push(other);
+    }
+    for (const one of turns) this.#wake(one);
+    this.#advance();
+    return () => {
+      if (--this.#stalls > 0) return;
+      for (const one of this.#aside) this.#head = Math.min(this.#head, one.position);
+      this.#aside.clear();
       this.#advance();
     };
-    count(1);
-    if (cause === "stall") for (const other of turn.later) this.#wake(other);
-    return () => count(-1);
   }
 
   #conflictsOf({ kind, reads = [], writes = [], heldSince, followsChecks }: Access): Turn[] {
@@ -253,11 +265,10 @@ export class CallOrder {
   #mayPass({ access }: Turn, other: Turn): boolean {
     if (other.state === "cleared") return true;
     if (other.access.kind === "read") return other.read.some(isBusy);
-    if (access.kind === "read")
-      return isDelayed(other, "stall") && !(access.followsChecks && isDelayed(other, "schema"));
+    if (access.kind === "read") return isOnSilentMember(other);
     const isRelease = access.heldSince !== undefined;
     if (access.kind !== "write" || other.state !== "sent" || !this.#keepsOrder()) return false;
-    return other.flight === this.#flight || (isRelease && !isDelayed(other, "stall"));
+    return other.flight === this.#flight || (isRelease && !isOnSilentMember(other));
   }
 
   #endFlight(): void {
@@ -273,9 +284,10 @@ export class CallOrder {
   /** Moves the head to the first unsent write, and wakes the writes that the line no longer holds. */
   #advance(): void {
     const line = this.#line;
-    while (this.#head <= this.position && line.get(this.#head)?.state !== "waiting") this.#head++;
+    const isNext = (turn?: Turn) => turn?.state === "waiting" && !this.#aside.has(turn);
+    while (this.#head <= this.position && !isNext(line.get(this.#head))) this.#head++;
     const wasKept = this.#keepsLine;
-    this.#keepsLine = this.#stalls === 0 && this.#keepsOrder() !== false;
+    this.#keepsLine = this.#keepsOrder() !== false;
     if (wasKept && !this.#keepsLine) for (const turn of line.values()) this.#wake(turn);
     else this.#wake(line.get(this.#head));
   }
@@ -306,11 +318,6 @@ export class CallOrder {
   }
 }
 
-/** Returns how long a call's function or schema can delay the calls behind it. */
-export function holdMsOf({ timeoutMs }: { readonly timeoutMs: number }): number {
-  return Math.min(3_000, timeoutMs / 3);
-}
-
 function areWrites(one: Turn, other: Turn): boolean {
   return one.access.kind !== "read" && other.access.kind !== "read";
 }
@@ -319,6 +326,6 @@ function isBusy(lane: Lane<Turn>): boolean {
   return lane.isBusy;
 }
 
-function isDelayed({ written }: Turn, cause: Delay): boolean {
-  return written.some(({ delays }) => delays[cause] > 0);
+function isOnSilentMember({ written }: Turn): boolean {
+  return written.some(({ delays }) => delays.member > 0);
 }

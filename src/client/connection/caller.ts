@@ -67,6 +67,8 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
   EtcdErrors.userEmpty.message,
 ]);
 
+/** How long an update's function or a schema can delay the writes of other keys. */
+const maxLineHoldMs = 500;
 const loginGraceMs = 50;
 /** Time that is reserved before the deadline for the last attempt. */
 const lastAttemptMs = 50;
@@ -199,15 +201,21 @@ export class Caller {
     const { failover } = this.transport;
     if (turn) this.order.markSent(turn);
     if (failover === undefined) return call(rpc);
-    let endStall: (() => void) | undefined;
+    const ends: (() => void)[] = [];
     const shouldResend = () => {
-      if (turn && !repeatable) endStall = this.order.delay(turn, "stall");
+      if (turn && !repeatable) ends.push(this.order.delay(turn, "member"), this.order.stall(turn));
       return repeatable;
     };
     const patienceMs = patienceFor(rpc.timeoutMs ?? Number.POSITIVE_INFINITY);
-    return failover
-      .track(() => call(rpc), { patienceMs, shouldResend })
-      .finally(() => endStall?.());
+    const response = failover.track(() => call(rpc), { patienceMs, shouldResend });
+    return response.finally(() => ends.map((end) => end()));
+  }
+
+  /** Stalls a turn that waits for application code, unless the returned function is called soon. */
+  stallIfSlow(turn: Turn): () => void {
+    const timer = this.clock.setTimer(maxLineHoldMs, () => (end = this.order.stall(turn)));
+    let end = () => timer.cancel();
+    return () => end();
   }
 
   waitForTurn(turn: Turn, limits: Limits): Promise<void> {

@@ -62,7 +62,7 @@ export class Lane<Turn> {
   /** The reads that were called after the last write. */
   readonly reads = new Set<Turn>();
   /** The number of writes that are held up, by cause. See `CallOrder.delay`. */
-  readonly delays = { function: 0, schema: 0, stall: 0 };
+  readonly delays = { function: 0, schema: 0, member: 0 };
   turns = 0;
   writes = 0;
   isBusy = false;

@@ -88,6 +88,15 @@ test("an update's function can release a lock without losing its place", async (
   expect((await append).current?.text).toBe("first!");
 });
 
+test("a slow function holds up only its key, and the other writes keep their order", async () => {
+  const client = connect();
+  const slow = client.update("slow", () => others.then(() => "1"));
+  const removal = client.delete("slow");
+  const others = expectInOrder([client.put("x", "1", { ttlMs: 50_000 }), client.put("y", "1")]);
+  await slow;
+  expect((await removal).deleted).toBe(1);
+});
+
 test("writes that were called while the server was down keep their order", async () => {
   await using link = await FaultyLink.to(portal.endpoints[0]);
   link.isRefusing = true;

@@ -6,7 +6,7 @@ import { withoutIndex } from "../../base/options/ttl.ts";
 import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
-import { holdMsOf, type Turn } from "../connection/call-order.ts";
+import type { Turn } from "../connection/call-order.ts";
 import type { Caller, TimeLimit } from "../connection/caller.ts";
 import { hasReason, invalidArgument } from "../errors.ts";
 import { compare } from "./compare.ts";
@@ -42,7 +42,7 @@ import {
   deleteRules,
   type PutOptions,
   preparePut,
-  readPutOptions,
+  putRules,
 } from "./write-requests.ts";
 
 export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
@@ -102,7 +102,7 @@ export class Kv {
     const { caller, ttlLeases } = this.#shared;
     const checked = value instanceof Promise && markHandled(value);
     const request = preparePut(key, checked ? "" : (value as Bytes), options)(this.#keyspace);
-    const remaining = caller.shareTimeLimit(readPutOptions(options));
+    const remaining = caller.shareTimeLimit(putRules.read(options));
     const access = { kind: revise ? "update" : "write", writes: [request] } as const;
     return caller.inOrder(access, async (turn) => {
       if (checked) request.value = await this.#check(turn, remaining, () => checked);
@@ -118,30 +118,22 @@ export class Kv {
       const { expiry } = request;
       return ttlLeases.attach(expiry ? [expiry] : [], remaining, async (idOf) => {
         if (expiry) request.lease = idOf(expiry);
-        const response = await caller.write(this.#stubs.put, request, remaining(), undefined, turn);
+        const limits = expiry || checked ? remaining() : options;
+        const response = await caller.write(this.#stubs.put, request, limits, putRules, turn);
         return putResult(response, this.#keyspace);
       });
     });
   }
 
-  /** Waits for a schema. One that is overdue, or may be waiting for a later write, delays only its key. */
+  /** Waits for a schema, and then for the put's turn. */
   async #check(turn: Turn, remaining: TimeLimit, check: () => Bytes | Promise<Bytes>) {
-    const { order, clock } = this.#caller;
-    const limits = remaining();
-    const ends = [order.delay(turn, "schema")];
-    const stall = () => order.checks.delete(turn) && ends.push(order.delay(turn, "stall"));
-    const timer = clock.setTimer(holdMsOf(limits), stall);
-    if (turn.access.kind === "write") order.checks.set(turn, stall);
-    try {
-      const checked = this.#caller.waitFor("the schema", limits, check);
-      const value = toBytes(await checked.finally(() => order.checks.delete(turn)));
-      // Reads keep passing while the put waits for earlier ones, whose schemas may read its key.
-      await this.#caller.waitForTurn(turn, remaining());
-      return value;
-    } finally {
-      timer.cancel();
-      for (const end of ends) end();
-    }
+    const caller = this.#caller;
+    // Reads keep passing while the put waits for earlier ones, whose schemas may read its key.
+    using _ = { [Symbol.dispose]: caller.order.delay(turn, "schema") };
+    const checked = caller.waitFor("the schema", remaining(), check);
+    const value = await checked.finally(caller.stallIfSlow(turn));
+    await caller.waitForTurn(turn, remaining());
+    return toBytes(value);
   }
 
   /** @internal Like `get`, but it also waits for the earlier puts that a schema is still checking. */

@@ -14,7 +14,7 @@
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
-import { holdMsOf, type Turn } from "../connection/call-order.ts";
+import type { Turn } from "../connection/call-order.ts";
 import { hasReason, isFinalFailure, OutcomeUnknownError, PortalError } from "../errors.ts";
 import type { Expiry } from "../lease/ttl-leases.ts";
 import { isInterim, maxCombined } from "./interim-revisions.ts";
@@ -43,6 +43,8 @@ type Snapshot = Required<SwapResult> & { readonly covered: ReadonlySet<UpdateCal
 
 /** After this time, a round starts no further function. */
 const maxChainMs = 100;
+/** How long a function can delay the later calls on its keys. */
+const maxHoldMs = 3_000;
 const conflictsPerPause = 4;
 const conflictBackoff = { initialMs: 2, maxMs: 500, jitter: 1 };
 const shortestExpiry: Expiry = { ttlMs: 1, owner: "", isShared: false, key: new Uint8Array() };
@@ -139,7 +141,7 @@ export class UpdateBatch implements Place {
       while (attempt && !attempt.outcome) {
         // A finished update waits for later functions only as long as another round would take.
         const spareMs = startMs + Math.min(maxChainMs, 2 * this.#readMs) - clock.now();
-        const timeoutMs = links[0] ? spareMs : holdMsOf(call.request);
+        const timeoutMs = links[0] ? spareMs : Math.min(maxHoldMs, call.request.timeoutMs / 3);
         await caller.waitFor("the function", { timeoutMs }, () => attempt?.ended).catch(() => {});
         if (!attempt.outcome && links.length > 0) return;
         if (!attempt.outcome) call.leave();

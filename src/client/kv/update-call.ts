@@ -117,10 +117,12 @@ export class UpdateCall {
       resume();
       return Object.assign(attempt, { outcome });
     }
+    const endStall = this.#caller.stallIfSlow(turn);
     attempt.ended = new Promise((resolve) => {
       this.#endHold = () => {
         this.#endHold = undefined;
         resume();
+        endStall();
         resolve();
       };
     });

@@ -47,7 +47,7 @@ const putKinds = {
 };
 
 /** The rules for a put that grants no lease of its own. */
-const putRules = clientOptionRules<Omit<PutOptions, "ttlMs">>("put", putKinds, {
+const plainPutRules = clientOptionRules<Omit<PutOptions, "ttlMs">>("put", putKinds, {
   ttl: insteadOfLease("use { ttlMs }, or pass a lease as { lease }"),
   ttlMs: insteadOfLease("it applies only without a lease"),
 });
@@ -70,11 +70,13 @@ function insteadOfLease(text: string): Advice {
 /** A put request. With an expiry, it needs a lease from `TtlLeases` before it is sent. */
 export type Put = PutRequest & { readonly expiry: Expiry | undefined };
 
+export const putRules = { read: readPutOptions };
+
 /** Validates the options of a put. The result has `ttlMs` only if the put needs a lease for it. */
-export function readPutOptions(options: PutOptions): PutOptions {
+function readPutOptions(options: PutOptions): PutOptions {
   // `false` results from `isTemporary && ttlMs`.
   if ((options.ttlMs ?? false) === false || leaseId(options.lease) !== 0n)
-    return putRules.read(options);
+    return plainPutRules.read(options);
   // `read` would treat 0 and "" as unset.
   if (!options.ttlMs) expiringPutRules.check({ ttlMs: options.ttlMs });
   return expiringPutRules.read(options);
