@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { Random } from "../../base/random.ts";
+import { systemClock } from "../../io/time/clock.ts";
 import { Client, compare, type KeyValue, op, prefix } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
 
@@ -78,6 +79,32 @@ describeStores("order/", (store) => {
     const write = () => client.txn().when(lock.isOurs).do(op.put("k", "1")).commit();
     const [, , last] = await Promise.all([write(), write(), write(), lock.unlock()]);
     expect(last.succeeded).toBe(true);
+  });
+
+  test("an unlock does not spend its time limit on a write that hangs", async () => {
+    const reply = withResolvers<never>();
+    let skippedMs = 0;
+    const clock = { ...systemClock, now: () => systemClock.now() + skippedMs };
+    const limits: unknown[] = [];
+    const client = store.connect(
+      ({ lease }) => ({
+        keepsOrder: () => false,
+        kv: { put: () => reply.promise },
+        lease: {
+          leaseRevoke: (request, options) => {
+            limits.push(options?.timeoutMs);
+            return lease.leaseRevoke(request);
+          },
+        },
+      }),
+      clock,
+    );
+    const lock = await client.lock("lock", { ttlMs: 600_000 });
+    const calls = Promise.allSettled([client.put("k", "1"), lock.unlock()]);
+    skippedMs = 60_000;
+    reply.reject(new Error("timed out"));
+    await calls;
+    expect(limits[0]).toBeGreaterThan(30_000);
   });
 
   test("on such a server, a hung write delays only its key, even after the next gives up", async () => {

@@ -141,6 +141,8 @@ export class Caller {
     turn?: Turn,
   ): Promise<Response> {
     const options = rules.read(rawOptions);
+    // The writes under a lock have their own limits. A release that timed out with them would keep the lock.
+    if (turn?.access.heldSince && !this.order.isReady(turn)) await this.order.whenReady(turn);
     const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
     const { signal } = options;
     const repeatable = kind === "read" || (options.repeatable ?? false);

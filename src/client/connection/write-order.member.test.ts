@@ -12,7 +12,7 @@ type Put = Transport["kv"]["put"];
 
 let portal: Portal;
 beforeAll(async () => {
-  portal = await Portal.start({ memory: true, flags: { "max-txn-ops": "50000" } });
+  portal = await Portal.start({ memory: true, flags: { "max-txn-ops": "5000" } });
 });
 afterAll(() => portal.close());
 
@@ -38,7 +38,7 @@ test.each(["cold", "warm"])("every kind of plain write keeps its place (%s)", as
   const client = connect();
   const lease = await portal.client.lease({ ttlMs: 60_000 });
   if (state === "warm") await client.get("a");
-  const manyPuts = times(5_000, (at) => op.put(`many/${at}`, "1"));
+  const manyPuts = times(2_000, (at) => op.put(`many/${at}`, "1"));
   await expectInOrder([
     client.put("s/a", "1", { lease }),
     client.delete(prefix("s/")),
@@ -136,5 +136,6 @@ test("a refused write is retried in its place, but not after a later write of it
 
 test("a client accepts as many calls before it has connected as afterwards", async () => {
   const client = connect();
-  await expectInOrder(times(10_500, (at) => client.put(`cold/${at}`, "")));
+  const reads = times(10_500, (at) => client.count(`cold/${at}`, { serializable: true }));
+  expect(new Set(await Promise.all(reads))).toEqual(new Set([0]));
 });

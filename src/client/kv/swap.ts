@@ -74,12 +74,8 @@ export async function swap(
       );
     })
     .catch(async (error: unknown) => {
-      if (
-        doubt.copies === 1 &&
-        hasReason(error, "noSpace") &&
-        (await isUnchanged(txn, writes, options))
-      )
-        doubt.copies = 0;
+      const isRefused = doubt.copies === 1 && hasReason(error, "noSpace");
+      if (isRefused && (await isUnchanged(txn, writes, options))) doubt.copies = 0;
       if (doubt.copies === 0 || !(error instanceof StatusError)) throw error;
       throw new OutcomeUnknownError(names(), error);
     });
@@ -91,13 +87,8 @@ export async function swap(
 
 /** Resolves to true if the keys are certainly as they were read. */
 function isUnchanged(txn: Txn, steps: readonly Step[], options: CallOptions): Promise<boolean> {
-  return txn
-    .when(...steps.map(comparisonOf))
-    .commitInTurn(options)
-    .then(
-      ({ succeeded }) => succeeded,
-      () => false,
-    );
+  const result = txn.when(...steps.map(comparisonOf)).commitInTurn(options);
+  return result.then(({ succeeded }) => succeeded).catch(() => false);
 }
 
 function comparisonOf({ key, before }: Step): Comparison {
