@@ -275,10 +275,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
   } = retryRules.read(options.retry ?? {});
   const tokens = auth ? tokenSource(transport, auth, timeoutMs) : undefined;
   const caller = new Caller(
-    {
-      timeoutMs,
-      retry: { attempts, minDelayMs, maxDelayMs },
-    },
+    { timeoutMs, retry: { attempts, minDelayMs, maxDelayMs } },
     {
       transport,
       clock: dependencies.clock ?? systemClock,
@@ -286,8 +283,9 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
       tokens,
     },
   );
-  const ttlLeases = new TtlLeases(caller);
+  const ttlLeases = new TtlLeases(caller, (id, limits) => leases.keepAliveOnce(id, limits));
   const keepAlive = new KeepAlive(caller, dependencies.clock ?? suspendAwareClock());
+  const leases: Leases = new Leases(caller, new Keyspace(), keepAlive, ttlLeases);
   return {
     endpoints,
     caller,
@@ -295,7 +293,7 @@ function connect(options: ClientOptions, dependencies: ClientDependencies): Conn
     updateBatches: new Map(),
     origins: new Origins(),
     multiplexer: new WatchMultiplexer(caller),
-    leases: new Leases(caller, new Keyspace(), keepAlive, ttlLeases),
+    leases,
     keepAlive,
   };
 }

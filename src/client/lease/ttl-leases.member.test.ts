@@ -1,9 +1,10 @@
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Transport } from "../connection/grpc-transport.ts";
 import { compare, op } from "../index.ts";
 import { describeStores } from "../testing/test-stores.ts";
+import { Leases } from "./leases.ts";
 
 const dayMs = 86_400_000;
 
@@ -76,6 +77,17 @@ describeStores("ttl/", (store) => {
       client.delete("k"),
     ]);
     expect(last.deleted).toBe(1);
+  });
+
+  test("a put that has waited for part of its TTL renews its lease", async () => {
+    const { client, offsets, leaseOf } = recording();
+    const renew = vi.spyOn(Leases.prototype, "keepAliveOnce");
+    onTestFinished(() => renew.mockRestore());
+    await client.put("prompt", "1", { ttlMs: dayMs });
+    const delayed = client.put("k", "1", { ttlMs: dayMs });
+    offsets.wallMs += dayMs / 2;
+    await delayed;
+    expect(renew.mock.calls.map(([id]) => id)).toEqual([await leaseOf("k")]);
   });
 
   test("a shorter TTL takes effect", async () => {

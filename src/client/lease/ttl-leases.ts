@@ -1,5 +1,5 @@
 // Provides the leases behind `ttlMs`, so that their number grows with the keys and not with the
-// writes. These leases are never renewed.
+// writes. A lease is renewed only once, if its write has waited for a noticeable part of the TTL.
 //
 // Invariant: a key never expires early. A lease is reused only if it lasts for the whole TTL, counted
 // from before its grant was sent, and it is revoked only if the server reports that it has no keys.
@@ -33,6 +33,8 @@ export interface Expiry {
   readonly key: Uint8Array;
 }
 
+type Renew = (id: bigint, options: CallOptions) => Promise<unknown>;
+
 interface Grant {
   readonly id: Promise<bigint>;
   readonly token: string | undefined;
@@ -63,6 +65,7 @@ const singleUse = { mark: 0x7074746cn, maxKeys: 8, timeoutMs: 1_000 };
 
 export class TtlLeases {
   readonly #caller: Caller;
+  readonly #renew: Renew | undefined;
   /** The latest lease of each owner, and the leases by ID. When the map is full, it is cleared. */
   readonly #latest = new Map<string | bigint, Grant>();
   /** The leases to check, oldest first. Those that do not fit are left to expire. */
@@ -70,7 +73,8 @@ export class TtlLeases {
   readonly #firstKeys = new Set<string>();
   #grants = 0;
 
-  constructor(caller: Caller) {
+  constructor(caller: Caller, renew?: Renew) {
+    this.#renew = renew;
     this.#caller = caller;
   }
 
@@ -105,14 +109,16 @@ export class TtlLeases {
       try {
         // A write that has a lease must not be overtaken by the time limit of the lease's first user.
         const isPending = reused.some(({ revision }) => revision === 0);
-        const ids = await (isPending
-          ? this.#caller.waitFor("a lease", options, granted)
-          : granted());
+        const all = isPending ? this.#caller.waitFor("a lease", options, granted) : granted();
+        const ids = await all;
         isGranted = true;
         const former = await Promise.all(formerIds);
         const byName = new Map(distinct.map((expiry, at) => [nameOf(expiry), ids[at]]));
         const result = await write((expiry) => byName.get(nameOf(expiry)) ?? 0n);
-        for (const grant of grants) {
+        for (const [at, grant] of grants.entries()) {
+          const { ttlMs } = distinct[at] as Expiry;
+          const lostMs = ttlMs - (grant.ttlMs - this.#ageMsOf(grant));
+          if (lostMs > Math.max(1_000, ttlMs / 20)) void this.#renew?.(ids[at] as bigint, options);
           grant.revision = Math.max(grant.revision, result.revision);
           grant.unanswered--;
         }
