@@ -6,6 +6,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import type { Violation } from "./checkers/history.ts";
+import { runClientSeed } from "./client/client-world.ts";
 import { runClusterSeed } from "./cluster.ts";
 import type { EventLog } from "./event-log.ts";
 import { runRaftSeed } from "./raft/raft-world.ts";
@@ -17,22 +18,30 @@ const usage = `Usage:
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
-  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers
-  npm run sim -- --release              run 5,000 Raft groups, 700 clusters and 600 schedulers
-  npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters and 2,000 schedulers
+  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers, 150 client runs
+  npm run sim -- --release              run 5,000 Raft groups, 700 clusters, 600 schedulers and 500 client runs
+  npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters, 2,000 schedulers and 3,000 client runs
   npm run sim -- --member N             run seed N of the single-member power failure simulation
   npm run sim -- --model [--help]       explore every state of small clusters with the model checker
 
   --raft      simulate groups of bare Raft cores instead of whole clusters
   --repair    also damage the files of up to all members, or their logs with --raft
   --scheduler simulate the scheduler's agents and planners on an in-memory store
+  --client    run the Node client, its recipes and the adapters against simulated members
   --rest      with --ci, --release or --long, omit the first seeds, which npm run test:all runs
   --jobs J    number of parallel processes (default: one per core)`;
 
 const lastSeeds = {
-  ci: { raft: 2000, raftRepair: 1000, cluster: 150, repair: 80, scheduler: 150 },
-  release: { raft: 3000, raftRepair: 2000, cluster: 400, repair: 300, scheduler: 600 },
-  long: { raft: 6000, raftRepair: 6000, cluster: 2000, repair: 2000, scheduler: 2000 },
+  ci: { raft: 2000, raftRepair: 1000, cluster: 150, repair: 80, scheduler: 150, client: 150 },
+  release: { raft: 3000, raftRepair: 2000, cluster: 400, repair: 300, scheduler: 600, client: 500 },
+  long: {
+    raft: 6000,
+    raftRepair: 6000,
+    cluster: 2000,
+    repair: 2000,
+    scheduler: 2000,
+    client: 3000,
+  },
 } as const;
 
 interface SeedResult {
@@ -49,6 +58,7 @@ const kindFlags = {
   cluster: "",
   repair: " --repair",
   scheduler: " --scheduler",
+  client: " --client",
 } as const;
 
 type Kind = keyof typeof kindFlags;
@@ -86,6 +96,8 @@ async function runSeed(kind: Kind, seed: number, recordsEvents: boolean): Promis
       return await runClusterSeed(seed, { recordsEvents, repair: {} });
     case "scheduler":
       return await runSchedulerSeed(seed, { recordsEvents });
+    case "client":
+      return await runClientSeed(seed, { recordsEvents });
     case "cluster":
       return await runClusterSeed(seed, { recordsEvents });
   }
@@ -172,6 +184,7 @@ function readOptions() {
       job: { type: "string" },
       raft: { type: "boolean", default: false },
       scheduler: { type: "boolean", default: false },
+      client: { type: "boolean", default: false },
       repair: { type: "boolean", default: false },
       full: { type: "boolean", default: false },
       ci: { type: "boolean", default: false },
@@ -223,8 +236,9 @@ async function main(): Promise<number> {
   return failed === 0 && passed > 0 ? 0 : 1;
 }
 
-function kindOf({ raft, repair, scheduler }: ReturnType<typeof readOptions>): Kind {
+function kindOf({ raft, repair, scheduler, client }: ReturnType<typeof readOptions>): Kind {
   if (raft) return repair ? "raftRepair" : "raft";
+  if (client) return "client";
   if (scheduler) return "scheduler";
   return repair ? "repair" : "cluster";
 }

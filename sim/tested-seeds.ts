@@ -8,4 +8,5 @@ export const lastTestedSeed = {
   cluster: 60,
   repair: 20,
   scheduler: 12,
+  client: 16,
 } as const;

@@ -1,0 +1,31 @@
+// Checks that the client simulation is deterministic and that the first seeds pass. More seeds run
+// with `npm run sim -- --ci`.
+
+import { expect, it } from "vitest";
+import { byLength, isShort } from "../../test/support/length.ts";
+import { lastTestedSeed } from "../tested-seeds.ts";
+import { runClientSeed } from "./client-world.ts";
+
+const maxSeeds = byLength({ short: 1, full: lastTestedSeed.client });
+
+it.skipIf(isShort).each([1, 9])("produces the same run each time for seed %i", async (seed) => {
+  const first = await runClientSeed(seed, { recordsEvents: true });
+  const again = await runClientSeed(seed, { recordsEvents: true });
+  expect(again.eventLog.lines()).toEqual(first.eventLog.lines());
+  expect(again.counts).toEqual(first.counts);
+});
+
+it("keeps the client's rules while members crash and pause, and requests arrive late", async () => {
+  const total: Record<string, number> = {};
+  for (let seed = 1; seed <= maxSeeds; seed++) {
+    const { violations, counts } = await runClientSeed(seed);
+    expect(violations, `npm run sim -- --client --seed ${seed}`).toEqual([]);
+    for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
+  }
+  if (isShort) return;
+  // Faults must hit many calls but not most, because fewer rules apply to a disturbed call.
+  expect(total.disturbed).toBeGreaterThan(10 * maxSeeds);
+  expect(total.disturbed).toBeLessThan(Number(total.calls) / 2);
+  for (const name of ["failed", "combined", "releases", "faults"])
+    expect(total[name], name).toBeGreaterThan(maxSeeds);
+});

@@ -1,0 +1,284 @@
+// Runs real clients against simulated members, deterministically from a seed. A run has two parts:
+//
+// 1. Without faults, one script runs on a warm client and on cold ones. Every result must equal
+//    that of a sequential model.
+// 2. Several clients run random programs on the same keys while the nemesis injects faults. Once
+//    every late request has arrived, `checkCalls` compares their calls with the store's history.
+
+import { Random } from "../../src/base/random.ts";
+import { Client, type ClientOptions, type Turn } from "../../src/client/index.ts";
+import { systemClock } from "../../src/io/time/clock.ts";
+import type { ObservedEvent, Violation } from "../checkers/history.ts";
+import { LeaseRules } from "../checkers/lease-rules.ts";
+import { EventLog } from "../event-log.ts";
+import { Observer } from "../observer.ts";
+import { ScriptedCluster } from "../scripted-cluster.ts";
+import { MemberClock } from "../world/member-clock.ts";
+import { ProcessLife } from "../world/process-life.ts";
+import { Actor, type Move } from "./actor.ts";
+import { keyvMoves, limiterMoves, sessionMoves, storageMoves } from "./adapter-moves.ts";
+import { CallHistory, describeCall, tagsOf } from "./call-history.ts";
+import { checkCalls, Rule } from "./call-rules.ts";
+import { ClientNemesis } from "./client-nemesis.ts";
+import { ClientNetwork } from "./client-network.ts";
+import { kvMoves, typedMoves, updateBeforeSlowOne, updateMoves } from "./kv-moves.ts";
+import { replaceGlobals } from "./process-globals.ts";
+import { keptMoves, recipeMoves } from "./recipe-moves.ts";
+import * as library from "./script/library.ts";
+import { drawScript, findMismatch, runScript } from "./script/script.ts";
+
+export interface ClientSeedResult {
+  readonly seed: number;
+  readonly violation: Violation | undefined;
+  /** The first violation of each property. */
+  readonly violations: readonly Violation[];
+  readonly eventLog: EventLog;
+  readonly counts: Record<string, number>;
+}
+
+const programMs = 8000;
+/** Time for the last fault to end, for late requests to arrive and for kept keys to be restored. */
+const aftermathMs = 12_000;
+const maxRunMs = 300_000;
+
+/** Flushes are rare, because other simulations test the storage. */
+const memberOptions = { flushDelayMs: 10_000 };
+const families = [
+  kvMoves,
+  kvMoves,
+  updateMoves,
+  typedMoves,
+  keyvMoves,
+  storageMoves,
+  sessionMoves,
+  limiterMoves,
+  keptMoves,
+  recipeMoves,
+];
+
+/** Runs one seed. In every third one, the members reorder requests as etcd does. */
+export async function runClientSeed(
+  seed: number,
+  { recordsEvents = false } = {},
+): Promise<ClientSeedResult> {
+  const world = new ClientWorld(seed, recordsEvents);
+  await world.run();
+  const { violations, eventLog } = world;
+  return { seed, violation: violations[0], violations, eventLog, counts: world.counts() };
+}
+
+class ClientWorld {
+  readonly violations: Violation[] = [];
+  readonly eventLog: EventLog;
+  readonly history: CallHistory;
+  readonly holders = new Map<string, Turn>();
+  readonly #keepsOrder: boolean;
+  readonly #random: Random;
+  readonly #cluster: ScriptedCluster;
+  readonly #network: ClientNetwork;
+  readonly #nemesis: ClientNemesis;
+  readonly #observer: Observer;
+  readonly #clients: Client[] = [];
+  readonly #actors: Actor[] = [];
+  readonly #events: ObservedEvent[] = [];
+
+  readonly report = (violation: Violation): void => {
+    if (this.violations.some(({ property }) => property === violation.property)) return;
+    this.violations.push(violation);
+    this.eventLog.note("checker", () => `${violation.property}: ${violation.text}`);
+  };
+
+  constructor(seed: number, recordsEvents: boolean) {
+    const random = new Random(seed);
+    const cluster = new ScriptedCluster(
+      random.pick([1, 3, 3, 3, 3]),
+      random.uint32(),
+      memberOptions,
+    );
+    const now = () => cluster.queue.nowMs;
+    this.#keepsOrder = seed % 3 !== 0;
+    this.#random = random;
+    this.#cluster = cluster;
+    this.eventLog = new EventLog(recordsEvents, now);
+    this.#observer = new Observer(this.report, new LeaseRules(this.report), now);
+    this.history = new CallHistory(this.eventLog, () => ({
+      atMs: now(),
+      revision: this.#observer.state.lastRevision,
+    }));
+    this.#network = new ClientNetwork(this.#keepsOrder, cluster, random.fork());
+    this.#network.onRefused = (client) => this.history.noteRefusal(client);
+    this.#nemesis = new ClientNemesis({
+      cluster,
+      network: this.#network,
+      eventLog: this.eventLog,
+      random: random.fork(),
+    });
+  }
+
+  async run(): Promise<void> {
+    const cluster = this.#cluster;
+    const clock = new MemberClock(cluster.queue, new ProcessLife(), {
+      offsetMs: 0,
+      wallOffsetMs: 0,
+    });
+    const holds = { count: 0 };
+    const restore = replaceGlobals(clock, this.#random.fork(), this.#network.connect, holds);
+    try {
+      await cluster.start();
+      await this.#drive(this.#runScript());
+      await this.#drive(this.#runPrograms());
+      checkCalls(this.history.calls, this.#events, this.#keepsOrder, this.report);
+      this.#checkKeptKeys();
+    } finally {
+      await this.#drive(this.#closeClients()).finally(() => {
+        cluster.stop();
+        restore();
+      });
+    }
+    if (holds.count > 0)
+      this.report({ property: "progress", text: "a closed client keeps its process alive" });
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#cluster.queue.schedule(ms, resolve));
+  }
+
+  counts(): Record<string, number> {
+    const { calls } = this.history;
+    return {
+      calls: calls.length,
+      disturbed: calls.filter(({ isDisturbed }) => isDisturbed).length,
+      failed: calls.filter(({ error, mayFail }) => error && !mayFail).length,
+      combined: calls.filter(({ answer }) => !Number.isInteger(answer?.revision ?? 0)).length,
+      releases: calls.filter(({ waitsFor }) => waitsFor).length,
+      clients: this.#actors.length,
+      faults: this.#nemesis.faults,
+      revisions: this.#observer.state.lastRevision,
+    };
+  }
+
+  /** Runs the simulation until `work` has finished. */
+  async #drive(work: Promise<unknown>): Promise<void> {
+    let isDone = false;
+    void work
+      .catch((error: Error) => this.report({ property: "exception", text: `${error.stack}` }))
+      .then(() => {
+        isDone = true;
+      });
+    await this.#cluster.pass(maxRunMs, () => {
+      this.#observe();
+      return isDone;
+    });
+    if (isDone) return;
+    this.report({
+      property: "progress",
+      text: `calls hang: ${[...this.history.open].map(describeCall).join(", ")}`,
+    });
+  }
+
+  #observe(): void {
+    const { state } = this.#observer;
+    const known = state.lastRevision;
+    for (const machine of this.#cluster.machines) this.#observer.observe(machine);
+    for (let revision = known + 1; revision <= state.lastRevision; revision++) {
+      for (const event of state.changes.get(revision) ?? []) {
+        this.#events.push(event);
+        this.eventLog.note(
+          "store",
+          () => `${revision}: ${event.type} ${event.key} ${event.kv?.value ?? ""}`,
+        );
+      }
+    }
+    const failing = this.#nemesis.sweepLinks();
+    if (!this.#nemesis.isClusterCalm) this.history.disturb(() => true);
+    else if (failing.length > 0) this.history.disturb((client) => failing.includes(client));
+  }
+
+  async #runScript(): Promise<void> {
+    const script = drawScript(this.#random, 12);
+    const cold = () => this.#newClient("script", { namespace: "script/" });
+    const client = cold();
+    for (const [name, nextClient] of Object.entries({ warm: () => client, cold })) {
+      const mismatch = findMismatch(script, await runScript(script, library, nextClient));
+      if (mismatch)
+        this.report({ property: Rule.sequence, text: `on a ${name} client, ${mismatch}` });
+    }
+    await this.#closeClients();
+  }
+
+  async #closeClients(): Promise<void> {
+    await Promise.all(this.#clients.splice(0).map((client) => client.close()));
+    // A failover closes its spare channels in the background.
+    await this.sleep(100);
+  }
+
+  async #runPrograms(): Promise<void> {
+    const random = this.#random;
+    const chosen = random.shuffle([...families]).slice(0, random.between(1, 4));
+    const endMs = this.#cluster.queue.nowMs + programMs;
+    this.#nemesis.start(programMs);
+    await Promise.all(
+      Array.from({ length: random.between(1, 3) }, () =>
+        this.#runProgram(chosen, endMs, random.fork()),
+      ),
+    );
+    await this.sleep(aftermathMs);
+  }
+
+  /** Makes single calls, pipelines and bursts, and sometimes continues on a new, cold client. */
+  async #runProgram(
+    chosen: readonly (readonly Move[])[],
+    endMs: number,
+    random: Random,
+  ): Promise<void> {
+    const started: Promise<unknown>[] = [];
+    // Like a web server, most programs make further calls while earlier ones hang.
+    const patienceMs = random.pick([300, 1000, programMs]);
+    let actor = this.#newActor(random);
+    while (this.#cluster.queue.nowMs < endMs) {
+      if (random.chance(0.06)) actor = this.#newActor(random);
+      const family = random.pick(chosen);
+      const moves = random.pick([family, family, [random.pick(family)], chosen.flat()]);
+      const length = random.pick(family === recipeMoves ? [1, 1, 2] : [1, 1, 1, 2, 3, 3, 5, 8, 24]);
+      const gapChance = random.pick([0, 0, 0.5]);
+      this.#nemesis.noteCalls(actor.name);
+      for (let i = 0; i < length; i++) {
+        started.push(random.pick(moves)(actor));
+        if (random.chance(gapChance)) await (random.chance(0.3) || this.sleep(6 * random.float()));
+      }
+      if (random.chance(0.6))
+        await Promise.race([Promise.all(started.slice(-length)), this.sleep(patienceMs)]);
+      if (family === updateMoves && random.chance(0.1)) await updateBeforeSlowOne(actor);
+      if (random.chance(0.7)) await this.sleep(random.below(600));
+    }
+    await Promise.all(started);
+  }
+
+  #newActor(random: Random): Actor {
+    const name = `c${this.#actors.length}`;
+    const client = this.#newClient(name, { timeoutMs: random.pick([4000, 10_000, 10_000]) });
+    const actor = new Actor(name, client, random.fork(), this);
+    this.#actors.push(actor);
+    return actor;
+  }
+
+  #newClient(name: string, options: ClientOptions): Client {
+    const all = this.#random.shuffle(this.#network.endpointsOf(name));
+    const endpoints = this.#random.chance(0.15) ? all.slice(0, 1) : all;
+    // The default clock for leases would also read the real machine's uptime.
+    const client = new Client({ ...options, endpoints }, { clock: systemClock });
+    this.#clients.push(client);
+    return client;
+  }
+
+  #checkKeptKeys(): void {
+    for (const [key, wanted] of this.#actors.flatMap(({ keptTags }) => [...keptTags])) {
+      const stored = tagsOf(this.#events.findLast((event) => event.key === key)?.kv?.value);
+      if (stored !== wanted)
+        this.report({
+          property: Rule.result,
+          text: `${key} ends as "${stored}" instead of "${wanted}"`,
+        });
+    }
+  }
+}
