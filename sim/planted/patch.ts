@@ -13,6 +13,7 @@ export function replaceMethod<Instance extends object, Name extends keyof Instan
 ): () => void {
   const { prototype } = owner;
   const original = prototype[name];
+  if (original === undefined) throw new Error(`there is no method ${String(name)} to replace`);
   prototype[name] = make(original);
   return () => {
     prototype[name] = original;
