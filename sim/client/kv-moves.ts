@@ -60,13 +60,13 @@ export function updateBeforeSlowOne(actor: Actor): Promise<unknown> {
     const change = (old?: KeyValue) => tagsOf(old?.text) + tag;
     return revisionOf(
       await actor.client.update(key, (old) =>
-        isSlow ? actor.slowly(600, change(old)) : change(old),
+        isSlow ? actor.slowly(450, change(old)) : change(old),
       ),
     );
   };
   const isIdle = [...actor.world.history.open].every(({ client }) => client !== actor.name);
   return Promise.all([
-    actor.call("update", "append", [key], append(false), isIdle ? { maxCalmMs: 500 } : {}),
+    actor.call("update", "append", [key], append(false), isIdle ? { maxCalmMs: 400 } : {}),
     actor.call("slow update", "append", [key], append(true)),
   ]);
 }

@@ -58,7 +58,7 @@ export const plantedClientBugs: readonly PlantedClientBug[] = [
         "delay",
         (delay) =>
           function (this: CallOrder, turn, cause) {
-            if (cause === "stall") this.finish(turn);
+            if (cause === "member") this.finish(turn);
             return delay.call(this, turn, cause);
           },
       ),
