@@ -141,7 +141,7 @@ export class UpdateBatch implements Place {
       while (attempt && !attempt.outcome) {
         // A finished update waits for later functions only as long as another round would take.
         const spareMs = startMs + Math.min(maxChainMs, 2 * this.#readMs) - clock.now();
-        const timeoutMs = links[0] ? spareMs : Math.min(maxHoldMs, call.request.timeoutMs / 3);
+        const timeoutMs = links[0] ? spareMs : Math.min(maxHoldMs, call.timeoutMs / 3);
         await caller.waitFor("the function", { timeoutMs }, () => attempt?.ended).catch(() => {});
         if (!attempt.outcome && links.length > 0) return;
         if (!attempt.outcome) call.leave();
@@ -181,7 +181,9 @@ export class UpdateBatch implements Place {
     const remaining = this.#timeLimit(calls);
     const writing = { calls: new Set(writersOf(links)), copies: 0 };
     this.#writing = writing;
-    const expiries = links.flatMap(({ leases }) => leases).filter((one) => typeof one === "object");
+    const expiries: Expiry[] = [];
+    for (const { leases } of links)
+      for (const lease of leases) if (typeof lease === "object") expiries.push(lease);
     const write = async (grantOf: (expiry: Expiry) => bigint) => {
       const idOf = (lease: Attachment) => (typeof lease === "object" ? grantOf(lease) : lease);
       const steps = this.#options.keys.map((key, at) => {

@@ -29,7 +29,6 @@ export interface UpdateRequest {
   readonly maxAttempts: number;
   readonly mayApplyTwice: boolean;
   readonly signal: AbortSignal | undefined;
-  readonly timeoutMs: number;
   /** The expiry of every written key, and that of a key that the update creates. */
   readonly expiry: Expiry | undefined;
   readonly initialExpiry: Expiry | undefined;
@@ -56,6 +55,7 @@ const assignedFields = new Set<unknown>(["createRevision", "modRevision", "versi
 
 export class UpdateCall {
   readonly request: UpdateRequest;
+  readonly timeoutMs: number;
   readonly deadlineMs: number;
   readonly result = withResolvers<Result>();
   place: Place | undefined;
@@ -70,8 +70,9 @@ export class UpdateCall {
   /** Ends the hold of a function that is waiting. */
   #endHold: (() => void) | undefined;
 
-  constructor(request: UpdateRequest, caller: Caller) {
-    const { signal, timeoutMs } = request;
+  constructor(request: UpdateRequest, timeoutMs: number, caller: Caller) {
+    const { signal } = request;
+    this.timeoutMs = timeoutMs;
     this.request = request;
     this.#caller = caller;
     this.deadlineMs = caller.clock.now() + timeoutMs;

@@ -73,7 +73,8 @@ export class UpdateChain {
       if (!pair || !isInterim(pair.modRevision)) return pair;
       const step = pair === this.last.pairs[at] ? 1 : pair.modRevision % 1;
       return new KeyValue({
-        ...pair,
+        key: pair.key,
+        value: pair.value,
         createRevision: this.stored[at]?.createRevision ?? revision,
         modRevision: revision - 1 + step,
         version: Math.floor(pair.version) + step,

@@ -101,14 +101,14 @@ export async function updateKeys(
   const { maxAttempts = 100, sharesLease: isShared = false, mayApplyTwice = false } = read;
   const { signal, token, guess } = read;
   const { timeoutMs } = caller.shareTimeLimit(read)();
-  const [prefix = "", ...names] = [keyspace.prefix, ...keys].map(latin1);
-  const owner = isShared ? prefix : names.map((name) => prefix + name).join("\u0100");
-  const [expiry, initialExpiry] = [read.ttlMs, read.initialTtlMs].map((ttlMs) =>
-    ttlMs === undefined
-      ? undefined
-      : { ttlMs, owner, isShared, key: keyspace.key(keys[0] ?? toBytes("")) },
-  );
-  const name = JSON.stringify([token, prefix, names]);
+  const prefix = latin1(keyspace.prefix);
+  // No key contains the separator, because it is not a latin1 character.
+  const names = keys.map((key) => prefix + latin1(key)).join("\u0100");
+  const name = `${JSON.stringify(token)} ${prefix.length} ${names}`;
+  const owner = isShared ? prefix : names;
+  const expiryOf = (ttlMs: number | undefined) =>
+    ttlMs ? { ttlMs, owner, isShared, key: keyspace.key(keys[0] ?? toBytes("")) } : undefined;
+  const [expiry, initialExpiry] = [expiryOf(read.ttlMs), expiryOf(read.initialTtlMs)];
   const enqueue = (call: UpdateCall) => {
     const latest = updateBatches.get(name);
     if (latest && caller.order.share(latest.turn)) return latest.add(call);
@@ -134,8 +134,8 @@ export async function updateKeys(
       inContext(() => updater(pairs)),
       toChanges,
     );
-  const limits = { maxAttempts, mayApplyTwice, signal, timeoutMs };
-  return new UpdateCall({ run, enqueue, expiry, initialExpiry, ...limits }, caller).result.promise;
+  const call = { run, enqueue, expiry, initialExpiry, maxAttempts, mayApplyTwice, signal };
+  return new UpdateCall(call, timeoutMs, caller).result.promise;
 }
 
 /** @internal Applies `next` to a value, or to a promise's result. A value costs no extra turn. */
@@ -150,7 +150,7 @@ export function whenResolved<Value, Result>(
 function distinctKeys(given: readonly Bytes[]): Uint8Array[] {
   if (!Array.isArray(given)) throw invalidArgument("Cannot update: pass the keys as an array");
   const keys = given.map(toBytes);
-  if (new Set(keys.map((key) => latin1(key))).size === keys.length) return keys;
+  if (keys.length < 2 || new Set(keys.map((key) => latin1(key))).size === keys.length) return keys;
   throw invalidArgument("Cannot update: a key is listed twice. List each key once");
 }
 
