@@ -67,8 +67,11 @@ const staleTokenMessages: ReadonlySet<string> = new Set([
   EtcdErrors.userEmpty.message,
 ]);
 
-/** How long an update's function or a schema can delay the writes of other keys. */
-const maxLineHoldMs = 500;
+/**
+ * How long an update's function or a schema can delay the writes of other keys. The time is sliced, so
+ * that a blocked event loop uses up only a part of it.
+ */
+const lineHold = { slices: 10, sliceMs: 50 };
 const loginGraceMs = 50;
 /** Time that is reserved before the deadline for the last attempt. */
 const lastAttemptMs = 50;
@@ -214,8 +217,9 @@ export class Caller {
   }
 
   /** Stalls a turn that waits for application code, unless the returned function is called soon. */
-  stallIfSlow(turn: Turn): () => void {
-    const timer = this.clock.setTimer(maxLineHoldMs, () => (end = this.order.stall(turn)));
+  stallIfSlow(turn: Turn, slices = lineHold.slices): () => void {
+    const next = () => (slices > 1 ? this.stallIfSlow(turn, slices - 1) : this.order.stall(turn));
+    const timer = this.clock.setTimer(lineHold.sliceMs, () => (end = next()));
     let end = () => timer.cancel();
     return () => end();
   }

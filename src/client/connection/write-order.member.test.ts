@@ -97,6 +97,16 @@ test("a slow function holds up only its key, and the other writes keep their ord
   expect((await removal).deleted).toBe(1);
 });
 
+test("a blocked event loop does not make a function count as slow", async () => {
+  const client = connect();
+  const blocked = async () => {
+    await sleep(1);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+    return sleep(5, "1");
+  };
+  await expectInOrder([client.update("k", blocked), client.put("k", "2"), client.put("x", "1")]);
+});
+
 test("writes that were called while the server was down keep their order", async () => {
   await using link = await FaultyLink.to(portal.endpoints[0]);
   link.isRefusing = true;

@@ -97,8 +97,9 @@ describeStores("combined/", (store) => {
     let runs = 0;
     const first = client.update("n", increment);
     const second = client.update("n", (kv) => first.then(() => `${kv?.text} ${++runs}`));
-    const third = client.update("n", (kv) => `${kv?.text}!`);
-    expect(await outcomes([first, second, third])).toEqual(["1", "1 1", "1 1!"]);
+    const last = client.put("n", "last", { prevKv: true });
+    expect(await outcomes([first, second])).toEqual(["1", "1 1"]);
+    expect((await last).previous?.text).toBe("1 1");
   });
 
   test("the time limit of a later update does not cost an earlier one its place", async () => {
