@@ -84,7 +84,8 @@ export function isDisruptiveVoteRequest(core: RaftCore, message: Message): boole
   return hasLease && !isTransfer(message.context);
 }
 
-function isTransfer(context: Uint8Array): boolean {
+/** Reports whether the context of a vote request marks a leadership transfer. */
+export function isTransfer(context: Uint8Array): boolean {
   if (context.length !== transferContext.length) return false;
   return context.every((byte, i) => byte === transferContext[i]);
 }

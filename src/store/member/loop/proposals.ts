@@ -101,6 +101,17 @@ export class Proposals {
     return next?.proposer === undefined ? Number.POSITIVE_INFINITY : next.startedMs;
   }
 
+  /** True if proposals that another member has forwarded may be queued. */
+  get hasForwarded(): boolean {
+    return this.#forwardedBytes > 0 && this.#queue.length > 0;
+  }
+
+  /** Returns true if a proposer on this member still waits for a proposal from `peek`. */
+  isPending(proposal: Proposal): boolean {
+    const { proposer } = proposal as OwnProposal;
+    return proposer !== undefined && proposer !== remoteProposer;
+  }
+
   get hasCapacity(): boolean {
     const { maxPendingProposals, maxPendingBytes } = this.#limits;
     const items = Math.max(this.#pending, this.#queue.length);
@@ -181,6 +192,7 @@ export class Proposals {
   /** Removes the first `count` queued proposals after the Raft core has accepted them. */
   dequeue(count: number): void {
     this.#queue = this.#queue.slice(count);
+    if (this.#queue.length === 0) this.#forwardedBytes = 0;
   }
 
   /**

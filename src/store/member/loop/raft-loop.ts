@@ -55,6 +55,7 @@ import { ApplyFailpointQueue } from "./apply-failpoint-queue.ts";
 import type { CatchUps } from "./catch-ups.ts";
 import type { Log } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
+import { ProposalFeed } from "./proposal-feed.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadRounds } from "./read-rounds.ts";
 
@@ -123,8 +124,6 @@ const maxRunMs = 10;
 const maxBatchDelayMs = 20;
 /** A follower with more committed entries than this left to apply delays its acknowledgements. */
 const maxUnappliedEntries = 200_000;
-/** Maximum size of the proposals that are forwarded to the leader in one message. */
-const maxForwardedBytes = 1024 * 1024;
 /** Applied entries stay at least this long, so that a failover does not wait for a read of the WAL. */
 const evictionDelayMs = 500;
 
@@ -135,6 +134,7 @@ export class RaftLoop {
   readonly #clock: Clock;
   readonly #pauses: Pauses;
   readonly #proposals: Proposals;
+  readonly #feed: ProposalFeed;
   readonly #reads: ReadRounds;
   readonly #poll: AppliedPoll;
   readonly #applier: RaftLoopDependencies["applier"];
@@ -171,6 +171,7 @@ export class RaftLoop {
     this.#clock = dependencies.clock;
     this.#pauses = dependencies.pauses;
     this.#proposals = dependencies.proposals;
+    this.#feed = new ProposalFeed(this.#raw, this.#proposals);
     this.#reads = dependencies.reads;
     this.#poll = dependencies.poll;
     this.#applier = dependencies.applier;
@@ -245,14 +246,12 @@ export class RaftLoop {
   /** Processes messages from other members. */
   receive(messages: readonly Message[]): void {
     this.#handler.onReceive();
-    this.#guard((raw) => {
+    this.#guard(() => {
       for (const message of messages) {
         // A leader keeps probing a follower that does not acknowledge, and each probe would wait in
         // memory for the disk. Raft tolerates their loss.
         if (message.type === MessageType.app && this.#writer.isBacklogged) continue;
-        if (this.#poll.handleMessage(message) || raw.step(message) !== "dropped") continue;
-        const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
-        if (isChanging) this.#proposals.addForwarded(message.entries);
+        if (!this.#poll.handleMessage(message)) this.#feed.step(message);
       }
     });
     // With several writers, their next proposals may be waiting in other sockets. They can share a
@@ -291,7 +290,8 @@ export class RaftLoop {
       const startedMs = this.#clock.now();
       this.#recordWaits(startedMs);
       for (;;) {
-        this.#offerProposals(startedMs);
+        if (this.#raw.role !== "leader" || !this.#isBatching(startedMs))
+          this.#feed.offer(startedMs);
         this.#offerReads(startedMs);
         // A single member has no competitor, so it need not wait for the election timeout.
         if (this.isSingleMember && this.#raw.role === "follower" && !this.#raw.hasReady()) {
@@ -327,21 +327,6 @@ export class RaftLoop {
     this.#pauses.record("wal-sync", this.#writer.busySinceMs ?? nowMs, nowMs);
     if (this.isSingleMember) return;
     this.#pauses.record("peer", Math.min(this.#proposals.oldestMs, this.#reads.oldestMs), nowMs);
-  }
-
-  #offerProposals(nowMs: number): void {
-    const isLeader = this.#raw.role === "leader";
-    if (!isLeader) this.#proposals.dropLeaderProposals();
-    if (this.#proposals.waiting === 0 || this.#raw.leader === 0n) return;
-    if (isLeader && this.#isBatching(nowMs)) return;
-    this.#proposals.dropWithdrawn();
-    while (this.#proposals.waiting > 0) {
-      const batch = this.#proposals.peek(isLeader ? undefined : maxForwardedBytes);
-      // The core drops proposals during a leadership transfer or when too much is uncommitted. They
-      // stay queued for a later run.
-      if (this.#raw.propose(batch) === "dropped") return;
-      this.#proposals.dequeue(batch.length);
-    }
   }
 
   #isBatching(nowMs: number): boolean {
