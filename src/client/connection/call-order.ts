@@ -42,7 +42,7 @@ export const maxCalls = 200_000;
 const maxQuietWrites = 8;
 
 /**
- * What can hold up a write. New reads of its keys pass it meanwhile, because the function or the schema
+ * The causes that can hold up a write. New reads of its keys pass it meanwhile, because the function or the schema
  * may be waiting for them. A silent member may never answer.
  */
 type Delay = "function" | "schema" | "member";

@@ -27,7 +27,7 @@ import { type Link, UpdateChain } from "./update-chain.ts";
 export interface UpdateBatchOptions {
   readonly keys: readonly Uint8Array[];
   readonly token: string | undefined;
-  /** What the keys probably hold, which saves the first read. */
+  /** The probable contents of the keys, which save the first read. */
   readonly guess: Pairs | undefined;
 }
 
