@@ -144,9 +144,7 @@ export class Caller {
     turn?: Turn,
   ): Promise<Response> {
     const options = rules.read(rawOptions);
-    // The writes under a lock have their own limits. A release that timed out with them would keep the lock.
-    if (turn?.access.heldSince && !this.order.isReady(turn)) await this.order.whenReady(turn);
-    const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
+    let deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
     const { signal } = options;
     const repeatable = kind === "read" || (options.repeatable ?? false);
     let retries: Retries | undefined;
@@ -160,7 +158,12 @@ export class Caller {
         // Nothing is awaited between these checks and the request, so each wait repeats them all.
         if (token === undefined && this.#tokens)
           await this.#logIn(this.#tokens, signal, deadlineMs);
-        else if (turn && !this.order.isReady(turn))
+        // The writes under a lock have their own limits. A release that timed out with them would keep
+        // the lock, so the wait does not count toward its limit.
+        else if (turn?.access.heldSince && !this.order.isReady(turn)) {
+          const leftMs = deadlineMs - this.clock.now();
+          deadlineMs = await this.order.whenReady(turn).then(() => this.clock.now() + leftMs);
+        } else if (turn && !this.order.isReady(turn))
           await this.waitForTurn(turn, { signal, timeoutMs: deadlineMs - this.clock.now() });
         else if (turn && this.order.isOvertaken(turn)) throw overtaken(lastFailure);
         else {

@@ -1,5 +1,7 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
 import { NativeClient } from "../../rpc/native/native-client.ts";
 import { Client, KeptKeys, op } from "../index.ts";
@@ -12,11 +14,14 @@ beforeAll(async () => {
 afterAll(() => portal.close());
 
 /** Returns a client that is connected through a link, and that also knows the direct address. */
-async function connectThroughLink() {
+async function connectThroughLink(dependencies = {}) {
   for (;;) {
     const link = await FaultyLink.to(portal.endpoints[0]);
     const direct = await FaultyLink.to(portal.endpoints[0]);
-    const client = new Client({ endpoints: [link.address, direct.address], timeoutMs: 60_000 });
+    const client = new Client(
+      { endpoints: [link.address, direct.address], timeoutMs: 60_000 },
+      dependencies,
+    );
     const dispose = async () => {
       await client.close();
       await Promise.all([link, direct].map((one) => one[Symbol.asyncDispose]()));
@@ -58,6 +63,27 @@ test.concurrent("a write on a silent member holds up its key and its lock, but n
     true,
     "new",
   ]);
+});
+
+test.concurrent("an unlock that left a silent member outlasts the write that it follows", async () => {
+  // Only timers that end with the time limit of a call are recorded.
+  const limits = new Set<() => void>();
+  const setTimer: Clock["setTimer"] = (ms, callback, options) => {
+    if (ms > 30_000 && ms <= 60_000) limits.add(callback);
+    return systemClock.setTimer(ms, callback, options);
+  };
+  await using setup = await connectThroughLink({ clock: { ...systemClock, setTimer } });
+  const { client, link } = setup;
+  const [lock, abort] = [await client.lock("outlasts", { ttlMs: 600_000 }), new AbortController()];
+  link.freeze();
+  const write = client.put("stranded", "1", { signal: abort.signal }).catch(() => {});
+  const unlock = lock.unlock();
+  await client.get("key");
+  await sleep(100);
+  for (const expire of limits) expire();
+  abort.abort();
+  await Promise.all([write, unlock]);
+  expect(await client.get(lock.key)).toBeUndefined();
 });
 
 test.concurrent("a member that resumes drops a write that the client has given up", async () => {
