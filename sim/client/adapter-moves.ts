@@ -40,10 +40,8 @@ export const sessionMoves: readonly Move[] = [
   loadSession,
   saveSession,
   saveSession,
-  (actor, id = actor.pick()) =>
-    actor.call("sessions.set", "put", [`express-session/${id}`], (data) =>
-      actor.sessions.set(id, { data }).then(done),
-    ),
+  createSession,
+  (actor, id = actor.pick()) => Promise.all([createSession(actor, id), loadSession(actor, id)]),
   (actor, id = actor.pick()) =>
     actor.call("sessions.destroy", "delete", [`express-session/${id}`], () =>
       actor.sessions.destroy(id).then(done),
@@ -63,8 +61,13 @@ export const limiterMoves: readonly Move[] = [
     })),
 ];
 
-function loadSession(actor: Actor): Promise<unknown> {
-  const id = actor.pick();
+function createSession(actor: Actor, id = actor.pick()): Promise<unknown> {
+  return actor.call("sessions.set", "put", [`express-session/${id}`], (data) =>
+    actor.sessions.set(id, { data }).then(done),
+  );
+}
+
+function loadSession(actor: Actor, id = actor.pick()): Promise<unknown> {
   return actor.call("sessions.get", "read", [`express-session/${id}`], async () => {
     const session = await actor.sessions.get(id);
     if (session) actor.loadedSessions.set(id, session);
@@ -73,7 +76,7 @@ function loadSession(actor: Actor): Promise<unknown> {
 }
 
 function saveSession(actor: Actor): Promise<unknown> {
-  const id = actor.pick();
+  const id = actor.random.pick([actor.pick(), ...actor.loadedSessions.keys()]);
   const session = actor.loadedSessions.get(id);
   if (!session) return loadSession(actor);
   return actor.call("sessions.set, loaded", "save", [`express-session/${id}`], (data) =>
