@@ -122,8 +122,12 @@ async function checkHiddenFields(client) {
     email: "ann@example.org",
     devices: user.devices.slice(1).map((device) => ({ ...device, name: "reader" })),
   });
-  await users.update("ann", edit);
+  await users.update("ann", edit, { hidden: "keep" });
   expect((await client.get("users/ann")).json()).toEqual(edit(storedUser));
+  // By default, the copied fallback counts as written, because it looks like `theme: "light"`.
+  await client.put("users/ann", JSON.stringify(storedUser));
+  await users.update("ann", edit);
+  expect((await client.get("users/ann")).json()).toEqual({ ...edit(storedUser), theme: "light" });
 }
 
 async function checkDefaults(client) {
