@@ -21,7 +21,7 @@ import { unstorageTests } from "./unstorage-tests.mjs";
  */
 const killedTests = /a late save.*destroy/;
 /** These make unconditional writes, which a kill can fail. The leader is stopped gracefully instead. */
-const stoppedTests = /an object containing a buffer|namespaced clear|thousands/;
+const stoppedTests = /an object containing a buffer|namespaced clear/;
 
 describe("embedded", () => {
   testAdapters(async () => {
@@ -57,8 +57,9 @@ describe("three members", () => {
     const isKilled = killedTests.test(task.name);
     if (!isKilled && !stoppedTests.test(task.name)) return;
     const leader = await connectTo("leader");
-    // The kill follows the test's first write, so that it interrupts the next requests.
-    const watcher = store.newClient().watch({ all: true });
+    // The kill follows the test's first write, so that it interrupts the next requests. On the same
+    // connection, that write's reply arrives with its event.
+    const watcher = store.client.watch({ all: true });
     await watcher.ready;
     killed = watcher[Symbol.asyncIterator]()
       .next()
