@@ -10,7 +10,6 @@ import { PortalError } from "../client/errors.ts";
 import { systemNetwork } from "../io/net/network.ts";
 import { hasFullDisk } from "../operations/check/cluster-report.ts";
 import { causeOf } from "../rpc/grpc/rpc-error.ts";
-import { EtcdErrors, noCompactionCause } from "../wire/errors.ts";
 import { type FlagNames, type GlobalOptions, globalFlagNames } from "./commands/global-options.ts";
 import { CommandError, ExitCode } from "./exit-code.ts";
 import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
@@ -36,16 +35,13 @@ export async function explainFailure(
   if (!(error instanceof PortalError)) return error;
   if (error.reason === "noSpace") {
     const cause = causeOf(error.cause);
-    if (cause && cause !== noCompactionCause) {
+    if (cause) {
       // Any other cause names its own remedy.
       const hint = hasFullDisk({ errors: [cause] }) ? fullDiskHint : undefined;
       return new OperationError(error.message, hint);
     }
     const status = await client?.maintenance.status().catch(() => undefined);
-    return new OperationError(
-      cause ? EtcdErrors.noSpace.message : error.message,
-      noSpaceHint(status),
-    );
+    return new OperationError(error.message, noSpaceHint(status));
   }
   const flags = globals.flagNames ?? globalFlagNames;
   const isConnection =

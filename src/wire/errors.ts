@@ -188,7 +188,3 @@ export function etcdError(code: StatusCode, message: string): EtcdError {
 const byMessage: ReadonlyMap<string, EtcdError> = new Map(
   Object.values(EtcdErrors).map((error) => [error.message, error]),
 );
-
-/** The cause that Portal sends beside `noSpace` if the member has no compaction flag. */
-export const noCompactionCause =
-  "automatic compaction is off; restart each member with --compact-when-full to discard old history";

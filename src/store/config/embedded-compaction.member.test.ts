@@ -65,8 +65,8 @@ test("a server compacts a store that was embedded, and clears the alarm of an ea
   await overflow();
 });
 
-test("any other directory fills up, and the error names a remedy that works", async () => {
-  await expect(overflow()).rejects.toThrow(/space exceeded.*--compact-when-full/);
+test("any other directory fills up with etcd's error, until the flag is passed", async () => {
+  await expect(overflow()).rejects.toThrow(/space exceeded$/);
   await overflow("--compact-when-full");
   expect(policyOf(await parse())).toBe("");
 });

@@ -10,7 +10,7 @@ import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { GrpcServerOptions } from "../../rpc/grpc/server/server-options.ts";
 import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
 import type { OpenSession } from "../../rpc/native/native-session.ts";
-import { EtcdErrors, noCompactionCause } from "../../wire/errors.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
 import { ElectionDefinition } from "../../wire/generated/election.ts";
 import { LockDefinition } from "../../wire/generated/lock.ts";
 import {
@@ -162,12 +162,8 @@ export function memberServices(
 }
 
 /** A member that compacts when full has no history left when it refuses a write. */
-function noSpaceCause(
-  replica: MemberReplica,
-  { member, maintenance }: ServerConfig,
-): string | undefined {
+function noSpaceCause(replica: MemberReplica, { member }: ServerConfig): string | undefined {
   const { fullDisk } = replica;
-  if (!member.compactsWhenFull && !maintenance.autoCompaction) return fullDisk ?? noCompactionCause;
   if (!member.compactsWhenFull || replica.alarms().length > 0) return fullDisk;
   if (fullDisk) return `${fullDisk}; delete keys, or free space on that disk`;
   return `live data fills the quota of ${member.quotaBytes} bytes; delete keys, or raise the flag quota-backend-bytes`;
