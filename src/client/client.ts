@@ -304,7 +304,8 @@ function tokenSource(
   timeoutMs: number,
 ): TokenSource {
   credentialRules.read(credentials);
-  if ("token" in credentials) return new TokenSource(async () => credentials.token);
+  const refuse = () => Promise.reject(invalidArgument("Cannot log in: set auth.token to a string"));
+  if ("token" in credentials) return new TokenSource(async () => credentials.token ?? refuse());
   return new TokenSource(async () => {
     try {
       const logIn = () => transport.auth.authenticate(credentials, { timeoutMs });

@@ -183,3 +183,9 @@ test("a call that waited behind another during an outage names the outage", asyn
   for (const result of await Promise.allSettled(calls))
     expect(result).toMatchObject({ reason: { reason: "unavailable", notExecuted: true } });
 });
+
+test("a call fails if the client's token is undefined", async () => {
+  const auth = { token: undefined as never };
+  await using client = new Client({ endpoints: "unix:/nonexistent/portal.sock", auth });
+  await expect(client.get("k")).rejects.toMatchObject({ reason: "invalidArgument" });
+});
