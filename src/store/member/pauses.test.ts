@@ -63,6 +63,15 @@ describe("the record", () => {
       pauses.record(pauseCauses[index]!, startMs, nowMs);
       for (let at = startMs; at < nowMs; at++)
         innermost.set(at, Math.max(index, innermost.get(at) ?? 0));
+      for (let queries = random.below(4); queries > 0; queries--) {
+        const [from, length] = [nowMs - random.below(300), random.below(200)];
+        const expected: Record<string, number> = {};
+        for (let at = from; at < from + length; at++) {
+          const cause = pauseCauses[innermost.get(at) ?? -1] ?? "other";
+          expected[cause] = (expected[cause] ?? 0) + 1;
+        }
+        expect(Object.fromEntries(pauses.explain(from, from + length).parts)).toEqual(expected);
+      }
     }
     const all = [...innermost.values()];
     expect(pauseCauses.map((cause) => pauses.totalMs(cause))).toEqual(

@@ -11,6 +11,10 @@
 //
 // A period shorter than `minPauseMs` costs one comparison. Requests carry no state for the record,
 // and it has no timer. Only a request that has turned out to be slow reads it.
+//
+// In a backlog, thousands of slow requests finish together. Scanning each one's period would cost more
+// than serving it, and the cost would grow with the delay that it causes. Their periods nearly coincide,
+// so the record keeps the tally of the last period and reads only the slots in which the next differs.
 
 /** The causes, from the outermost to the innermost. */
 export const pauseCauses = [
@@ -47,6 +51,8 @@ const slotCauses = ["other", ...pauseCauses] as const;
 export class Pauses {
   /** Returns the job that is running now. */
   backgroundJob = (): BackgroundJob => "none";
+  /** The number of slots that `explain` has read. */
+  scannedSlots = 0;
   readonly #slots = new Uint8Array(slotCount);
   /** The ring covers the `slotCount` milliseconds before this time. */
   #endMs = 0;
@@ -54,6 +60,8 @@ export class Pauses {
   readonly #marked = slotCauses.map(() => ({ startMs: 0, endMs: 0 }));
   readonly #totalsMs = slotCauses.map(() => 0);
   readonly #reportedMs = slotCauses.map(() => 0);
+  /** How many slots in [start, end) hold each value. An empty range means that the counts are stale. */
+  readonly #tally = { start: 0, end: 0, counts: new Int32Array(slotCauses.length << 2) };
 
   /** Records a wait, unless it is short. A wait that continues may be reported again with a later end. */
   record(cause: PauseCause, startMs: number, endMs: number): void {
@@ -64,6 +72,7 @@ export class Pauses {
   mark(cause: PauseCause, startMs: number, endMs: number): void {
     const [slots, totalsMs, index] = [this.#slots, this.#totalsMs, slotCauses.indexOf(cause)];
     const end = Math.floor(endMs);
+    this.#tally.end = this.#tally.start;
     for (let at = Math.max(this.#endMs, end - slotCount); at < end; at++) slots[at % slotCount] = 0;
     this.#endMs = Math.max(this.#endMs, end);
     const last = this.#marked[index]!;
@@ -91,23 +100,40 @@ export class Pauses {
 
   /** Divides a period among the causes. */
   explain(startMs: number, endMs: number): PauseExplanation {
-    const parts = slotCauses.map((cause) => ({ cause, ms: 0, jobsMs: [0, 0, 0] }));
-    const other = parts[0]!;
-    other.ms = Math.floor(endMs) - Math.floor(startMs);
-    const end = Math.min(Math.floor(endMs), this.#endMs);
-    for (let at = this.#slotOf(startMs); at < end; at++) {
-      const value = this.#slots[at % slotCount]!;
-      const part = parts[value >> 2]!;
-      other.ms -= 1;
-      part.ms += 1;
-      part.jobsMs[value & 3]! += 1;
-    }
+    const start = this.#slotOf(startMs);
+    const end = Math.max(start, Math.min(Math.floor(endMs), this.#endMs));
+    const counts = this.#countSlots(start, end);
+    const parts = slotCauses.map((cause, index) => {
+      const jobsMs = backgroundJobs.map((_, job) => counts[(index << 2) | job]!);
+      return { cause, jobsMs, ms: jobsMs.reduce((sum, ms) => sum + ms) };
+    });
+    // The time outside the ring has no known cause.
+    parts[0]!.ms += Math.floor(endMs) - Math.floor(startMs) - (end - start);
     const { cause, jobsMs } = parts.sort((a, b) => b.ms - a.ms)[0]!;
     return {
       cause,
       during: backgroundJobs[jobsMs.indexOf(Math.max(...jobsMs))]!,
       parts: parts.filter(({ ms }) => ms > 0).map((part) => [part.cause, part.ms]),
     };
+  }
+
+  /** Moves the tally to [start, end) and returns its counts. */
+  #countSlots(start: number, end: number): Int32Array {
+    const tally = this.#tally;
+    if (Math.min(end, tally.end) <= Math.max(start, tally.start)) {
+      tally.counts.fill(0);
+      tally.start = tally.end = start;
+    }
+    while (tally.start > start) this.#countSlot(--tally.start, 1);
+    while (tally.end < end) this.#countSlot(tally.end++, 1);
+    while (tally.start < start) this.#countSlot(tally.start++, -1);
+    while (tally.end > end) this.#countSlot(--tally.end, -1);
+    return tally.counts;
+  }
+
+  #countSlot(at: number, change: 1 | -1): void {
+    this.scannedSlots++;
+    this.#tally.counts[this.#slots[at % slotCount]!]! += change;
   }
 
   /** Returns the millisecond of `timeMs`, or the oldest one in the ring if that is later. */

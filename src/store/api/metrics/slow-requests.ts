@@ -1,7 +1,11 @@
-// Logs and counts each slow unary call with its cause, which it takes from the member's record of
+// Counts and logs slow unary calls with their cause, which it takes from the member's record of
 // pauses. It also adds the pauses of the whole process to that record.
+//
+// A log line costs more than a put, so logging every call of a backlog would lengthen the backlog until
+// calls time out. Every call is counted, but the lines are rate-limited.
 
 import type { Logger } from "../../../base/log/logger.ts";
+import { RateLimitedLogger } from "../../../base/log/rate-limited-logger.ts";
 import type { MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -21,17 +25,20 @@ export interface SlowRequestsDependencies {
 
 /** A garbage collection or a late timer is reported only after the call that it has delayed. */
 const reportDelayMs = 10;
+const lineLimit = { maxLines: 100, periodMs: 1000 };
 
 export class SlowRequests {
   /** The clock for the gRPC server, which reads it once in each turn of the event loop that has calls. */
   readonly serverClock: Clock;
   readonly #dependencies: SlowRequestsDependencies;
+  readonly #lines: RateLimitedLogger;
   /** The number of slow calls, by "cause job". Series start at zero, so that `rate()` sees the first call. */
   readonly #counts = new Map([...pauseCauses, "other"].map((cause) => [`${cause} none`, 0]));
 
   constructor(dependencies: SlowRequestsDependencies) {
     this.#dependencies = dependencies;
     const { pauses, clock, ended } = dependencies;
+    this.#lines = new RateLimitedLogger(lineLimit, clock);
     const recorder = (cause: PauseCause) => (startedAgoMs: number, tookMs: number) => {
       const startMs = clock.now() - startedAgoMs;
       pauses.record(cause, startMs, startMs + tookMs);
@@ -50,27 +57,29 @@ export class SlowRequests {
   readonly report = (call: ServerCall, tookMs: number, code: StatusCode): void => {
     const { pauses, clock, log } = this.#dependencies;
     const endMs = clock.now();
-    const fields = {
-      "start time": new Date(clock.wallNow() - tookMs).toISOString(),
-      "time spent": formatDuration(tookMs),
-      remote: call.peer.address,
-      "response type": call.method.path,
-      "status code": code,
-    };
+    const wallStartMs = clock.wallNow() - tookMs;
+    const remote = call.peer.address;
     clock.setTimer(reportDelayMs, () => {
       const { cause, during, parts } = pauses.explain(endMs - tookMs, endMs);
       const series = `${cause} ${during}`;
       this.#counts.set(series, (this.#counts.get(series) ?? 0) + 1);
-      log.named("v3rpc/interceptor").warn("request stats", {
-        ...fields,
-        ...(call instanceof ServerCallBase && {
-          "request size": call.receivedBytes,
-          "response size": call.sentBytes,
+      this.#lines.log((suppressed) =>
+        log.named("v3rpc/interceptor").warn("request stats", {
+          "start time": new Date(wallStartMs).toISOString(),
+          "time spent": formatDuration(tookMs),
+          remote,
+          "response type": call.method.path,
+          "status code": code,
+          ...(call instanceof ServerCallBase && {
+            "request size": call.receivedBytes,
+            "response size": call.sentBytes,
+          }),
+          cause,
+          ...(during !== "none" && { during }),
+          pauses: parts.map(([name, ms]) => `${name} ${formatDuration(ms)}`).join(", "),
+          ...(suppressed > 0 && { suppressed }),
         }),
-        cause,
-        ...(during !== "none" && { during }),
-        pauses: parts.map(([name, ms]) => `${name} ${formatDuration(ms)}`).join(", "),
-      });
+      );
     });
   };
 

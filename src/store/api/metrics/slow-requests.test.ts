@@ -1,0 +1,42 @@
+import { expect, onTestFinished, test } from "vitest";
+import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
+import { Status } from "../../../base/status.ts";
+import { recordingLogger } from "../../../base/testing/recording-logger.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import type { ServerCall } from "../../../rpc/grpc/types.ts";
+import { Pauses } from "../../member/pauses.ts";
+import { SlowRequests } from "./slow-requests.ts";
+
+const call = { peer: { address: "127.0.0.1:1" }, method: { path: "/etcdserverpb.KV/Put" } };
+
+/** Reports 1,000 calls that arrived a millisecond apart and waited for the same WAL write. */
+function reportBacklog() {
+  const [pauses, clock, registry] = [new Pauses(), new ManualClock(5000), new MetricRegistry()];
+  const { logger: log, lines } = recordingLogger();
+  const ending = new AbortController();
+  onTestFinished(() => ending.abort());
+  const slow = new SlowRequests({ pauses, clock, log, ended: ending.signal });
+  slow.register(registry);
+  const report = (tookMs: number) => slow.report(call as ServerCall, tookMs, Status.OK);
+  pauses.record("wal-sync", 0, 5000);
+  for (let at = 0; at < 1000; at++) report(5000 - at);
+  clock.advance(2000);
+  return { pauses, clock, registry, lines, report };
+}
+
+test("a backlog is counted in full, but only its first calls are logged", () => {
+  const { clock, registry, lines, report } = reportBacklog();
+  expect(registry.expose()).toContain('requests_total{cause="wal-sync",during="none"} 1000\n');
+  expect(lines("request stats").length).toBe(100);
+  expect(lines("request stats")[0]).toMatchObject({
+    "start time": new Date(clock.wallNow() - 7000).toISOString(),
+    "time spent": "5s",
+  });
+  report(400);
+  clock.advance(10);
+  expect(lines("request stats")[100]).toMatchObject({ cause: "other", suppressed: 900 });
+});
+
+test("the calls of a backlog share one scan of the pauses", () => {
+  expect(reportBacklog().pauses.scannedSlots).toBe(5000 + 999);
+});
