@@ -36,7 +36,7 @@ export interface BaseSessionStore<Session> {
   createSession(request: never, session: Session): object;
 }
 
-type Origin = { readonly id: string; readonly item?: Item | undefined };
+type Origin = Readonly<{ id: string; item?: Item | undefined; created?: Promise<void> }>;
 type Stored = { cookie?: { expires?: Date | string | null; originalMaxAge?: number | null } };
 
 const rules = adapterRules({ disableTouch: Kind.boolean });
@@ -74,11 +74,10 @@ export function createSessionStore<Store, Session>(
   const destroy = async (id: string) => void (await keys.update(id, 0, () => deleteKey));
   /** A second save of the same object is conditional, even while this one is in flight. */
   const create = (id: string, session: Stored, json: string, ttlMs: number) => {
-    origins.set(session, { id });
-    return keys.set(id, json, ttlMs).catch((error: unknown) => {
-      origins.delete(session);
-      throw error;
-    });
+    const created = keys.set(id, json, ttlMs);
+    origins.set(session, { id, created });
+    created.catch(() => origins.delete(session));
+    return created;
   };
   /** Writes a whole session, or for a touch only its cookie, so that it cannot undo another save. */
   const write = async (id: string, session: Stored, isTouch: boolean) => {
@@ -98,6 +97,8 @@ export function createSessionStore<Store, Session>(
     if (json && !origin) return create(id, session, json, expiresAtMs - nowMs);
     if (expiresAtMs <= nowMs) return destroy(id);
     const item = await keys.update(id, expiresAtMs - nowMs, change, { guess: origin?.item });
+    // The key may be missing because the first save failed, and then this one must not report success.
+    if (!item) await origin?.created;
     if (origin && origins.has(session)) origins.set(session, { id, item });
   };
   return Object.assign(store, {

@@ -199,6 +199,17 @@ function storeTests(store) {
     expect(await storedKeys(store.client)).toEqual(["express-sessions"]);
   });
 
+  test("a save fails with the first save of its session, and a later one creates it", async () => {
+    const sessions = createSessionStore(session, store.client);
+    const data = { cookie: {}, text: "x".repeat(1_700_000) };
+    const save = () => new Promise((resolve) => sessions.set("a", data, resolve));
+    const first = save();
+    data.text = "short";
+    expect(await Promise.all([first, save()])).toEqual([expect.any(Error), expect.any(Error)]);
+    expect(await save()).toBe(null);
+    expect(await sessions.get("a")).toEqual(data);
+  });
+
   test("a failure reaches the callback, or else becomes a warning", async () => {
     const client = new Client(store.endpoints);
     await client.close();
