@@ -21,7 +21,7 @@ import { unstorageTests } from "./unstorage-tests.mjs";
  */
 const killedTests = /a late save.*destroy/;
 /** These make unconditional writes, which a kill can fail. The leader is stopped gracefully instead. */
-const stoppedTests = /an object containing a buffer|namespaced clear/;
+const stoppedTests = /an object containing a buffer|namespaced clear|thousands/;
 
 describe("embedded", () => {
   testAdapters(async () => {

@@ -29,6 +29,8 @@ const suiteSettings = {
   // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
   // first second, each within 200 ms.
   robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"], go: "etcd-tests" },
+  // This suite runs alone, because a stopping leader has only 5 s to finish thousands of writes.
+  adapters: { cores: Number.POSITIVE_INFINITY },
   // etcd's tests count the start of a cluster against their deadlines. The test in `alone` also
   // sleeps for half of its 14 seconds.
   common: {
