@@ -18,14 +18,13 @@ import { type Credentials, TokenSource } from "./connection/credentials.ts";
 import { splitEndpoints } from "./connection/endpoint.ts";
 import { connectTransport, type TlsOptions, type Transport } from "./connection/grpc-transport.ts";
 import { cleanUpQuietly, invalidArgument, toPortalError } from "./errors.ts";
-import { KeyspaceClient } from "./keyspace-client.ts";
+import { KeyspaceClient, type SharedConnections } from "./keyspace-client.ts";
 import { allKeys, toWireRange } from "./kv/key-range.ts";
 import { Keyspace } from "./kv/keyspace.ts";
 import { KeepAlive } from "./lease/keep-alive.ts";
 import { Leases } from "./lease/leases.ts";
 import { TtlLeases } from "./lease/ttl-leases.ts";
 import { Maintenance } from "./maintenance.ts";
-import type { SharedConnections } from "./recipes/queues.ts";
 import { Origins } from "./typed/origins.ts";
 import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 

@@ -17,11 +17,15 @@ import type { Lease } from "./lease/lease.ts";
 import type { GrantOptions, LeaseOptions, Leases } from "./lease/leases.ts";
 import { Election } from "./recipes/election.ts";
 import { Lock } from "./recipes/lock.ts";
-import { type LockOptions, Queues, type SharedConnections } from "./recipes/queues.ts";
+import { type LockOptions, Queues, type QueuesDependencies } from "./recipes/queues.ts";
+import type { Origins } from "./typed/origins.ts";
 import { TypedKeys, type TypedOptions } from "./typed/typed-keys.ts";
 import { ClientKeySource } from "./watch/key-source.ts";
 import { type LiveMap, type LiveOptions, openLiveMap } from "./watch/live-map.ts";
 import { Watcher, type WatchOptions } from "./watch/watcher.ts";
+
+/** The connection state that all namespaces of a client share. */
+export type SharedConnections = QueuesDependencies & { readonly origins: Origins };
 
 export class KeyspaceClient {
   /**

@@ -34,7 +34,6 @@ import { Keyspace } from "../kv/keyspace.ts";
 import type { KvDependencies } from "../kv/update.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Leases } from "../lease/leases.ts";
-import type { Origins } from "../typed/origins.ts";
 import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 import { Watcher } from "../watch/watcher.ts";
 import { ContenderGates } from "./contender-gates.ts";
@@ -62,11 +61,9 @@ export interface LockOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The connection state that all namespaces of a client share. */
-export interface SharedConnections extends KvDependencies {
+export interface QueuesDependencies extends KvDependencies {
   readonly multiplexer: WatchMultiplexer;
   readonly leases: Leases;
-  readonly origins: Origins;
 }
 
 interface AcquireRequest {
@@ -85,9 +82,9 @@ const lockRules = clientOptionRules<LockOptions>("a lock or a campaign", {
 
 export class Queues {
   readonly keyspace: Keyspace;
-  readonly #shared: SharedConnections;
+  readonly #shared: QueuesDependencies;
 
-  constructor(keyspace: Keyspace, shared: SharedConnections) {
+  constructor(keyspace: Keyspace, shared: QueuesDependencies) {
     this.keyspace = keyspace;
     this.#shared = shared;
   }
