@@ -42,8 +42,8 @@ export const maxCalls = 200_000;
 const maxQuietWrites = 8;
 
 /**
- * The causes that can hold up a write. New reads of its keys pass it meanwhile, because the function or the schema
- * may be waiting for them. A silent member may never answer.
+ * The causes that can hold up a write. New reads of its keys pass it meanwhile, because the
+ * function or the schema may be waiting for them. A silent member may never answer.
  */
 type Delay = "function" | "schema" | "member";
 

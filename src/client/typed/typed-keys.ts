@@ -44,7 +44,7 @@ export interface TypedOptions {
 
 export interface TypedWriteOptions {
   /**
-   * Decides the fate of stored data that the schema hides. "keep" treats the value as an edited copy of
+   * Keeps or drops the stored data that the schema hides. "keep" treats the value as an edited copy of
    * the stored one, and "drop" as a replacement. By default, the data stays only with an object that
    * the view returned, and in an update with one that has the same `id`.
    */

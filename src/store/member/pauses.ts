@@ -51,7 +51,7 @@ const slotCauses = ["other", ...pauseCauses] as const;
 export class Pauses {
   /** Returns the job that is running now. */
   backgroundJob = (): BackgroundJob => "none";
-  /** The number of slots that `explain` has read. */
+  /** The number of slots that `explain` has read. Tests use it to bound that work. */
   scannedSlots = 0;
   readonly #slots = new Uint8Array(slotCount);
   /** The ring covers the `slotCount` milliseconds before this time. */

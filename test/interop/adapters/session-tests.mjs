@@ -199,7 +199,7 @@ function storeTests(store) {
     expect(await storedKeys(store.client)).toEqual(["express-sessions"]);
   });
 
-  test("a save fails with the first save of its session, and a later one creates it", async () => {
+  test("if a session's first save fails, a concurrent save fails and a retry works", async () => {
     const sessions = createSessionStore(session, store.client);
     const data = { cookie: {}, text: "x".repeat(1_700_000) };
     const save = () => new Promise((resolve) => sessions.set("a", data, resolve));
