@@ -9,12 +9,10 @@
 
 import { existsSync } from "node:fs";
 import { hostname } from "node:os";
-import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { withoutCaseTag } from "../../io/disk/letter-case.ts";
-import type { ProgramResult } from "../../io/process/run-program.ts";
 import { usersOfData } from "../../scheduler/control/change-data.ts";
 import type { BackupRecord } from "../../scheduler/model/backups.ts";
 import { keys } from "../../scheduler/model/keys.ts";
@@ -22,6 +20,7 @@ import { type ClusterState, readClusterState } from "../../scheduler/planner/clu
 import { putJson, type Store, unchangedEntry } from "../../scheduler/store/store.ts";
 import { destinationKey, lastSettingsPath, readSettings } from "./backup-settings.ts";
 import { copyDatabases } from "./copy-databases.ts";
+import { type BackupCommandDependencies, runBackupCommands } from "./dumps-in-files.ts";
 import { clusterOf, literalPattern, type Repository, type Writer } from "./repository.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
 
@@ -34,25 +33,14 @@ export interface Server {
   readonly files: ServerFiles;
 }
 
-export interface BackupDependencies {
+export interface BackupDependencies extends BackupCommandDependencies {
   readonly store: Store;
   readonly repository: Repository;
   /** The server's settings and certificates. Missing paths are skipped. */
   readonly settingsPaths: readonly string[];
   /** Undefined on a server without a member. */
   readonly saveStore: ((path: string) => Promise<unknown>) | undefined;
-  /** The worker whose restored dump the user has loaded, if any. */
-  readonly loaded?: string | undefined;
-  runInWorker(worker: string, command: readonly string[]): Promise<ProgramResult>;
-  /** Reports details that are not meant for other apps' tokens, which can read the record. */
-  warn(text: string): void;
 }
-
-/** More output than this is probably the dump itself, which would be lost without notice. */
-const maxOutputLength = 10_000;
-const dumpAdvice = "Its output is not saved. Redirect the dump to a file in a kept directory.";
-/** A failure in a pipeline must count, and the sh of Debian 12 has no pipefail. */
-const dumpShell = ["/bin/bash", "--norc", "-o", "pipefail", "-c"];
 
 /** The caller must hold the server's lock. Rejects with an OperationError unless all was saved. */
 export async function backUpServer(
@@ -109,23 +97,11 @@ export function stoppedTag(cluster: ClusterState, owner: string): string | undef
   return `stopped=${owner}@${users.map((it) => it?.written?.entry.modRevision).join("+")}`;
 }
 
-/** Lists the backup commands that write to a worker's data. */
-export function dumpsOf(cluster: ClusterState, owner: string) {
-  return usersOfData(cluster, owner).flatMap((name) => {
-    const { spec, stopped } = cluster.workers.get(name)?.written?.value ?? {};
-    return spec?.backupCommand ? [{ name, line: spec.backupCommand, stopped }] : [];
-  });
-}
-
-export function describeRestoredDump(worker: string): string {
-  return `${worker} makes no new dump until you load the restored one and run \`sudo portal data backup --loaded ${worker}\``;
-}
-
 /** Runs the dumps, adds their failures to `problems`, and returns the tags for this server's data. */
 async function prepareData(
   { identity, files }: Server,
   cluster: ClusterState,
-  { loaded, runInWorker, warn }: BackupDependencies,
+  dependencies: BackupDependencies,
   problems: string[],
 ): Promise<string[]> {
   const tags: string[] = [];
@@ -133,24 +109,7 @@ async function prepareData(
     const worker = withoutCaseTag(folder);
     if (cluster.data.get(worker)?.identity !== identity) continue;
     tags.push(`data=${worker}`, stoppedTag(cluster, worker) ?? "");
-    const dumps = dumpsOf(cluster, worker);
-    const marker = join(files.restored, folder);
-    // A destroyed app may get its backup command back with the next deploy.
-    const hasNoDump = dumps.length === 0 && cluster.workers.has(worker);
-    if (worker === loaded || hasNoDump) await systemDisk.remove(marker);
-    for (const { name, line } of dumps.filter(({ stopped }) => !stopped)) {
-      if (existsSync(marker)) {
-        problems.push(describeRestoredDump(worker));
-        break;
-      }
-      const { exitCode, output, errors } = await runInWorker(name, [...dumpShell, line]);
-      const isTooLong = output.length > maxOutputLength;
-      if (exitCode === 0 && !isTooLong) continue;
-      const problem = `the backup command of ${name} ${isTooLong ? "prints too much" : "failed"}`;
-      warn(`${problem}:\n${isTooLong ? dumpAdvice : errors.slice(-2000)}`);
-      problems.push(problem);
-      tags.push(`partial=${worker}`);
-    }
+    tags.push(...(await runBackupCommands(files, cluster, worker, dependencies, problems)));
   }
   return tags.filter(Boolean);
 }

@@ -18,7 +18,8 @@ import { keys } from "../../scheduler/model/keys.ts";
 import { appOf } from "../../scheduler/model/names.ts";
 import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { putJson, unchangedKey } from "../../scheduler/store/store.ts";
-import { describeRestoredDump, dumpsOf, type Server, stoppedTag } from "./back-up-server.ts";
+import { type Server, stoppedTag } from "./back-up-server.ts";
+import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import {
   chooseSnapshot,
   isSnapshotId,

@@ -23,7 +23,7 @@ import { checkUnits } from "../setup/preflight.ts";
 import { SettingsFile } from "../setup/settings-file.ts";
 import { canLogIn } from "../setup/store-users.ts";
 import { installSteps, memberFolder, readUnit } from "../setup/units.ts";
-import { describeRestoredDump, dumpsOf } from "./back-up-server.ts";
+import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import { chooseSnapshot, type Repository, type Snapshot } from "./repository.ts";
 import { giveToApp, placeKeptData, type ServerFiles, temporaryFolder } from "./server-files.ts";
 
