@@ -21,18 +21,16 @@ import {
   timeOf,
   workersIn,
 } from "../../operations/server-backup/repository.ts";
-import { restoreData } from "../../operations/server-backup/restore-data.ts";
 import { listSettingsPaths } from "../../operations/server-backup/restore-server.ts";
-import { giveToApp, serverFiles } from "../../operations/server-backup/server-files.ts";
+import { serverFiles } from "../../operations/server-backup/server-files.ts";
 import { settingsPath } from "../../operations/setup/layout.ts";
 import { SettingsFile } from "../../operations/setup/settings-file.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { rejectArguments } from "../app/find-app.ts";
-import { type CommandRun, confirm } from "../commands/command-run.ts";
+import type { CommandRun } from "../commands/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { age } from "../worker/describe.ts";
 import { onlyName, withOperator } from "../worker/scheduler-run.ts";
-import { setStopped } from "../worker/worker-actions.ts";
 import { awaitLock } from "./this-machine.ts";
 
 const files = serverFiles();
@@ -93,37 +91,6 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
   await run.cli.print(plainTable(["ID", "TIME", "SERVER", "DATA"], rows, run.screen));
 }
 
-export async function restore(
-  run: CommandRun,
-  words: string[],
-  flags: { to?: string; yes?: boolean },
-) {
-  const worker = onlyName(words, "app", "portal data restore shop");
-  const server = await readServer();
-  await lockServer(run);
-  const settings = await requireSettings(run);
-  const announce = async (snapshot: Snapshot, lost: string | undefined) => {
-    await run.printText(`${worker} will run on ${server.agent} with ${describe(run, snapshot)}.`);
-    if (lost)
-      run.cli.note(`Warning: if ${lost} is only cut off, it still runs ${worker}. Turn it off.`);
-    if (!flags.yes) await confirm(run.cli);
-  };
-  const steps = await withOperator(run, (author) =>
-    restoreData(
-      { ...server, cluster: settings.cluster, worker, to: flags.to },
-      {
-        ...{ author, host, giveToApp, confirm: announce },
-        repository: new Repository(settings),
-        setStopped: (names, isStopped) => setStopped(run, names, { wait: true }, isStopped),
-      },
-    ),
-  );
-  await run.printText(
-    `Restored ${worker}. Any files that it had here stay in ${files.agentFolder}/rescued for 14 days.`,
-  );
-  for (const step of steps) run.cli.note(`${step}.`);
-}
-
 /** Returns a phrase for the backup, and warns of the apps whose data in it is doubtful. */
 export function describe({ cli }: CommandRun, snapshot: Snapshot): string {
   for (const worker of workersIn(snapshot).partial)
@@ -144,7 +111,7 @@ export async function readServer(): Promise<Omit<Server, "cluster">> {
   );
 }
 
-function lockServer(run: CommandRun): Promise<void> {
+export function lockServer(run: CommandRun): Promise<void> {
   return awaitLock("/run/portal-data.lock", "A backup or restore", 60, (text) =>
     run.cli.note(text),
   );
@@ -158,6 +125,6 @@ function loadSettings(run: CommandRun) {
   });
 }
 
-async function requireSettings(run: CommandRun) {
+export async function requireSettings(run: CommandRun) {
   return (await loadSettings(run)) ?? Promise.reject(backupsOff());
 }
