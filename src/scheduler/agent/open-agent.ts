@@ -19,6 +19,7 @@ import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { KeptDirectories } from "../artifacts/kept-directories.ts";
+import { realReleaseSystem } from "../artifacts/release-system.ts";
 import { Releases } from "../artifacts/releases.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { FrontDoor } from "../front-door/front-door.ts";
@@ -176,8 +177,11 @@ function openReleases(
   common: StoreDependencies & { readonly reserve: DiskReserve },
 ): Releases {
   const events = new EventWriter(`${agent}-data`, common);
-  const kept = new KeptDirectories({ dataFolder: path, agent, identity }, { ...common, events });
-  return new Releases(path, { ...common, kept });
+  const kept = new KeptDirectories(
+    { dataFolder: path, agent, identity },
+    { ...realReleaseSystem, ...common, events },
+  );
+  return new Releases(path, { ...realReleaseSystem, ...common, kept });
 }
 
 function openConsoles(options: OpenAgentOptions, dependencies: ConsoleDependencies): Consoles {

@@ -7,14 +7,7 @@
 
 import type { Stats } from "node:fs";
 import { join, posix } from "node:path";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
-import {
-  copyEntry,
-  removeTree,
-  statEntry,
-  walkTree,
-  withEntry,
-} from "../../io/disk/untrusted-tree.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { type InstalledRelease, isWithin, isWritten } from "./written-files.ts";
 
@@ -46,12 +39,13 @@ export function assetsOf({ assets, site, directory = "" }: WorkerSpec): AssetDir
 
 /** Copies the assets that `to` lacks by way of the directory `staged`, and adds them to `to.carried`. */
 export async function carryAssets(
+  disk: TreeDisk,
   from: InstalledRelease,
   to: InstalledRelease,
   { assets, staged, now }: { assets: readonly AssetDirectory[]; staged: string; now: number },
 ): Promise<void> {
   const found: { name: string; stats: Stats; expiresAt: number }[] = [];
-  await walkTree(from.path, (name, stats) => {
+  await disk.walkTree(from.path, (name, stats) => {
     const directory = assets.find(({ path }) => name.startsWith(`${path}/`));
     if (!directory) return assets.some(({ path }) => isWithin(path, name));
     // Servers look for manifests among the hidden files.
@@ -60,18 +54,18 @@ export async function carryAssets(
       found.push({ name, stats, expiresAt: from.carried.get(name)?.expiresAt ?? now + lifetimeMs });
     return true;
   });
-  const owner = await statEntry(to.path);
+  const owner = await disk.statEntry(to.path);
   let bytes = [...to.carried.values()].reduce((sum, file) => sum + file.bytes, 0);
   for (const { name, stats, expiresAt } of found.sort((a, b) => b.expiresAt - a.expiresAt)) {
     const known = to.carried.get(name);
     if (known) known.expiresAt = Math.max(known.expiresAt, expiresAt);
     if (known || !owner || to.carried.size >= maxFiles || bytes + stats.size > maxBytes) continue;
-    await withEntry(to.path, name, async (target) => {
-      if (await statEntry(target)) return;
+    await disk.withEntry(to.path, name, async (target) => {
+      if (await disk.statEntry(target)) return;
       const copy = join(staged, "asset");
-      await withEntry(from.path, name, (source) => copyEntry(source, stats, copy, owner));
+      await disk.withEntry(from.path, name, (source) => disk.copyEntry(source, stats, copy, owner));
       await disk.rename(copy, target);
-      const copiedAt = (await statEntry(target))?.ctimeMs ?? 0;
+      const copiedAt = (await disk.statEntry(target))?.ctimeMs ?? 0;
       to.carried.set(name, { expiresAt, copiedAt, bytes: stats.size });
       bytes += stats.size;
     });
@@ -79,12 +73,16 @@ export async function carryAssets(
 }
 
 /** Removes the expired copies, except those that the worker has changed since. */
-export async function expireAssets(release: InstalledRelease, now: number): Promise<void> {
+export async function expireAssets(
+  disk: TreeDisk,
+  release: InstalledRelease,
+  now: number,
+): Promise<void> {
   for (const [name, { expiresAt, copiedAt }] of release.carried) {
     if (expiresAt > now) continue;
     release.carried.delete(name);
-    await withEntry(release.path, name, async (entry) => {
-      if ((await statEntry(entry))?.ctimeMs === copiedAt) await removeTree(entry);
+    await disk.withEntry(release.path, name, async (entry) => {
+      if ((await disk.statEntry(entry))?.ctimeMs === copiedAt) await disk.removeTree(entry);
     });
   }
 }

@@ -15,6 +15,7 @@ import { keys } from "../model/keys.ts";
 import { putJson, type Store } from "../store/store.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
 import { KeptDirectories } from "./kept-directories.ts";
+import { realReleaseSystem } from "./release-system.ts";
 import { type BuildStep, type ReleaseHandle, type ReleaseRequest, Releases } from "./releases.ts";
 import { storeArtifact } from "./stored-artifacts.ts";
 
@@ -28,7 +29,7 @@ beforeEach(() => {
   root = fs.mkdtempSync(join(tmpdir(), "portal-kept-"));
   store = new MemoryStore(systemClock).client();
   warnings = [];
-  const common = { store, clock: systemClock, log: silentLogger };
+  const common = { ...realReleaseSystem, store, clock: systemClock, log: silentLogger };
   kept = new KeptDirectories(
     { dataFolder: root, agent: "one", identity: "1" },
     {

@@ -7,6 +7,7 @@ import { writeTree } from "../../io/archive/testing/archives.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { AppWorld } from "../planner/testing/app-world.ts";
 import { KeptDirectories } from "./kept-directories.ts";
+import { realReleaseSystem } from "./release-system.ts";
 
 test.skipIf(process.platform === "win32").each([
   [{}, "omit the rest by adding /notes to `exclude` in portal.yaml"],
@@ -20,7 +21,13 @@ test.skipIf(process.platform === "win32").each([
   const write = vi.fn(async () => {});
   const kept = new KeptDirectories(
     { dataFolder: root, agent: "a", identity: "1" },
-    { store: world.author.store, clock: systemClock, log: silentLogger, events: { write } },
+    {
+      ...realReleaseSystem,
+      store: world.author.store,
+      clock: systemClock,
+      log: silentLogger,
+      events: { write },
+    },
   );
   const [path, trash] = [join(root, "release"), join(root, "trash")];
   const release = { path, installedAt: Date.now() + 60_000, isInUse: true, carried: new Map() };

@@ -27,22 +27,10 @@ import { isDeepStrictEqual } from "node:util";
 import { errorText } from "../../base/error-text.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import { allowTraversal } from "../../io/disk/directory-access.ts";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
-import {
-  isLinkTo,
-  makePrivate,
-  removeTree,
-  replaceWithLink,
-  statEntry,
-  transferTree,
-  walkTree,
-  withEntry,
-} from "../../io/disk/untrusted-tree.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import { platform } from "../../io/platform/platform.ts";
-import { admitOnly } from "../../io/process/app-users.ts";
 import type { EventWriter } from "../events/event-writer.ts";
 import {
   type DataRecord,
@@ -57,6 +45,7 @@ import { isApp } from "../model/processes.ts";
 import { workerRecordSchema } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
 import { putJson, type StoreDependencies, unchangedEntry } from "../store/store.ts";
+import type { ReleaseSystem } from "./release-system.ts";
 import {
   findWritten,
   type InstalledRelease,
@@ -73,7 +62,9 @@ export interface KeptDirectoriesOptions {
   readonly identity: string;
 }
 
-export interface KeptDirectoriesDependencies extends StoreDependencies {
+export interface KeptDirectoriesDependencies
+  extends StoreDependencies,
+    Pick<ReleaseSystem, "disk" | "admitOnly"> {
   readonly events: Pick<EventWriter, "write">;
 }
 
@@ -94,10 +85,12 @@ const maxRescued = 10;
 
 /** The caller must not let calls that change the same worker's files overlap. */
 export class KeptDirectories {
+  readonly #disk: TreeDisk;
   readonly #options: KeptDirectoriesOptions;
   readonly #dependencies: KeptDirectoriesDependencies;
 
   constructor(options: KeptDirectoriesOptions, dependencies: KeptDirectoriesDependencies) {
+    this.#disk = dependencies.disk;
     this.#options = options;
     this.#dependencies = dependencies;
   }
@@ -112,7 +105,7 @@ export class KeptDirectories {
 
   /** Returns the worker's kept paths. */
   async list(worker: string): Promise<string[]> {
-    const names = await disk.list(this.#folder("kept", worker));
+    const names = await this.#disk.list(this.#folder("kept", worker));
     return names.map((name) => name.replace(/\+$/, "").replaceAll("+", "/"));
   }
 
@@ -128,9 +121,9 @@ export class KeptDirectories {
     options: LinkOptions,
   ): Promise<void> {
     const folder = this.#folder("kept", worker);
-    await makeDurableFolder(disk, folder, this.#options.dataFolder);
-    await allowTraversal(dirname(folder));
-    await admitOnly(folder, options.users);
+    await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
+    await this.#disk.allowTraversal(dirname(folder));
+    await this.#dependencies.admitOnly(folder, options.users);
     const known = await this.list(worker);
     const sorted = [...new Set(paths)].sort();
     for (const path of sorted) {
@@ -140,31 +133,36 @@ export class KeptDirectories {
         if (isNew && outer !== undefined) continue;
         if (isNew) await this.#adopt(worker, path, release, options);
         const directory = join(folder, flatten(path));
-        const isFile = await disk.exists(`${directory}+`);
-        await makePrivate(isFile ? `${directory}+` : directory);
+        const isFile = await this.#disk.exists(`${directory}+`);
+        await this.#disk.makePrivate(isFile ? `${directory}+` : directory);
         const target = isFile ? join(`${directory}+`, basename(path)) : directory;
         const root = outer === undefined ? release.path : join(folder, flatten(outer));
         const inner = path.slice(outer === undefined ? 0 : outer.length + 1);
-        await withEntry(root, inner, async (entry) => {
-          if (await isLinkTo(entry, target)) return;
-          const [stats, kept] = await Promise.all([statEntry(entry), statEntry(target)]);
-          if (!stats) return replaceWithLink(entry, target);
+        await this.#disk.withEntry(root, inner, async (entry) => {
+          if (await this.#disk.isLinkTo(entry, target)) return;
+          const [stats, kept] = await Promise.all([
+            this.#disk.statEntry(entry),
+            this.#disk.statEntry(target),
+          ]);
+          if (!stats) return this.#disk.replaceWithLink(entry, target);
           // The adoption of a file has been interrupted if both names lead to it.
-          if (isFile && stats.ino === kept?.ino) return swap(entry, target, options.trash, path);
+          if (isFile && stats.ino === kept?.ino)
+            return swap(this.#disk, entry, target, options.trash, path);
           // If the program has replaced the link, its own file is the newer one and must stay.
           const isOwn = isWritten(release, path, stats) || known.includes(outer ?? "");
           if (isFile && isOwn && stats.ctimeMs > (kept?.ctimeMs ?? 0)) return;
           const name = isFile ? path : `${path}/`;
-          const hasData = outer !== undefined || (await findWritten(release, path)).length > 0;
+          const hasData =
+            outer !== undefined || (await findWritten(this.#disk, release, path)).length > 0;
           const aside = hasData ? await this.#startRescue(worker, [name]) : options.trash;
-          await swap(entry, target, aside, path);
+          await swap(this.#disk, entry, target, aside, path);
           if (!hasData) await this.#warnOfIgnored(worker, name, aside);
         });
       } catch (error) {
         throw new Error(`cannot keep ${path}: ${errorText(error)}`, { cause: error });
       }
     }
-    await syncFolderIfPossible(disk, folder);
+    await syncFolderIfPossible(this.#disk, folder);
   }
 
   /** Keeps each database that has replaced its link in `release`, and rescues the previous one. */
@@ -175,31 +173,39 @@ export class KeptDirectories {
   ): Promise<void> {
     for (const path of await this.list(worker)) {
       const holder = join(this.#folder("kept", worker), `${flatten(path)}+`);
-      if (!(await disk.exists(holder)) || !(await findCopies([release], path)).length) continue;
-      if (!(await findWritten(release, path, (_, isDatabase) => isDatabase)).includes(path))
+      if (
+        !(await this.#disk.exists(holder)) ||
+        !(await findCopies(this.#disk, [release], path)).length
+      )
+        continue;
+      if (
+        !(await findWritten(this.#disk, release, path, (_, isDatabase) => isDatabase)).includes(
+          path,
+        )
+      )
         continue;
       await pause();
       const notice = `now keeps the file that replaced ${path}. The previous database stays`;
       // After a crash between these steps, the path is adopted like one that was never kept.
       const aside = await this.#startRescue(worker, [path], notice);
-      await disk.rename(holder, join(aside, basename(holder)));
-      await adoptFile(release, path, holder, trash);
-      await makePrivate(holder);
+      await this.#disk.rename(holder, join(aside, basename(holder)));
+      await adoptFile(this.#disk, release, path, holder, trash);
+      await this.#disk.makePrivate(holder);
     }
   }
 
   /** Gives the worker's data to the owner of a release. */
   async giveTo(worker: string, release: string): Promise<void> {
-    const owner = await statEntry(release);
+    const owner = await this.#disk.statEntry(release);
     const folder = this.#folder("kept", worker);
-    for (const name of await disk.list(folder)) {
-      if (owner) await transferTree(join(folder, name), owner);
+    for (const name of await this.#disk.list(folder)) {
+      if (owner) await this.#disk.transferTree(join(folder, name), owner);
     }
   }
 
   /** Warns if the worker has written data into a release that is being replaced. */
   async warnOfWritten(worker: string, release: InstalledRelease): Promise<void> {
-    const names = await findWritten(release);
+    const names = await findWritten(this.#disk, release);
     if (names.length === 0) return;
     const flags = names.map((name) => `--keep ${name.replace(/\/$/, "")}`);
     this.#warn(
@@ -210,22 +216,23 @@ export class KeptDirectories {
 
   /** Saves the worker's data from a release that is about to be removed. */
   async rescue(worker: string, release: InstalledRelease): Promise<void> {
-    const names = await findWritten(release).catch(() => undefined);
-    if (names) return saveWritten(release, () => this.#startRescue(worker, names));
-    // A release with a locked or very deep directory would otherwise never leave the disk.
+    const names = await findWritten(this.#disk, release).catch(() => undefined);
+    if (names) return saveWritten(this.#disk, release, () => this.#startRescue(worker, names));
+    // A release with a locked or very deep directory would otherwise never leave the this.#disk.
     const notice = "had a release that cannot be searched for data. All its files stay";
     const aside = await this.#startRescue(worker, ["release"], notice);
-    await disk.rename(release.path, join(aside, "release"));
+    await this.#disk.rename(release.path, join(aside, "release"));
   }
 
   async pruneRescued(): Promise<void> {
     const root = this.#folder("rescued", "");
     const oldest = this.#dependencies.clock.wallNow() - rescueDays * 86_400_000;
-    for (const worker of await disk.list(root)) {
-      const times = (await disk.list(join(root, worker))).reverse();
-      if (times.length === 0) await disk.remove(join(root, worker));
+    for (const worker of await this.#disk.list(root)) {
+      const times = (await this.#disk.list(join(root, worker))).reverse();
+      if (times.length === 0) await this.#disk.remove(join(root, worker));
       for (const [at, time] of times.entries()) {
-        if (at >= maxRescued || Number(time) < oldest) await removeTree(join(root, worker, time));
+        if (at >= maxRescued || Number(time) < oldest)
+          await this.#disk.removeTree(join(root, worker, time));
       }
     }
   }
@@ -252,8 +259,8 @@ export class KeptDirectories {
       const directory = this.#folder("kept", worker);
       if (record.replaces === identity && (await removeReleases(worker))) {
         const notice = `was restored on ${record.agent}. Its files here, which may be newer than that backup, stay`;
-        if (await disk.exists(directory))
-          await disk.rename(
+        if (await this.#disk.exists(directory))
+          await this.#disk.rename(
             directory,
             join(await this.#startRescue(worker, ["kept"], notice), "kept"),
           );
@@ -264,7 +271,7 @@ export class KeptDirectories {
       }
       if (record.identity !== identity || record.agent !== agent) continue;
       if (record.isDeleting && (await removeReleases(worker))) {
-        await removeTree(directory);
+        await this.#disk.removeTree(directory);
         await store.commit([unchangedEntry(entry)], [{ delete: entry.key }]);
         continue;
       }
@@ -284,32 +291,37 @@ export class KeptDirectories {
     const target = join(this.#folder("kept", worker), flatten(path));
     const { sources } = options;
     const findSources = async () => {
-      const found = await Promise.all(sources.map((source) => findWritten(source, path)));
+      const found = await Promise.all(
+        sources.map((source) => findWritten(this.#disk, source, path)),
+      );
       return sources.filter((_, at) => found[at]?.length);
     };
     const running = sources.filter((it) => it.isInUse && it.path !== release.path);
-    const unwritten = (await findCopies(running, path))[0]?.source ?? release;
+    const unwritten = (await findCopies(this.#disk, running, path))[0]?.source ?? release;
     const written = await findSources();
     const [first = unwritten, ...others] = written;
-    const copies = await findCopies([first, release, ...sources], path);
+    const copies = await findCopies(this.#disk, [first, release, ...sources], path);
     if (copies[0]?.stats.isFile() ?? isFileName(path)) {
-      if (!platform.hasFileLinks || !disk.link)
+      if (!platform.hasFileLinks || !this.#disk.link)
         throw new Error("this system can keep only directories");
       await options.pause();
       // The processes may have written the file while they stopped.
       const [newest] = await findCopies(
+        this.#disk,
         [...(await findSources()), unwritten, release, ...sources],
         path,
       );
-      return adoptFile(newest?.source ?? release, path, `${target}+`, options.trash);
+      return adoptFile(this.#disk, newest?.source ?? release, path, `${target}+`, options.trash);
     }
-    await withEntry(first.path, path, async (entry) => {
-      if ((await statEntry(entry))?.isDirectory()) replaceWithLink(entry, target, target);
-      else await disk.makeFolder(target);
+    await this.#disk.withEntry(first.path, path, async (entry) => {
+      if ((await this.#disk.statEntry(entry))?.isDirectory())
+        this.#disk.replaceWithLink(entry, target, target);
+      else await this.#disk.makeFolder(target);
     });
-    if (written.length === 0 && first !== release) await addMissing(release, path, target);
+    if (written.length === 0 && first !== release)
+      await addMissing(this.#disk, release, path, target);
     for (const other of others) {
-      if (await mergeWritten(other, path, target).catch(() => false)) continue;
+      if (await mergeWritten(this.#disk, other, path, target).catch(() => false)) continue;
       this.#warn(
         worker,
         `has older files in ${join(other.path, path)} that --keep cannot merge with the newer ones. They will be deleted: stop the worker and copy those that you need to ${target}`,
@@ -321,7 +333,7 @@ export class KeptDirectories {
   async #warnOfIgnored(worker: string, shown: string, trash: string): Promise<void> {
     const path = shown.replace(/\/$/, "");
     let example: string | undefined;
-    await walkTree(trash, (name, stats) => {
+    await this.#disk.walkTree(trash, (name, stats) => {
       if (example || !isWithin(name, flatten(path)) || name.includes("/.")) return false;
       if (stats.isFile()) example = path + name.slice(path.length);
       return true;
@@ -350,12 +362,12 @@ export class KeptDirectories {
   ): Promise<string> {
     // Logs have their own limit, so that they never displace data.
     const parent = this.#folder("rescued", names.length > 0 ? worker : `${worker}@logs`);
-    const last = Number((await disk.list(parent)).at(-1)) || 0;
+    const last = Number((await this.#disk.list(parent)).at(-1)) || 0;
     const folder = join(
       parent,
       String(Math.max(last + 1, Math.floor(this.#dependencies.clock.wallNow()))),
     );
-    await makeDurableFolder(disk, folder, this.#options.dataFolder);
+    await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
     if (names.length === 0) return folder;
     this.#warn(worker, `${notice} in ${folder} for up to ${rescueDays} days`);
     return folder;
@@ -375,21 +387,26 @@ export class KeptDirectories {
 }
 
 /** Returns the releases that have a file or directory at `path`, in the given order. */
-async function findCopies(releases: readonly InstalledRelease[], path: string) {
+async function findCopies(disk: TreeDisk, releases: readonly InstalledRelease[], path: string) {
   const copies = [];
   for (const source of releases) {
-    const stats = await statEntry(join(source.path, path)).catch(() => undefined);
+    const stats = await disk.statEntry(join(source.path, path)).catch(() => undefined);
     if (stats && !stats.isSymbolicLink()) copies.push({ source, stats });
   }
   return copies;
 }
 
 /** Moves the entries below the path `below` that the directory `target` lacks into it. */
-function addMissing(release: InstalledRelease, below: string, target: string): Promise<void> {
-  return walkTree(release.path, (name, _, entry) => {
+function addMissing(
+  disk: TreeDisk,
+  release: InstalledRelease,
+  below: string,
+  target: string,
+): Promise<void> {
+  return disk.walkTree(release.path, (name, _, entry) => {
     if (!name.startsWith(`${below}/`)) return isWithin(below, name);
-    return withEntry(target, name.slice(below.length + 1), async (to) => {
-      const present = await statEntry(to);
+    return disk.withEntry(target, name.slice(below.length + 1), async (to) => {
+      const present = await disk.statEntry(to);
       if (!present) await disk.rename(entry, to);
       return present?.isDirectory() === true;
     });
@@ -401,31 +418,44 @@ function addMissing(release: InstalledRelease, below: string, target: string): P
  * left. It collects them as hard links and then renames the directory, so that a crash cannot
  * separate a database from its WAL.
  */
-async function adoptFile(source: InstalledRelease, path: string, holder: string, trash: string) {
+async function adoptFile(
+  disk: TreeDisk,
+  source: InstalledRelease,
+  path: string,
+  holder: string,
+  trash: string,
+) {
   const staged = join(trash, "+");
   await disk.makeFolder(staged);
   // A later change of owner must not apply to a file of root that the program has linked here.
-  const owner = await statEntry(source.path);
-  if (owner) await transferTree(staged, owner);
-  await withEntry(source.path, path, async (entry) => {
+  const owner = await disk.statEntry(source.path);
+  if (owner) await disk.transferTree(staged, owner);
+  await disk.withEntry(source.path, path, async (entry) => {
     for (const suffix of ["", ...journalSuffixes]) {
-      if (!(await statEntry(entry + suffix))?.isFile()) continue;
+      if (!(await disk.statEntry(entry + suffix))?.isFile()) continue;
       await disk.link?.(entry + suffix, join(staged, basename(path) + suffix));
     }
     await syncFolderIfPossible(disk, staged);
     await disk.rename(staged, holder);
     await syncFolderIfPossible(disk, dirname(holder));
-    if (await statEntry(entry)) await swap(entry, join(holder, basename(path)), trash, path);
+    if (await disk.statEntry(entry))
+      await swap(disk, entry, join(holder, basename(path)), trash, path);
   });
 }
 
 /** Moves the entry and any journals of it into the directory `aside`, and links it to `target`. */
-async function swap(entry: string, target: string, aside: string, path: string): Promise<void> {
+async function swap(
+  disk: TreeDisk,
+  entry: string,
+  target: string,
+  aside: string,
+  path: string,
+): Promise<void> {
   const moved = join(aside, flatten(path));
-  for (const suffix of (await statEntry(entry))?.isFile() ? journalSuffixes : []) {
-    if (await statEntry(entry + suffix)) await disk.rename(entry + suffix, moved + suffix);
+  for (const suffix of (await disk.statEntry(entry))?.isFile() ? journalSuffixes : []) {
+    if (await disk.statEntry(entry + suffix)) await disk.rename(entry + suffix, moved + suffix);
   }
-  replaceWithLink(entry, target, moved);
+  disk.replaceWithLink(entry, target, moved);
 }
 
 function flatten(path: string): string {

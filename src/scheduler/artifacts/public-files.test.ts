@@ -20,6 +20,7 @@ import { MemoryStore } from "../store/testing/memory-store.ts";
 import { assetsOf } from "./carried-assets.ts";
 import { PublicFiles, publicNameOf } from "./public-files.ts";
 import { ReleaseFiles } from "./release-files.ts";
+import { realReleaseSystem } from "./release-system.ts";
 
 const isWindows = process.platform === "win32";
 
@@ -33,8 +34,12 @@ function open(files: Record<string, string> = { "dist/index.html": "page" }) {
   const release = join(root, "release");
   writeTree(release, files);
   const store = new MemoryStore(systemClock).client();
-  const dependencies = { store, clock: systemClock, log: silentLogger };
-  const copies = new PublicFiles(root, new ReleaseFiles(join(root, "releases"), dependencies));
+  const dependencies = { ...realReleaseSystem, store, clock: systemClock, log: silentLogger };
+  const copies = new PublicFiles(
+    root,
+    new ReleaseFiles(join(root, "releases"), dependencies),
+    dependencies,
+  );
   const publish = async (order = orderOf()) => {
     await copies.publish(order, release);
     return join(root, "public", publicNameOf(order) ?? "");

@@ -11,13 +11,13 @@ import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
-import { allowReading, allowTraversal } from "../../io/disk/directory-access.ts";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
-import { copyEntry, statEntry, walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
+import type { Owner } from "../../io/disk/untrusted-tree.ts";
 import { artifactLimits } from "../model/artifact.ts";
 import { isCommandSlot } from "../model/names.ts";
 import { fallbackPath, type Site } from "../model/site.ts";
 import type { ReleaseFiles } from "./release-files.ts";
+import type { ReleaseSystem } from "./release-system.ts";
 import type { ReleaseUser } from "./release-users.ts";
 
 type Order = ReleaseUser["order"];
@@ -26,11 +26,19 @@ type Order = ReleaseUser["order"];
 const workerLength = 8;
 
 export class PublicFiles {
+  readonly #disk: TreeDisk;
+  readonly #agent: Owner;
   readonly #root: string;
   readonly #files: ReleaseFiles;
   readonly #changes = new SerialQueue();
 
-  constructor(dataFolder: string, files: ReleaseFiles) {
+  constructor(
+    dataFolder: string,
+    files: ReleaseFiles,
+    dependencies: Pick<ReleaseSystem, "disk" | "agentOwner">,
+  ) {
+    this.#disk = dependencies.disk;
+    this.#agent = dependencies.agentOwner;
     this.#root = join(dataFolder, "public");
     this.#files = files;
   }
@@ -40,15 +48,23 @@ export class PublicFiles {
     const name = publicNameOf(order);
     if (!name) return;
     await this.#changes.run(async () => {
-      if (await disk.exists(join(this.#root, name))) return;
-      await disk.makeFolder(this.#root);
-      await Promise.all([dirname(this.#root), this.#root].map(allowTraversal));
+      if (await this.#disk.exists(join(this.#root, name))) return;
+      await this.#disk.makeFolder(this.#root);
+      await Promise.all(
+        [dirname(this.#root), this.#root].map((it) => this.#disk.allowTraversal(it)),
+      );
       await this.#files.inStaging(async (staged) => {
-        await copyFiles(order.spec.site ?? {}, release, join(staged, name));
-        await walkTree(staged, (_, stats, path) =>
-          allowReading(path, stats.isDirectory()).then(() => true),
+        await copyFiles(
+          this.#disk,
+          order.spec.site ?? {},
+          release,
+          join(staged, name),
+          this.#agent,
         );
-        await disk.rename(join(staged, name), join(this.#root, name));
+        await this.#disk.walkTree(staged, (_, stats, path) =>
+          this.#disk.allowReading(path, stats.isDirectory()).then(() => true),
+        );
+        await this.#disk.rename(join(staged, name), join(this.#root, name));
       });
     });
   }
@@ -56,13 +72,15 @@ export class PublicFiles {
   /** Removes the copies that no order needs. `orders` is called when earlier changes have ended. */
   prune(orders: () => readonly Order[]): Promise<void> {
     return this.#changes.run(async () => {
-      const names = await disk.list(this.#root);
+      const names = await this.#disk.list(this.#root);
       // Until an order has its copy, a restarted agent may yet adopt the previous generation.
       const kept = orders()
         .flatMap((order) => publicNameOf(order) ?? [])
         .map((name) => (names.includes(name) ? name : name.slice(0, workerLength)));
       for (const name of names.filter((name) => !kept.some((it) => name.startsWith(it))))
-        await this.#files.inStaging((to) => disk.rename(join(this.#root, name), join(to, name)));
+        await this.#files.inStaging((to) =>
+          this.#disk.rename(join(this.#root, name), join(to, name)),
+        );
     });
   }
 }
@@ -76,13 +94,18 @@ export function publicNameOf({ worker, slot, generation, spec }: Order): string 
   return (hash(worker).slice(0, workerLength) + content).slice(0, 40);
 }
 
-async function copyFiles(site: Site, release: string, copy: string): Promise<void> {
-  const owner = await statEntry(release);
-  const agent = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
+async function copyFiles(
+  disk: TreeDisk,
+  site: Site,
+  release: string,
+  copy: string,
+  agent: Owner,
+): Promise<void> {
+  const owner = await disk.statEntry(release);
   let [count, bytes] = [0, 0];
   for (const [url, directory] of Object.entries(site.static ?? {})) {
     const before = count;
-    const visit: Parameters<typeof walkTree>[1] = async (name, stats, path) => {
+    const visit: Parameters<TreeDisk["walkTree"]>[1] = async (name, stats, path) => {
       if (/^\.(?!well-known$)/.test(basename(name))) return false;
       if (stats.isDirectory()) return true;
       // A file of another user is a hard link, and the agent may read more than the app.
@@ -92,11 +115,11 @@ async function copyFiles(site: Site, release: string, copy: string): Promise<voi
       if (++count > artifactLimits.maxEntries || bytes > artifactLimits.maxUnpackedBytes)
         throw new Error("it exceeds the limits of an artifact");
       await disk.makeFolder(dirname(join(copy, url, name)));
-      await copyEntry(path, stats, join(copy, url, name), agent);
+      await disk.copyEntry(path, stats, join(copy, url, name), agent);
       return false;
     };
     try {
-      await withEntry(release, directory, (path) => walkTree(path, visit));
+      await disk.withEntry(release, directory, (path) => disk.walkTree(path, visit));
       if (count === before)
         throw new Error("it has no files; upload them, or create them in the build");
     } catch (cause) {
@@ -104,8 +127,8 @@ async function copyFiles(site: Site, release: string, copy: string): Promise<voi
     }
   }
   if (!site.fallback) return;
-  const stats = await statEntry(join(copy, site.fallback));
+  const stats = await disk.statEntry(join(copy, site.fallback));
   if (!stats?.isFile())
     throw new Error(`the fallback ${site.fallback} is not among the static files`);
-  await copyEntry(join(copy, site.fallback), stats, join(copy, fallbackPath), agent);
+  await disk.copyEntry(join(copy, site.fallback), stats, join(copy, fallbackPath), agent);
 }

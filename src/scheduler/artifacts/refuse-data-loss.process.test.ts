@@ -14,6 +14,7 @@ import { featuresOf, type WorkerSpecInput, workerSpecSchema } from "../model/wor
 import { putJson, type Store } from "../store/store.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
 import { KeptDirectories } from "./kept-directories.ts";
+import { realReleaseSystem } from "./release-system.ts";
 import { type ReleaseHandle, Releases } from "./releases.ts";
 import { storeArtifact } from "./stored-artifacts.ts";
 
@@ -28,7 +29,7 @@ let generation: number;
 
 function startAgent(): void {
   releases?.close();
-  const common = { store, clock: systemClock, log: silentLogger };
+  const common = { ...realReleaseSystem, store, clock: systemClock, log: silentLogger };
   const write = async (all: readonly { message: string }[]) =>
     void warnings.push(...all.map((it) => it.message));
   const options = { dataFolder: root, agent: "one", identity: "1" };

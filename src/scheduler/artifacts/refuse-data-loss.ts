@@ -3,6 +3,7 @@
 // Only an update is refused, because the old release then keeps serving. Refusing an automatic
 // rollback, or the replacement of a lost instance, would leave nothing running.
 
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import { keys } from "../model/keys.ts";
 import { isApp } from "../model/processes.ts";
 import { deploymentRecordSchema, workerRecordSchema } from "../model/records.ts";
@@ -36,19 +37,21 @@ export async function readUpdateKind(
  * meant to be kept. `kept` lists the paths that are kept already, and `keep` those that will be.
  */
 export async function refuseDataLoss(
+  disk: TreeDisk,
   serving: InstalledRelease,
   kind: "app" | "worker",
   { kept, keep }: { readonly kept: readonly string[]; readonly keep: readonly string[] },
 ): Promise<void> {
   const isIn = (paths: readonly string[], name: string) => paths.some((it) => isWithin(name, it));
-  const names = await findWritten(serving, undefined, (name, isDatabase) => {
+  const names = await findWritten(disk, serving, undefined, (name, isDatabase) => {
     if (kept.includes(name)) return true;
     if (isIn(keep, name) && !isIn(kept, name)) return false;
     return kind === "app" || isDatabase;
   });
   // `discard` does not apply to a file that is still listed in `keep`.
   for (const path of keep.filter((it) => kept.includes(it))) {
-    if ((await findWritten(serving, path, (name) => name === path)).length > 0) names.unshift(path);
+    if ((await findWritten(disk, serving, path, (name) => name === path)).length > 0)
+      names.unshift(path);
   }
   if (names.length === 0) return;
   const paths = names.map((name) => name.replace(/\/$/, ""));

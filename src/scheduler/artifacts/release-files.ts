@@ -10,31 +10,30 @@
 // move, because its output may contain absolute paths. Whatever a crash leaves in staging/ is
 // removed later.
 
-import { randomUUID } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
-import { allowReading } from "../../io/disk/directory-access.ts";
-import { type DiskFile, systemDisk as disk } from "../../io/disk/disk.ts";
+import type { DiskFile } from "../../io/disk/disk.ts";
 import type { DiskReserve } from "../../io/disk/disk-reserve.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { removeTree } from "../../io/disk/untrusted-tree.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import { withFile } from "../../io/disk/with-file.ts";
-import { findUser } from "../../io/process/run-as.ts";
 import { type Artifact, artifactLimits, releaseId } from "../model/artifact.ts";
 import type { StoreDependencies } from "../store/store.ts";
 import { estimateInstallation } from "./compat/estimate-installation.ts";
 import { fetchArtifact } from "./fetch-artifact.ts";
+import type { ReleaseSystem } from "./release-system.ts";
 import type { CarriedAsset, InstalledRelease } from "./written-files.ts";
 
 const incomplete = "incomplete\n";
 
-export interface ReleaseFilesDependencies extends StoreDependencies<"readKeys"> {
+export interface ReleaseFilesDependencies extends StoreDependencies<"readKeys">, ReleaseSystem {
   readonly reserve?: DiskReserve;
 }
 
 export class ReleaseFiles {
+  readonly #disk: TreeDisk;
   readonly #root: string;
   readonly #staging: string;
   readonly #dependencies: ReleaseFilesDependencies;
@@ -44,6 +43,7 @@ export class ReleaseFiles {
   readonly #moves = new SerialQueue();
 
   constructor(root: string, dependencies: ReleaseFilesDependencies) {
+    this.#disk = dependencies.disk;
     this.#root = root;
     this.#staging = join(dirname(root), "staging");
     this.#dependencies = dependencies;
@@ -59,7 +59,7 @@ export class ReleaseFiles {
   }
 
   hasCarried(path: string): Promise<boolean> {
-    return disk.exists(this.#fileOf("carried", path));
+    return this.#disk.exists(this.#fileOf("carried", path));
   }
 
   /** Saves the changes that `change` makes to `carried`, even if it rejects. */
@@ -78,20 +78,21 @@ export class ReleaseFiles {
   moveAway(path: string, staged: string, prepare: () => Promise<boolean>): Promise<void> {
     return this.#moves.run(async () => {
       if (!(await prepare())) return;
-      if (await disk.exists(path)) await disk.rename(path, join(staged, "release"));
+      if (await this.#disk.exists(path)) await this.#disk.rename(path, join(staged, "release"));
       // Otherwise a power failure could bring the release back with some of its files removed.
-      await syncFolderIfPossible(disk, dirname(path));
-      await disk.remove(this.#fileOf("carried", path));
-      await disk.remove(this.#fileOf("installed", path));
-      if ((await disk.list(dirname(path))).length === 0) await disk.remove(dirname(path));
+      await syncFolderIfPossible(this.#disk, dirname(path));
+      await this.#disk.remove(this.#fileOf("carried", path));
+      await this.#disk.remove(this.#fileOf("installed", path));
+      if ((await this.#disk.list(dirname(path))).length === 0)
+        await this.#disk.remove(dirname(path));
     });
   }
 
   async clearStaging(): Promise<void> {
-    for (const name of await disk.list(this.#staging)) {
+    for (const name of await this.#disk.list(this.#staging)) {
       const path = join(this.#staging, name);
-      // A tree that cannot be removed must not keep the others on the disk.
-      if (!this.#staged.has(path)) await removeTree(path).catch(() => undefined);
+      // A tree that cannot be removed must not keep the others on the this.#disk.
+      if (!this.#staged.has(path)) await this.#disk.removeTree(path).catch(() => undefined);
     }
   }
 
@@ -99,9 +100,10 @@ export class ReleaseFiles {
   async describe(path: string, isInUse: boolean): Promise<InstalledRelease | undefined> {
     if (!(await this.#isComplete(path))) return undefined;
     const installedAt =
-      (await disk.modifiedAt?.(this.#fileOf("installed", path))) ??
-      (await estimateInstallation(path));
-    const saved = parseJsonObject(await readTextFile(disk, this.#fileOf("carried", path))) ?? {};
+      (await this.#disk.modifiedAt?.(this.#fileOf("installed", path))) ??
+      (await estimateInstallation(this.#disk, path));
+    const saved =
+      parseJsonObject(await readTextFile(this.#disk, this.#fileOf("carried", path))) ?? {};
     const carried = new Map(Object.entries(saved as Record<string, CarriedAsset>));
     return { path, installedAt, isInUse, carried };
   }
@@ -111,15 +113,15 @@ export class ReleaseFiles {
   }
 
   async #write(file: string, text: string): Promise<void> {
-    await makeDurableFolder(disk, dirname(file), dirname(this.#root));
-    await writeTextFile(disk, file, text, { durable: true });
+    await makeDurableFolder(this.#disk, dirname(file), dirname(this.#root));
+    await writeTextFile(this.#disk, file, text, { durable: true });
   }
 
   /** A release that an earlier version installed has no mark. */
   async #isComplete(path: string): Promise<boolean> {
     return (
-      (await disk.exists(path)) &&
-      (await readTextFile(disk, this.#fileOf("installed", path))) !== incomplete
+      (await this.#disk.exists(path)) &&
+      (await readTextFile(this.#disk, this.#fileOf("installed", path))) !== incomplete
     );
   }
 
@@ -130,11 +132,11 @@ export class ReleaseFiles {
     path: string,
     signal: AbortSignal,
   ): Promise<void> {
+    const { findUser, unpackArchive } = this.#dependencies;
     const { uid, gid } = user === undefined ? {} : await findUser(user);
     const owner = uid === undefined || gid === undefined ? undefined : { uid, gid };
-    const { unpackArchive } = await import("../../io/archive/unpack-archive.ts");
     const unpacked = join(staged, "release");
-    await withFile(disk, join(staged, "archive"), "create-exclusive", async (file) => {
+    await withFile(this.#disk, join(staged, "archive"), "create-exclusive", async (file) => {
       await fetchArtifact(artifact, file, signal, this.#dependencies);
       await unpackArchive(chunksOf(file), unpacked, { ...artifactLimits, owner, signal });
     });
@@ -143,26 +145,26 @@ export class ReleaseFiles {
       // Node searches upwards for a package.json. Without this one, a project that contains the data
       // directory would decide whether a release's .js files are ES modules.
       const boundary = join(dirname(this.#root), "package.json");
-      if (!(await disk.exists(boundary))) await writeBoundary(boundary);
-      await makeDurableFolder(disk, dirname(path), dirname(this.#root));
+      if (!(await this.#disk.exists(boundary))) await writeBoundary(this.#disk, boundary);
+      await makeDurableFolder(this.#disk, dirname(path), dirname(this.#root));
       await this.#write(this.#fileOf("installed", path), incomplete);
-      if (await disk.exists(path)) await disk.rename(path, join(staged, "incomplete"));
-      await disk.rename(unpacked, path);
-      await syncFolderIfPossible(disk, dirname(path));
+      if (await this.#disk.exists(path)) await this.#disk.rename(path, join(staged, "incomplete"));
+      await this.#disk.rename(unpacked, path);
+      await syncFolderIfPossible(this.#disk, dirname(path));
     });
     this.#dependencies.log.info(`installed release ${releaseId(artifact)} of ${worker}`);
   }
 
   /** Runs `work` with a new directory that only the agent may enter, and removes it afterwards. */
   async inStaging(work: (staged: string) => Promise<void>): Promise<void> {
-    const staged = join(this.#staging, randomUUID());
+    const staged = join(this.#staging, this.#dependencies.randomId());
     this.#staged.add(staged);
     try {
       // An installed release needs this directory too, whenever its kept data is checked.
-      await (this.#dependencies.reserve?.disk ?? disk).makeFolder(staged);
+      await (this.#dependencies.reserve?.disk ?? this.#disk).makeFolder(staged);
       await work(staged);
     } finally {
-      await removeTree(staged).catch((error) => {
+      await this.#disk.removeTree(staged).catch((error) => {
         this.#dependencies.log.warn(`cannot remove ${staged}, retrying later`, { error });
       });
       this.#staged.delete(staged);
@@ -170,9 +172,9 @@ export class ReleaseFiles {
   }
 }
 
-async function writeBoundary(path: string): Promise<void> {
+async function writeBoundary(disk: TreeDisk, path: string): Promise<void> {
   await writeTextFile(disk, path, "{}\n", { durable: true });
-  await allowReading(path);
+  await disk.allowReading(path);
 }
 
 async function* chunksOf(file: DiskFile): AsyncGenerator<Uint8Array> {

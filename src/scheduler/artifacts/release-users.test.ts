@@ -2,6 +2,7 @@ import { expect, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { SteppedClock } from "../../io/testing/stepped-clock.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
+import { realReleaseSystem } from "./release-system.ts";
 import { type ReleaseUser, ReleaseUsers } from "./release-users.ts";
 
 function userOf(name: string, dataOf?: string, pause: ReleaseUser["pause"] = async () => {}) {
@@ -10,7 +11,11 @@ function userOf(name: string, dataOf?: string, pause: ReleaseUser["pause"] = asy
 }
 
 test("a pause covers the slots that share the data, also those that arrive during it", async () => {
-  const users = new ReleaseUsers("/unused", { clock: new SteppedClock(), log: silentLogger });
+  const users = new ReleaseUsers("/unused", {
+    ...realReleaseSystem,
+    clock: new SteppedClock(),
+    log: silentLogger,
+  });
   const all = [userOf("web"), userOf("other"), userOf("late", "web"), userOf("after", "web")];
   for (const user of all.slice(0, 2)) users.add(user);
   await users.withPause("web", async (pause) => {
@@ -23,7 +28,7 @@ test("a pause covers the slots that share the data, also those that arrive durin
 
 test("a slot that never stops fails the pause, and the others resume", async () => {
   const clock = new SteppedClock();
-  const users = new ReleaseUsers("/unused", { clock, log: silentLogger });
+  const users = new ReleaseUsers("/unused", { ...realReleaseSystem, clock, log: silentLogger });
   const web = userOf("web");
   users.add(web);
   users.add(userOf("stuck", "web", () => new Promise(() => {})));

@@ -9,8 +9,8 @@ import { join, relative } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import { settlesWithin } from "../../io/time/delay.ts";
 import { instanceId, isCommandSlot, isOneOffName } from "../model/names.ts";
 import type { OrderRecord } from "../model/records.ts";
@@ -22,11 +22,16 @@ export interface ReleaseUser {
   pause(resumed: Promise<void>): Promise<void>;
 }
 
+interface ReleaseUsersDependencies extends Pick<StoreDependencies, "clock" | "log"> {
+  readonly disk: TreeDisk;
+}
+
 const maxPauseMs = 120_000;
 
 export class ReleaseUsers {
+  readonly #disk: TreeDisk;
   readonly #dataFolder: string;
-  readonly #dependencies: Pick<StoreDependencies, "clock" | "log">;
+  readonly #dependencies: ReleaseUsersDependencies;
   readonly #users = new Set<ReleaseUser>();
   /** The releases of the users that have started a process, longest running first. */
   readonly #started = new Map<ReleaseUser, string>();
@@ -35,7 +40,8 @@ export class ReleaseUsers {
   readonly #fileAccess = new SerialQueue();
   #serving: Record<string, unknown> | undefined;
 
-  constructor(dataFolder: string, dependencies: Pick<StoreDependencies, "clock" | "log">) {
+  constructor(dataFolder: string, dependencies: ReleaseUsersDependencies) {
+    this.#disk = dependencies.disk;
     this.#dataFolder = dataFolder;
     this.#dependencies = dependencies;
   }
@@ -125,11 +131,11 @@ export class ReleaseUsers {
     const file = join(this.#dataFolder, "serving.json");
     await this.#fileAccess
       .run(async () => {
-        const before = this.#serving ?? parseJsonObject(await readTextFile(disk, file)) ?? {};
+        const before = this.#serving ?? parseJsonObject(await readTextFile(this.#disk, file)) ?? {};
         this.#serving = edit(before);
         const text = JSON.stringify(this.#serving);
         if (text !== JSON.stringify(before))
-          await writeTextFile(disk, file, text, { durable: true });
+          await writeTextFile(this.#disk, file, text, { durable: true });
       })
       .catch((error) => this.#dependencies.log.warn(`cannot update ${file}`, { error }));
     return this.#serving ?? {};

@@ -4,12 +4,13 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { writeTree } from "../../io/archive/testing/archives.ts";
-import { systemDisk } from "../../io/disk/disk.ts";
+import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { rollBackWorker } from "../control/roll-back.ts";
 import { AppWorld, codeOf } from "../planner/testing/app-world.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
 import { KeptDirectories } from "./kept-directories.ts";
+import { realReleaseSystem } from "./release-system.ts";
 import { Releases } from "./releases.ts";
 
 test("a release that is in use by another program does not keep the others on the disk", async () => {
@@ -17,6 +18,7 @@ test("a release that is in use by another program does not keep the others on th
   writeTree(root, { "releases/a/1/file": "", "releases/b/1/file": "" });
   const store = new MemoryStore(systemClock).client();
   const common = {
+    ...realReleaseSystem,
     store,
     clock: systemClock,
     log: silentLogger,
@@ -24,7 +26,7 @@ test("a release that is in use by another program does not keep the others on th
   };
   const kept = new KeptDirectories({ dataFolder: root, agent: "one", identity: "1" }, common);
   const releases = new Releases(root, { ...common, kept });
-  const rename = vi.spyOn(systemDisk, "rename").mockRejectedValueOnce(new Error("EBUSY"));
+  const rename = vi.spyOn(systemTreeDisk, "rename").mockRejectedValueOnce(new Error("EBUSY"));
   onTestFinished(() => {
     rename.mockRestore();
     releases.close();
@@ -39,7 +41,13 @@ test("failed deploys and undone releases do not evict the target of a rollback",
   const world = new AppWorld();
   world.agent("a");
   const events = { write: async () => {} };
-  const common = { store: world.author.store, clock: systemClock, log: silentLogger, events };
+  const common = {
+    ...realReleaseSystem,
+    store: world.author.store,
+    clock: systemClock,
+    log: silentLogger,
+    events,
+  };
   const kept = new KeptDirectories({ dataFolder: root, agent: "a", identity: "1" }, common);
   const releases = new Releases(root, { ...common, kept });
   onTestFinished(() => {

@@ -8,10 +8,8 @@ import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
 import { PortalError } from "../../client/index.ts";
 import { compilePattern } from "../../io/archive/path-pattern.ts";
-import { allowTraversal } from "../../io/disk/directory-access.ts";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
-import { admitOnly } from "../../io/process/app-users.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { readWorkerHistory, rollbackReleases } from "../control/roll-back.ts";
@@ -74,6 +72,7 @@ const pruneIntervalMs = 600_000;
 const storeRetryMs = 1_000;
 
 export class Releases {
+  readonly #disk: TreeDisk;
   readonly #root: string;
   readonly #files: ReleaseFiles;
   readonly #public: PublicFiles;
@@ -96,9 +95,10 @@ export class Releases {
   #isClosed = false;
 
   constructor(dataFolder: string, dependencies: ReleasesDependencies) {
+    this.#disk = dependencies.disk;
     this.#root = join(dataFolder, "releases");
     this.#files = new ReleaseFiles(this.#root, dependencies);
-    this.#public = new PublicFiles(dataFolder, this.#files);
+    this.#public = new PublicFiles(dataFolder, this.#files, dependencies);
     this.#users = new ReleaseUsers(dataFolder, dependencies);
     this.#dependencies = dependencies;
   }
@@ -185,9 +185,9 @@ export class Releases {
       if (!isComplete)
         await this.#files.inStaging((staged) => this.#files.unpack(request, staged, path, signal));
       for (const parent of [dirname(this.#root), this.#root]) {
-        if (request.user !== undefined) await allowTraversal(parent);
+        if (request.user !== undefined) await this.#disk.allowTraversal(parent);
       }
-      await admitOnly(
+      await this.#dependencies.admitOnly(
         dirname(path),
         this.#usesOf(request.worker).map(([, use]) => use.request.user),
       );
@@ -227,7 +227,7 @@ export class Releases {
       await this.#users.withPause(dataOf, (pause) =>
         this.#files.inStaging((trash) => kept.takeOverRestored(dataOf, serving, { trash, pause })),
       );
-      await refuseDataLoss(serving, kind, { kept: await kept.list(dataOf), keep });
+      await refuseDataLoss(this.#disk, serving, kind, { kept: await kept.list(dataOf), keep });
     });
   }
 
@@ -287,7 +287,7 @@ export class Releases {
     const share = async (staged: string) => {
       const options = { assets, staged, now: clock.wallNow() };
       const carry = (from: InstalledRelease, to: InstalledRelease) =>
-        this.#files.changeCarried(to, () => carryAssets(from, to, options));
+        this.#files.changeCarried(to, () => carryAssets(this.#disk, from, to, options));
       const inUse = (await this.#releasesOf(worker)).filter(({ isInUse }) => isInUse);
       const own = inUse.find((release) => release.path === path);
       for (const other of inUse) {
@@ -339,7 +339,7 @@ export class Releases {
   async #releasesOf(worker: string): Promise<InstalledRelease[]> {
     const folder = join(this.#root, withCaseTag(worker));
     const all = await Promise.all(
-      (await disk.list(folder)).map((name) => this.#describe(join(folder, name))),
+      (await this.#disk.list(folder)).map((name) => this.#describe(join(folder, name))),
     );
     const recent = [...this.#recent];
     const serving = (await this.#users.serving()).get(worker);
@@ -359,12 +359,12 @@ export class Releases {
   async #removeUnused(): Promise<void> {
     const { kept, log } = this.#dependencies;
     await this.#files.clearStaging();
-    for (const name of await disk.list(this.#root)) {
+    for (const name of await this.#disk.list(this.#root)) {
       const [worker, folder] = [withoutCaseTag(name), join(this.#root, name)];
       await this.#dataChanges
         .run(() => this.#restoreOwner(worker).then(() => this.#expireAssets(worker)))
         .catch((error) => log.warn(`cannot update the files of ${worker}`, { error }));
-      const all = (await disk.list(folder)).map((release) => join(folder, release));
+      const all = (await this.#disk.list(folder)).map((release) => join(folder, release));
       const unused = all.filter((path) => !this.#uses.has(path));
       if (unused.length === 0) continue;
       const complete: string[] = [];
@@ -400,7 +400,8 @@ export class Releases {
     const now = this.#dependencies.clock.wallNow();
     for (const [path] of this.#usesOf(worker)) {
       const release = (await this.#files.hasCarried(path)) && (await this.#describe(path));
-      if (release) await this.#files.changeCarried(release, () => expireAssets(release, now));
+      if (release)
+        await this.#files.changeCarried(release, () => expireAssets(this.#disk, release, now));
     }
   }
 

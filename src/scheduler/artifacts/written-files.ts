@@ -2,8 +2,7 @@
 // since the installation, which also covers a file that was moved in with an old modification time.
 
 import type { Stats } from "node:fs";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
-import { startsWith, statEntry, walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
+import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 
 export interface InstalledRelease {
   readonly path: string;
@@ -49,12 +48,13 @@ const databaseHeader = "SQLite format 3\0";
  * where disposable files count too. `counts` can restrict the search further.
  */
 export async function findWritten(
+  disk: TreeDisk,
   release: InstalledRelease,
   below?: string,
   counts: (name: string, isDatabase: boolean) => boolean = () => true,
 ): Promise<string[]> {
   const found = new Set<string>();
-  await walkTree(release.path, async (path, stats, entry) => {
+  await disk.walkTree(release.path, async (path, stats, entry) => {
     if (found.size === maxNames || [...found].some((it) => it.endsWith("/") && path.startsWith(it)))
       return false;
     const base = path.replace(journalFile, "");
@@ -65,7 +65,7 @@ export async function findWritten(
     if (!isWanted) return below !== undefined && isWithin(below, path);
     if (!isWritten(release, path, stats)) return true;
     // In WAL mode, the database file itself may be unchanged. A mere reader leaves the WAL empty.
-    const isDatabase = await startsWith(entry.replace(journalFile, ""), databaseHeader);
+    const isDatabase = await disk.startsWith(entry.replace(journalFile, ""), databaseHeader);
     if (isDatabase && base !== path && (stats.size === 0 || path.endsWith("-shm"))) return false;
     const name = isDatabase ? base : path;
     if (counts(name, isDatabase)) found.add(isDatabase ? name : name.replace(/\/[^/]+$/, "/"));
@@ -76,18 +76,19 @@ export async function findWritten(
 
 /** Saves the data and logs that the worker has written. `makeTarget` is called if there are any. */
 export function saveWritten(
+  disk: TreeDisk,
   release: InstalledRelease,
   makeTarget: () => Promise<string>,
 ): Promise<void> {
   let target: string | undefined;
-  return walkTree(release.path, async (name, stats, entry) => {
+  return disk.walkTree(release.path, async (name, stats, entry) => {
     if (isDisposable(release, name)) return false;
     // A WAL is useless without its database, which may be unchanged.
-    const wal = stats.isFile() ? await statEntry(`${entry}-wal`) : undefined;
+    const wal = stats.isFile() ? await disk.statEntry(`${entry}-wal`) : undefined;
     if (![stats, wal].some((it) => it && isWritten(release, name, it))) return true;
     target ??= await makeTarget();
     // A hard link leaves the release intact, in case its removal is interrupted.
-    await withEntry(target, name, (saved) =>
+    await disk.withEntry(target, name, (saved) =>
       (disk.link ?? disk.rename)(entry, saved).catch(() => disk.rename(entry, saved)),
     );
     return false;
@@ -100,20 +101,21 @@ export function saveWritten(
  * databases would corrupt them.
  */
 export async function mergeWritten(
+  disk: TreeDisk,
   release: InstalledRelease,
   below: string,
   target: string,
 ): Promise<boolean> {
   const forEachFile = (act: (from: string, to: string) => Promise<void>) =>
-    walkTree(release.path, async (name, stats, entry) => {
+    disk.walkTree(release.path, async (name, stats, entry) => {
       if (!name.startsWith(`${below}/`)) return isWithin(below, name);
       if (!isWritten(release, name, stats)) return true;
-      await withEntry(target, name.slice(below.length + 1), (to) => act(entry, to));
+      await disk.withEntry(target, name.slice(below.length + 1), (to) => act(entry, to));
       return false;
     });
   let hasCollision = false;
   await forEachFile(async (_, to) => {
-    hasCollision ||= (await statEntry(to)) !== undefined;
+    hasCollision ||= (await disk.statEntry(to)) !== undefined;
   });
   if (!hasCollision) await forEachFile(disk.rename);
   return !hasCollision;

@@ -11,6 +11,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { silentLogger } from "../../../dist/src/base/log/logger.js";
 import { PublicFiles, publicNameOf } from "../../../dist/src/scheduler/artifacts/public-files.js";
 import { ReleaseFiles } from "../../../dist/src/scheduler/artifacts/release-files.js";
+import { realReleaseSystem } from "../../../dist/src/scheduler/artifacts/release-system.js";
 import { caddyConfig } from "../../../dist/src/scheduler/front-door/caddy-config.js";
 import { asSeenByCaddy } from "../../../dist/src/scheduler/front-door/front-door-options.js";
 import { waitFor } from "../../support/scheduler.mjs";
@@ -90,8 +91,11 @@ async function publish({ options: { dataFolder } }, site, generation, files) {
     writeFileSync(join(release, name), content);
   }
   const order = { worker: "files", slot: "0", generation, spec: { site } };
-  const staging = new ReleaseFiles(join(dataFolder, "releases"), { log: silentLogger });
-  await new PublicFiles(dataFolder, staging).publish(order, release);
+  const staging = new ReleaseFiles(join(dataFolder, "releases"), {
+    ...realReleaseSystem,
+    log: silentLogger,
+  });
+  await new PublicFiles(dataFolder, staging, realReleaseSystem).publish(order, release);
   return { generation, files: publicNameOf(order) };
 }
 

@@ -1,14 +1,14 @@
 // Earlier versions did not record when they installed a release.
 
-import { walkTree } from "../../../io/disk/untrusted-tree.ts";
+import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 
 /** An instance needs longer than this to start and to receive data. */
 const maxPauseMs = 250;
 
 /** Returns the end of the first burst of changes in the release, which is its unpacking. */
-export async function estimateInstallation(path: string): Promise<number> {
+export async function estimateInstallation(disk: TreeDisk, path: string): Promise<number> {
   const times: number[] = [];
-  await walkTree(path, (_, stats) => {
+  await disk.walkTree(path, (_, stats) => {
     if (stats.isFile()) times.push(stats.ctimeMs);
     return true;
   });
