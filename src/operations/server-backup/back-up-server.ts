@@ -9,6 +9,7 @@
 
 import { existsSync } from "node:fs";
 import { hostname } from "node:os";
+import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -130,7 +131,13 @@ async function saveFiles(
   ];
   await using _ = await temporaryFolder(files.saved);
   for (const name of await systemDisk.list(files.kept)) {
-    const { replaced, failures } = await copyDatabases(files, name);
+    const source = { worker: withoutCaseTag(name), directory: join(files.kept, name) };
+    const { replaced, failures, notices } = await copyDatabases(
+      source,
+      join(files.databases, name),
+      files,
+    );
+    for (const notice of notices) writer.warn(notice);
     words.push(...replaced.map((path) => `--exclude=${literalPattern(path)}`));
     if (failures.length === 0) continue;
     const problem = `a database of ${withoutCaseTag(name)} was not copied`;

@@ -37,6 +37,7 @@ import { ForwarderSupervisor } from "../traffic/forwarder-supervisor.ts";
 import { advertisedHost, Traffic } from "../traffic/traffic.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { AgentDirectory } from "./agent-directory.ts";
+import { serveSuspensions } from "./app-suspension.ts";
 import type { CompanionDependencies } from "./companion.ts";
 import { Consoles } from "./consoles.ts";
 import { eraseApp } from "./erase-app.ts";
@@ -132,9 +133,20 @@ export async function openAgent(
       openEraser: (tails) => (request) => eraseApp(request, { ...shared, tails }),
       openConsoles: (tails) => openConsoles(options, { ...shared, tails }),
     });
+    const suspensions = await serveSuspensions(dataFolder, {
+      ...shared,
+      ...common,
+      disk: reserve.disk,
+      network: systemNetwork,
+    });
     // Workers that keep running reconnect to their sockets and obey whatever listens there. Another
     // user could create a temporary directory again once it has been removed.
-    const unlock = () => void Promise.all([agent.leavesWorkers || sockets.close(), lock.release()]);
+    const unlock = () =>
+      void Promise.all([
+        agent.leavesWorkers || sockets.close(),
+        suspensions.close(),
+        lock.release(),
+      ]);
     agent.ended.then(unlock, unlock);
     return agent;
   } catch (error) {
