@@ -41,9 +41,24 @@ export const dataRecordSchema = z.object({
   agent: nameSchema,
   /** The identity of the agent's data directory. A reinstalled machine has another one. */
   identity: z.string(),
-  /** Where the data is on that machine, and the paths that are kept. The agent writes both. */
+  /** Where the data is on that machine. */
   directory: z.string().optional(),
+  /**
+   * The paths that are kept. The agent adds a path once it is on disk. Only an owner's command
+   * removes one, so a path that the disk lacks is missing and not deleted.
+   */
   paths: z.array(z.string()).optional(),
+  /**
+   * The paths that had contents when the agent last looked, with the inode number of their
+   * directory. Agents up to release 0.4.0 do not write this field.
+   */
+  filled: z.array(z.object({ path: z.string(), inode: z.number() })).optional(),
+  /** The mount points of the volumes that hold the data, apart from that of the agent's directory. */
+  volumes: z.array(z.string()).optional(),
+  /** Explains, with the remedies, why the data cannot be used. The agent sets and removes it. */
+  problem: z.string().optional(),
+  /** The value of `paths` before a move. The agent keeps those that its disk has. */
+  formerPaths: z.array(z.string()).optional(),
   /** The identity of the machine that had the data before a restore. Its agent removes this field. */
   replaces: z.string().optional(),
   /** Asks the agent to delete the data and then this record. */
@@ -54,6 +69,9 @@ export type DataRecord = z.output<typeof dataRecordSchema>;
 
 /** The kind of the event that warns about files that a worker has written into a release. */
 export const unkeptEventKind = "unkept-files";
+
+/** The kind of the events that report that kept data is missing, and that it is back. */
+export const missingDataEventKind = "missing-data";
 
 /** Explains why a worker cannot run on an agent other than that of its record. */
 export function describeMissingData(worker: string, { agent }: DataRecord, state: string): string {
