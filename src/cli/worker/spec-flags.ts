@@ -255,6 +255,7 @@ export function settingsOfFlags(
     releaseCommand: flags.release,
     releaseTimeoutMs: noFlag,
     backupCommand: noFlag,
+    dumpCommand: noFlag,
     user: flags.runAs,
     keep: flags.keep,
     discard: flags.discard,

@@ -55,6 +55,14 @@ test("a rollback undoes the settings of the deploy, and keeps later ones that ar
   });
 });
 
+test("a rollback restores the dump command of the earlier code, and never ends the dumps", async () => {
+  const { change, rollBack } = open();
+  change({ ...code(2), dumpCommand: "./old" });
+  change({ ...code(3), dumpCommand: "./new" });
+  expect(await rollBack()).toMatchObject({ ...code(2), dumpCommand: "./old" });
+  expect(await rollBack()).toMatchObject({ ...code(1), dumpCommand: "./old" });
+});
+
 test("repeated rollbacks go further back, and skip code that never succeeded", async () => {
   const { change, rollBack } = open();
   change(code(2));

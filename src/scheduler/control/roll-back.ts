@@ -39,6 +39,7 @@ const codeFields = [
   "buildCommand",
   "releaseCommand",
   "backupCommand",
+  "dumpCommand",
   "checks",
   "processes",
 ];
@@ -184,7 +185,9 @@ function previousCode(
   const later =
     deployed && !hasSameCode(target, record) ? editsBetween(deployed.spec, current) : [];
   const kept = later.filter(([[field = ""]]) => !codeFields.includes(field));
-  const earlier = withEdits(target.spec, kept);
+  // The database outlives the code, so returning to code without a dump must not end its backups.
+  const { dumpCommand } = good || hasSameCode(target, record) ? target.spec : current;
+  const earlier = { ...(dumpCommand && { dumpCommand }), ...withEdits(target.spec, kept) };
   const spec = good ? earlier : withSecretsOf(current, earlier);
   return { generation: target.generation, spec: check(workerSpecSchema, spec, "The rollback") };
 }

@@ -120,6 +120,9 @@ function checkConsistency(spec: RequestedSpec): void {
   }
   if (spec.backupCommand && !spec.keep?.length && !spec.dataOf)
     throw invalidField("backupCommand", "needs a directory in `keep` to write its dump to");
+  // One dump for each app limits the time that a deploy token can add to a backup.
+  if (spec.dumpCommand && appOf(name) !== name)
+    throw invalidField("dumpCommand", `applies only to the app's main worker, ${appOf(name)}`);
   if (dependsOn.includes(name)) throw invalidField("dependsOn", "a worker cannot depend on itself");
   if (spec.timeLimitMs !== undefined && kind !== "job") {
     throw invalidField("timeLimitMs", "applies only to jobs and schedules");

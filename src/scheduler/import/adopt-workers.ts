@@ -77,9 +77,10 @@ export async function describeWorkers(store: Store, record: WorkerRecord): Promi
     buildCommand: build,
     releaseCommand: release,
     backupCommand: backup,
+    dumpCommand: dump,
   } = main;
   const exclude = record.exclude?.filter((pattern) => !/^\/?\.env$/.test(pattern));
-  const shared = { domains, keep, discard, exclude, build, release, backup };
+  const shared = { domains, keep, discard, exclude, build, release, backup, dump };
   return { settings: { ...shared, environment: visible(main), secrets, processes }, notes };
 }
 
@@ -166,6 +167,7 @@ function findLosses(before: WorkerSpec, next: RequestedSpec, secrets: Fields): s
       .flat()
       .map((it) => `the domain ${it}`),
     ...(spec.expose ? [`port ${spec.expose.port}`] : []),
+    ...(spec.dumpCommand ? ["its dump command"] : []),
     ...(spec.keep ?? []).map((it) => `the kept path ${it}`),
     ...Object.keys({ ...spec.environment, ...spec.configuration, ...variables }).map(
       (it) => `the variable ${it}`,

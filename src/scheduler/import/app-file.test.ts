@@ -41,6 +41,15 @@ processes:
   ]);
 });
 
+test("gives the dump to the main worker alone, without kept data", () => {
+  const { spec } = parse(`dump: pg_dump\n${web}  mailer: ./mail`);
+  expect([spec.dumpCommand, spec.keep]).toEqual(["pg_dump", undefined]);
+  expect(processSpecs(spec).map((it) => it.dumpCommand)).toEqual([undefined]);
+  expect(() => parseAppFile(`dump: pg_dump\n${web}`, "portal.yaml", "shop.db")).toThrow(
+    "portal.yaml:1: dump: applies only to the app's main worker, shop",
+  );
+});
+
 test("gives web a port and a check while it has no domain", () => {
   expect(parse(`domains:\n${web}`).spec).toMatchObject({
     ports: ["http"],
@@ -64,6 +73,7 @@ test.each([
   [`${web}env: {}`, "3: env: unknown setting; did you mean environment?"],
   [`${web}domains:\n- a.com\n- A B`, "5: domains.1: use a lowercase name"],
   [`${web}keep: [../x]`, "3: keep.0: must be a path inside"],
+  [`${web}dump: [a]`, "3: dump: must be a string"],
   [`${web}build: [a]`, "3: build: must be a string"],
   [`${web}secrets: { A: b }`, "3: secrets: must be a list of names; set the values with"],
   [`${web}environment:\n  A: b\n  PORT: 80`, "5: environment.PORT: the agent assigns"],

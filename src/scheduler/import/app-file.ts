@@ -49,6 +49,7 @@ const fileSchema = z.strictObject({
   build: later,
   release: later,
   backup: later,
+  dump: later,
   environment: z.looseObject({}).optional(),
   exclude: z.array(z.string().min(1)).default([]),
   secrets: z.array(variableSchema).default([]),
@@ -59,7 +60,7 @@ const fileSchema = z.strictObject({
 
 /** These fields of a worker have their own place in the file, or come from elsewhere. */
 export const reservedFields =
-  /^(name|taskName|artifact|secrets|processes|partOf|keep|discard|(build|release|backup)Command)$/;
+  /^(name|taskName|artifact|secrets|processes|partOf|keep|discard|(build|release|backup|dump)Command)$/;
 
 /** Other tools' names for a setting. */
 const synonyms = new Map(
@@ -126,7 +127,7 @@ function dataOf(document: Document, lines: LineCounter, file: string): unknown {
 }
 
 function requestOf(settings: z.output<typeof fileSchema>, main: string, name: string) {
-  const { domains, keep, discard, build, release, backup, environment } = settings;
+  const { domains, keep, discard, build, release, backup, dump, environment } = settings;
   const site = Object.entries(settings).filter(([key]) => key in siteShape);
   const { [main]: own = {}, ...others } = settings.processes;
   const reserved = Object.keys(own).filter((field) => reservedFields.test(field));
@@ -150,6 +151,7 @@ function requestOf(settings: z.output<typeof fileSchema>, main: string, name: st
     buildCommand: build,
     releaseCommand: release,
     backupCommand: backup,
+    dumpCommand: dump,
     environment: merged(environment, own.environment),
     processes: Object.fromEntries(Object.entries(others).map(([key, it]) => [key, spellOut(it)])),
   }) as CreateRequest;
@@ -192,7 +194,7 @@ function withoutNulls(fields: Fields): Fields {
 function describeMistake({ field, message }: InvalidField, document: Document, main: string) {
   const path = field.split(".");
   const short = field
-    .replace(/^(build|release|backup)Command$|^site\.(\w+)/, "$1$2")
+    .replace(/^(build|release|backup|dump)Command$|^site\.(\w+)/, "$1$2")
     .replace(/checks\.ready\.probe\.http$/, "check");
   const { at, name } = [field, short]
     .flatMap((it) => (main ? [["processes", main, ...it.split(".")], it.split(".")] : [path]))

@@ -35,6 +35,8 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   releaseCommand: "restart",
   releaseTimeoutMs: "restart",
   backupCommand: "restart",
+  // Agents never read it, but a rollback can only restore what a generation has recorded.
+  dumpCommand: "restart",
   user: "restart",
   isolated: "restart",
   ports: "restart",

@@ -244,6 +244,8 @@ const plainSpecSchema = z.strictObject({
   releaseTimeoutMs: milliseconds.min(1).optional(),
   /** A shell line that dumps a database into the kept data before each backup of the server. */
   backupCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
+  /** A shell line that prints a dump of the app's database, which streams into the backups. */
+  dumpCommand: scalar(131_072).pipe(z.string().min(1)).optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
   /** Runs the worker only on agents with --isolate-apps. A deploy token always sets it. */

@@ -43,6 +43,7 @@ const rules: Readonly<Record<keyof WorkerSpec, Rule>> = {
   releaseCommand: free,
   releaseTimeoutMs: free,
   backupCommand: free,
+  dumpCommand: free,
   user: unlessGranted(() => false, "is always the app's own user"),
   isolated: ({ spec }) => spec.isolated || "must be true",
   ports: free,
