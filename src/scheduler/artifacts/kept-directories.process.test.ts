@@ -85,7 +85,7 @@ test("adopts a running release's files, and shares them with all later releases"
   ]);
 });
 
-test("warns about data and rescues it, but ignores caches and build output", async () => {
+test("reports and rescues every written file, and names the likely data first", async () => {
   const first = await install("v1", {}, async (path) => void writeTree(path, { built: "" }));
   writeTree(first.path, {
     "app.db": "",
@@ -97,18 +97,23 @@ test("warns about data and rescues it, but ignores caches and build output", asy
   });
   await install("v2");
   expect(warnings).toEqual([
-    expect.stringMatching(/\(app.db, dist\/uploads\/\).*--keep dist\/uploads /),
+    expect.stringMatching(/\(app.db, dist\/uploads\/, .*a.log.*--keep dist\/uploads to carry/),
   ]);
   writeTree(root, { "rescued/web/1000/expired": "" });
   first.close();
   await releases.prune();
   const [time = ""] = fs.readdirSync(join(root, "rescued/web"));
-  expect(fs.readdirSync(join(root, "rescued/web", time), { recursive: true }).sort()).toEqual([
+  const saved = fs.readdirSync(join(root, "rescued/web", time), {
+    recursive: true,
+    withFileTypes: true,
+  });
+  expect(saved.flatMap((it) => (it.isFile() ? it.name : [])).sort()).toEqual([
+    "a",
+    "a",
+    "a.js",
     "a.log",
+    "a.png",
     "app.db",
-    "dist",
-    join("dist/uploads"),
-    join("dist/uploads/a.png"),
   ]);
 });
 
@@ -210,7 +215,7 @@ test("an unreachable store delays an installation instead of failing it", async 
   expect(read(await install("v1", { keep: ["data"] }), "data/seed")).toBe("v1");
 });
 
-test("rescues logs without a warning, and apart from data that they could displace", async () => {
+test("rescues logs apart from data that they could displace", async () => {
   const first = await install("v1");
   writeTree(first.path, { "audit.log": "" });
   await install("v2");
@@ -218,7 +223,7 @@ test("rescues logs without a warning, and apart from data that they could displa
   await releases.prune();
   const [time = ""] = fs.readdirSync(join(root, "rescued/web@logs"));
   expect(fs.readdirSync(join(root, "rescued/web@logs", time))).toEqual(["audit.log"]);
-  expect(warnings).toEqual([]);
+  expect(warnings).toHaveLength(2);
 });
 
 test("an upload counts as data even if it is named like a disposable file", async () => {

@@ -45,6 +45,7 @@ import { isApp } from "../model/processes.ts";
 import { workerRecordSchema } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
 import { putJson, type StoreDependencies, unchangedEntry } from "../store/store.ts";
+import { findDataFirst } from "./compat/tolerated-files.ts";
 import type { ReleaseSystem } from "./release-system.ts";
 import {
   findWritten,
@@ -205,19 +206,25 @@ export class KeptDirectories {
 
   /** Warns if the worker has written data into a release that is being replaced. */
   async warnOfWritten(worker: string, release: InstalledRelease): Promise<void> {
-    const names = await findWritten(this.#disk, release);
+    const { names, data } = await findDataFirst(this.#disk, release);
     if (names.length === 0) return;
-    const flags = names.map((name) => `--keep ${name.replace(/\/$/, "")}`);
+    // Keeping a directory of build output would freeze the code in it.
+    const flags =
+      data.map((name) => `--keep ${name.replace(/\/$/, "")}`).join(" ") || "--keep PATH";
     this.#warn(
       worker,
-      `has written files that the new release does not have (${names.join(", ")}). They are in ${release.path} and will be deleted: deploy with ${flags.join(" ")} to carry them over`,
+      `has written files that the new release does not have (${names.join(", ")}). They are in ${release.path}, and will be rescued for up to ${rescueDays} days when that is removed: deploy with ${flags} to carry data over, and list what may be lost in \`discard\``,
     );
   }
 
   /** Saves the worker's data from a release that is about to be removed. */
   async rescue(worker: string, release: InstalledRelease): Promise<void> {
-    const names = await findWritten(this.#disk, release).catch(() => undefined);
-    if (names) return saveWritten(this.#disk, release, () => this.#startRescue(worker, names));
+    const found = await findDataFirst(this.#disk, release).catch(() => undefined);
+    if (found) {
+      const makeTarget = () =>
+        this.#startRescue(worker, found.names, undefined, found.data.length === 0);
+      return saveWritten(this.#disk, release, makeTarget);
+    }
     // A release with a locked or very deep directory would otherwise never leave the this.#disk.
     const notice = "had a release that cannot be searched for data. All its files stay";
     const aside = await this.#startRescue(worker, ["release"], notice);
@@ -354,21 +361,21 @@ export class KeptDirectories {
     );
   }
 
-  /** Creates and announces a directory for rescued files. Without `names`, it is for logs only. */
+  /** Creates and announces a directory for rescued files. */
   async #startRescue(
     worker: string,
     names: readonly string[],
     notice = `had written files without --keep (${names.join(", ")}). They stay`,
+    isMinor = false,
   ): Promise<string> {
-    // Logs have their own limit, so that they never displace data.
-    const parent = this.#folder("rescued", names.length > 0 ? worker : `${worker}@logs`);
+    // Files that refuse no update can come with every deploy, so they must not displace the others.
+    const parent = this.#folder("rescued", isMinor ? `${worker}@logs` : worker);
     const last = Number((await this.#disk.list(parent)).at(-1)) || 0;
     const folder = join(
       parent,
       String(Math.max(last + 1, Math.floor(this.#dependencies.clock.wallNow()))),
     );
     await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
-    if (names.length === 0) return folder;
     this.#warn(worker, `${notice} in ${folder} for up to ${rescueDays} days`);
     return folder;
   }

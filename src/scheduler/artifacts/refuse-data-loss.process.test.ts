@@ -108,11 +108,26 @@ describe("an update", () => {
     await expect(deploy("v2", next)).rejects.toThrow(
       "(static/, uploads/): add to portal.yaml `keep: [media, static, uploads]`",
     );
-    await deploy("v2", { ...next, keep: ["uploads"], discard: ["static"] });
+    await deploy("v2", { ...next, keep: ["uploads"], discard: ["static", "*.log", "tmp"] });
     first.close();
     await releases.prune();
     expect(warnings).toEqual([]);
   });
+
+  test.each(["out/invoice.html", "tmp/order.pdf", "cache/prices", "stock.lock", "app.log"])(
+    "that 0.4.0 allowed after a write of %s still succeeds, and reports and rescues that file",
+    async (name) => {
+      const first = await deploy("v1", app);
+      writeTree(first.path, { [name]: "written" });
+      await deploy("v2", app);
+      expect(warnings).toEqual([expect.stringContaining(name.replace(/\/.*/, "/"))]);
+      first.close();
+      await store.commit([], [{ delete: keys.worker("web") }]);
+      await releases.prune();
+      const [, folder = ""] = /stay in (\S+)/.exec(warnings[1] ?? "") ?? [];
+      expect(fs.readFileSync(join(folder, name), "utf8")).toBe("written");
+    },
+  );
 
   test("is refused for a database in tmp, and for one that has changed only in its WAL", async () => {
     const first = await deploy("v1", { files: { "a.db": database(""), "b.db": database("") } });

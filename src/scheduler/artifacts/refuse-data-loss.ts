@@ -9,6 +9,7 @@ import { isApp } from "../model/processes.ts";
 import { deploymentRecordSchema, workerRecordSchema } from "../model/records.ts";
 import { parseKnownPart } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
+import { withoutTolerated } from "./compat/tolerated-files.ts";
 import type { ReleaseUser } from "./release-users.ts";
 import { findWritten, type InstalledRelease, isWithin } from "./written-files.ts";
 
@@ -43,11 +44,16 @@ export async function refuseDataLoss(
   { kept, keep }: { readonly kept: readonly string[]; readonly keep: readonly string[] },
 ): Promise<void> {
   const isIn = (paths: readonly string[], name: string) => paths.some((it) => isWithin(name, it));
-  const names = await findWritten(disk, serving, undefined, (name, isDatabase) => {
-    if (kept.includes(name)) return true;
-    if (isIn(keep, name) && !isIn(kept, name)) return false;
-    return kind === "app" || isDatabase;
-  });
+  const names = await findWritten(
+    disk,
+    withoutTolerated(serving),
+    undefined,
+    (name, isDatabase) => {
+      if (kept.includes(name)) return true;
+      if (isIn(keep, name) && !isIn(kept, name)) return false;
+      return kind === "app" || isDatabase;
+    },
+  );
   // `discard` does not apply to a file that is still listed in `keep`.
   for (const path of keep.filter((it) => kept.includes(it))) {
     if ((await findWritten(disk, serving, path, (name) => name === path)).length > 0)

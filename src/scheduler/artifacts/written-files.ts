@@ -1,5 +1,6 @@
 // Finds the files that a worker has written into a release. A file counts if its inode has changed
 // since the installation, which also covers a file that was moved in with an old modification time.
+// Every such file matters, unless the owner has listed it in `discard`.
 
 import type { Stats } from "node:fs";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
@@ -12,7 +13,7 @@ export interface InstalledRelease {
   /** The files that the agent has copied in from other releases, by relative path. */
   readonly carried: Map<string, CarriedAsset>;
   /** Matches the written files that the worker can do without. */
-  readonly discard?: readonly RegExp[];
+  readonly discard?: readonly Pick<RegExp, "test">[];
 }
 
 export interface CarriedAsset {
@@ -22,30 +23,16 @@ export interface CarriedAsset {
   expiresAt: number;
 }
 
-/** Dependencies, caches and build output, which a worker can do without. */
-const disposable = [
-  /(^|\/)(node_modules|__pycache__|\.?venv|site-packages|(\.[\w-]*)?cache)$/,
-  // Some projects have their database in such a directory, as Strapi has in .tmp/data.db.
-  /(^|\/)\.?te?mp\/(?![^/]*\.(db|sqlite3?)$)[^/]+$/,
-  /(^|\/)\.(npm|nuxt|turbo|vite|svelte-kit|next\/(?!standalone$)[^/]+)$/,
-  /\.(pyc|pid|lock|tsbuildinfo)$|(^|\/)package-lock\.json$/,
-  // Compiled programs often put their uploads beside themselves, so only code is disposable here.
-  /(^|\/)(dist|build|out|\.output)\/.*\.([cm]?js|ts|css|map|html|node|o)$/,
-];
-/** Visitors choose the names in such a directory, so a name says nothing about a file there. */
-const uploaded = /(^|\/)(uploads?|attachments)\//i;
-/** Logs are saved without a warning. A name such as 000003.log is a database's WAL instead. */
-const logFile = /(?<!(^|\/)\d+)\.log(\.[\d-]+)?(\.gz)?$/;
 const maxNames = 5;
 /** SQLite appends these to the name of a database. The first two can hold part of its state. */
 export const journalSuffixes = ["-journal", "-wal", "-shm"];
-const journalFile = /-(journal|wal|shm)$/;
+export const journalFile = /-(journal|wal|shm)$/;
 const databaseHeader = "SQLite format 3\0";
 
 /**
  * Returns up to five places in which the worker has written data: SQLite databases, other files at
  * the top, and the directories of the remaining files. With `below`, it looks only at that path,
- * where disposable files count too. `counts` can restrict the search further.
+ * where discarded files count too. `counts` can restrict the search further.
  */
 export async function findWritten(
   disk: TreeDisk,
@@ -59,9 +46,7 @@ export async function findWritten(
       return false;
     const base = path.replace(journalFile, "");
     const isWanted =
-      below === undefined
-        ? !isDisposable(release, path) && !(stats.isFile() && logFile.test(path))
-        : isWithin(path, below) || base === below;
+      below === undefined ? !isDiscarded(release, path) : isWithin(path, below) || base === below;
     if (!isWanted) return below !== undefined && isWithin(below, path);
     if (!isWritten(release, path, stats)) return true;
     // In WAL mode, the database file itself may be unchanged. A mere reader leaves the WAL empty.
@@ -74,7 +59,7 @@ export async function findWritten(
   return [...found];
 }
 
-/** Saves the data and logs that the worker has written. `makeTarget` is called if there are any. */
+/** Saves the files that the worker has written. `makeTarget` is called if there are any. */
 export function saveWritten(
   disk: TreeDisk,
   release: InstalledRelease,
@@ -82,7 +67,7 @@ export function saveWritten(
 ): Promise<void> {
   let target: string | undefined;
   return disk.walkTree(release.path, async (name, stats, entry) => {
-    if (isDisposable(release, name)) return false;
+    if (isDiscarded(release, name)) return false;
     // A WAL is useless without its database, which may be unchanged.
     const wal = stats.isFile() ? await disk.statEntry(`${entry}-wal`) : undefined;
     if (![stats, wal].some((it) => it && isWritten(release, name, it))) return true;
@@ -130,8 +115,7 @@ export function isWithin(path: string, directory: string): boolean {
   return `${path}/`.startsWith(`${directory}/`);
 }
 
-function isDisposable({ discard = [] }: InstalledRelease, path: string): boolean {
+function isDiscarded({ discard = [] }: InstalledRelease, path: string): boolean {
   const name = path.replace(journalFile, "");
-  if (discard.some((pattern) => pattern.test(name) || pattern.test(path))) return true;
-  return !uploaded.test(name) && disposable.some((pattern) => pattern.test(name));
+  return discard.some((pattern) => pattern.test(name) || pattern.test(path));
 }

@@ -32,6 +32,7 @@ test("a default Django project has no requirements, and its database is kept", (
     build: "python3 -m venv .venv && .venv/bin/pip install django~=5.2.0 gunicorn",
     release: "python manage.py migrate --noinput",
     keep: ["db.sqlite3"],
+    discard: [".venv", "__pycache__", ".cache", "*.pid"],
     exclude: expect.arrayContaining([".venv", "/db.sqlite3"]),
     environment: { PATH: expect.stringMatching(/^\.venv\/bin:/) },
     processes: { web: "gunicorn shop.wsgi" },
@@ -71,6 +72,7 @@ test.each([
   expect(detect({ "package.json": JSON.stringify(manifest), [lock]: "" })).toMatchObject({
     build: `NODE_ENV=development ${install} && ${tool} run build`,
     exclude: ["node_modules", ".next"],
+    discard: expect.arrayContaining(["node_modules", "/.next/cache"]),
     processes: { web: `${tool} start` },
   });
 });

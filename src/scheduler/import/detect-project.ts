@@ -45,6 +45,7 @@ export function detectProject(directory: string, domains: readonly string[]): Ap
   if (path.length > 0) environment.PATH = [...path, "/usr/local/bin:/usr/bin:/bin"].join(":");
   const settings = {
     keep,
+    discard: [...project.discard, ".cache", "*.pid"],
     // The laptop's own data must not become the first contents of a kept path.
     exclude: [...exclude, ...keep.map((kept) => `/${kept}`)],
     build: build.join(" && "),
@@ -58,6 +59,7 @@ export function detectProject(directory: string, domains: readonly string[]): Ap
 /** A project's files, and what has been found in them so far. */
 class Project {
   readonly build: string[] = [];
+  readonly discard: string[] = [];
   readonly exclude: string[] = [];
   readonly keep: string[] = [];
   readonly path: string[] = [];
@@ -96,7 +98,12 @@ function detectNode(project: Project): void {
     scripts.build ? `NODE_ENV=development ${install} && ${tool} run build` : install,
   );
   project.exclude.push("node_modules");
-  if (isRecord(manifest.dependencies) && manifest.dependencies.next) project.exclude.push(".next");
+  project.discard.push("node_modules", "*.tsbuildinfo");
+  if (isRecord(manifest.dependencies) && manifest.dependencies.next) {
+    project.exclude.push(".next");
+    // A standalone server runs in .next/standalone, so its data may be there.
+    project.discard.push("/.next/cache", "/.next/server", "/.next/standalone/.next");
+  }
   project.environment.NODE_ENV = "production";
   if (project.has("Procfile")) project.path.push("node_modules/.bin");
   if (scripts.migrate) project.release = `${tool} run migrate`;
@@ -133,6 +140,7 @@ function detectPython(project: Project, domains: readonly string[], web: string 
       `The build installs ${missing}, which your requirements do not list. Add your dependencies to requirements.txt, and install that in \`build\`.`,
     );
   project.exclude.push(".venv", "/venv", "__pycache__");
+  project.discard.push(".venv", "__pycache__");
   project.path.unshift(".venv/bin");
   project.environment.PYTHONUNBUFFERED = "1";
   if (framework)
