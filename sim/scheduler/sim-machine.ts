@@ -3,11 +3,11 @@
 // process. Every input reaches the process through its ProcessLife, so that it can be paused or
 // killed at any point.
 
-import { silentLogger } from "../../src/base/log/logger.ts";
+import { type Logger, silentLogger } from "../../src/base/log/logger.ts";
 import type { Random } from "../../src/base/random.ts";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import type { Timer } from "../../src/io/time/clock.ts";
-import { Agent } from "../../src/scheduler/agent/agent.ts";
+import { Agent, type AgentDependencies } from "../../src/scheduler/agent/agent.ts";
 import { AgentDirectory } from "../../src/scheduler/agent/agent-directory.ts";
 import type { Guard } from "../../src/scheduler/agent/lease-watchdog.ts";
 import {
@@ -16,7 +16,7 @@ import {
 } from "../../src/scheduler/agent/testing/fake-processes.ts";
 import type { CreateInstance, InstanceOptions } from "../../src/scheduler/instance/types.ts";
 import { PlannerLoop } from "../../src/scheduler/planner/planner-loop.ts";
-import type { Change, Condition } from "../../src/scheduler/store/store.ts";
+import type { Change, Condition, StoreDependencies } from "../../src/scheduler/store/store.ts";
 import type { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import { fakeTraffic } from "../../src/scheduler/traffic/testing/fake-traffic.ts";
@@ -39,6 +39,11 @@ export interface SimMachineWorld {
   readonly onBegin: (machine: string, options: InstanceOptions) => void;
   /** Called when a transaction is sent, whether or not it commits. */
   readonly onCommit: (conditions: readonly Condition[], changes: readonly Change[]) => void;
+  /** Gives each start of the agent its releases. Without it, no worker may have an artifact. */
+  readonly openReleases?: (
+    agent: StoreDependencies & { readonly life: ProcessLife; readonly identity: string },
+  ) => NonNullable<AgentDependencies["releases"]>;
+  readonly log?: Logger;
 }
 
 class WatchedProcesses extends FakeProcesses {
@@ -103,7 +108,7 @@ export class SimMachine {
 
   async start(): Promise<void> {
     if (this.#running) return;
-    const { queue, random, store } = this.#world;
+    const { queue, random, store, openReleases, log = silentLogger } = this.#world;
     const life = new ProcessLife();
     const clock = new MemberClock(queue, life, this.time);
     const client = store.client({
@@ -123,6 +128,7 @@ export class SimMachine {
     const randomId = () => `id of ${this.name}`;
     const folder = await AgentDirectory.open({ path: "/data" }, { disk: this.#disk, randomId });
     const { name, labels, leaseTtlMs } = this.#options;
+    const releases = openReleases?.({ store: client, clock, log, life, identity: folder.identity });
     const agent = new Agent(
       {
         name,
@@ -138,7 +144,8 @@ export class SimMachine {
         clock,
         disk: this.#disk,
         folder,
-        log: silentLogger,
+        log,
+        ...(releases && { releases }),
         guard: this.#guard,
         traffic: fakeTraffic(name, { store: client, clock, log: silentLogger }),
         orphans: this.processes.orphans,
@@ -202,7 +209,9 @@ function throughLife(createInstance: CreateInstance, life: ProcessLife): CreateI
     });
   return (options, host) => {
     const changed = () => life.deliver(() => host.changed());
-    const instance = createInstance(options, { ...host, changed, send: () => {} });
+    // An agent that dies within a system call still runs the rest of its turn.
+    const mayBegin = () => !life.isOver && host.mayBegin();
+    const instance = createInstance(options, { ...host, changed, mayBegin, send: () => {} });
     const ended = held(instance.ended);
     // Vary the CPU usage between samples, as in a real process. The agent then reports its state
     // again, which repairs any state that a delayed write has overwritten.

@@ -36,7 +36,8 @@ function drawCall(random: Random, root: string): [name: string, call: Call] {
   const text = `text ${random.below(100)}`;
   const target = random.pick([to, random.pick(["a", "b", "c"])]);
   const calls: Record<string, Call> = {
-    makeFolder: (disk) => disk.makeFolder(path),
+    // Node's error at a link that leads nowhere depends on its version.
+    makeFolder: (disk) => disk.makeFolder(path).catch(() => "failed"),
     write: (disk) => writeTextFile(disk, path, text, { durable: true }),
     read: (disk) => readTextFile(disk, path),
     list: (disk) => disk.list(path),

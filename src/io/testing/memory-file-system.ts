@@ -164,8 +164,7 @@ export class MemoryFileSystem {
     if (this.find(path)?.kind === "directory") return;
     const parent = posix.dirname(path);
     if (!this.find(parent, false)) this.makeDirectories(parent, mode, owner);
-    // These are the errors of Node's recursive mkdir at a link that leads nowhere.
-    if (!this.resolve(parent, true).inode) throw fileError("ENOTDIR", path);
+    // Node reports a link that leads nowhere as missing.
     if (this.find(path, false)) this.get(path);
     this.create(path, "directory", mode, owner);
   }
