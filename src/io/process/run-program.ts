@@ -14,6 +14,8 @@ export interface ProgramResult {
 export type ProgramOptions = Pick<ExecFileOptions, "cwd" | "env" | "uid" | "gid" | "timeout"> & {
   /** Kills the program after one to two such periods in which it reads and writes almost nothing. */
   readonly idleMs?: number;
+  /** Kills the program. The result still waits for its exit. */
+  readonly signal?: AbortSignal | undefined;
 };
 
 /** A program that prints more than this to either stream is killed. */
@@ -27,7 +29,7 @@ const maxIdleBytes = 64 * 1024;
  */
 export function runProgram(
   command: readonly string[],
-  { idleMs, ...options }: ProgramOptions = {},
+  { idleMs, signal, ...options }: ProgramOptions = {},
 ): Promise<ProgramResult> {
   const limits = { maxBuffer: maxOutputBytes, killSignal: "SIGINT" } as const;
   return new Promise((resolve) => {
@@ -44,6 +46,9 @@ export function runProgram(
     });
     child.stdin?.end();
     if (idleMs) killWhenIdle(child, idleMs);
+    const kill = () => child.kill("SIGKILL");
+    signal?.addEventListener("abort", kill);
+    child.once("close", () => signal?.removeEventListener("abort", kill));
   });
 }
 

@@ -23,6 +23,7 @@ import { destinationKey, lastSettingsPath, readSettings } from "./backup-setting
 import { copyDatabases } from "./copy-databases.ts";
 import { type BackupCommandDependencies, runBackupCommands } from "./dumps-in-files.ts";
 import { clusterOf, literalPattern, type Repository, type Writer } from "./repository.ts";
+import { thinOut } from "./retention.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
 
 /** This machine, with the name and identity of its agent. */
@@ -52,7 +53,7 @@ export async function backUpServer(
   const startedAt = Date.now();
   const cluster = await readClusterState(store);
   const before = cluster.backups.get(server.agent)?.value;
-  const writer = { tags: tagsOf(server), warn, isDown: (host: string) => isDown(store, host) };
+  const writer = { tags: tagsOf(server), warn };
   const problems: string[] = [];
   let succeededAt = before?.succeededAt;
   try {
@@ -60,7 +61,8 @@ export async function backUpServer(
     problems.push(...(await saveFiles(server, tags, writer, dependencies)));
     if (problems.length === 0) succeededAt = startedAt;
     problems.unshift(...(await findSecondWriter(server, repository)));
-    if (before && dayOf(before.startedAt) !== dayOf(startedAt)) await repository.prune(writer);
+    if (before && dayOf(before.startedAt) !== dayOf(startedAt))
+      await thinOut(repository, writer, [...cluster.data.keys()]);
   } catch (error) {
     problems.unshift(errorText(error));
   }
@@ -81,7 +83,7 @@ export async function backUpWithoutStore(
 ): Promise<void> {
   const names = await systemDisk.list(server.files.kept);
   const tags = ["unverified", ...names.map((name) => `data=${withoutCaseTag(name)}`)];
-  const writer = { tags: tagsOf(server), warn: dependencies.warn, isDown: async () => false };
+  const writer = { tags: tagsOf(server), warn: dependencies.warn };
   await saveFiles(server, tags, writer, { ...dependencies, saveStore: undefined });
 }
 
@@ -150,8 +152,9 @@ async function saveFiles(
     (error) => problems.push(`the store was not saved: ${errorText(error)}`),
   );
   const paths = [...settingsPaths, files.identity, files.kept, files.saved].filter(existsSync);
-  const unread = await repository.save([...words, ...paths], writer);
-  for (const line of unread.slice(0, 20)) writer.warn(line);
+  const saved = await repository.save([...words, ...paths], writer);
+  const unread = saved.unread.filter(({ path }) => existsSync(path));
+  for (const { path, message } of unread.slice(0, 20)) writer.warn(`${path}: ${message}`);
   return unread.length > 0 ? [...problems, "some files could not be read"] : problems;
 }
 
@@ -165,12 +168,6 @@ async function findSecondWriter({ agent, cluster }: Server, repository: Reposito
   return other
     ? [`a server ${other.hostname} of another cluster writes to the same location. ${remedy}`]
     : [];
-}
-
-async function isDown(store: Store, host: string): Promise<boolean> {
-  const { backups, agents } = await readClusterState(store);
-  const named = [...backups].filter(([, { value }]) => value.host === host);
-  return named.length > 0 && !named.some(([agent]) => agents.has(agent));
 }
 
 function tagsOf({ identity, cluster }: Server): string[] {

@@ -6,37 +6,38 @@
 //     id=IDENTITY           the agent's identity, which a replacement with the same name does not share
 //     cluster=ID            the store's cluster id, which a restored server does not share
 //     store                 the store, which only servers with a member save
-//     data=WORKER           that worker's kept data, which was pinned to this server at the time
+//     manifest              the manifest of the kept data (see snapshot-data.ts), which 0.4.0 lacks
+//     data=WORKER           every kept path of that worker, which was pinned to this server at the time
 //     unverified            the store was unreachable, so any of that data may be a stale copy
 //     partial=WORKER        its dump or the copy of one of its databases has failed
 //     stopped=WORKER@STAMP  no process used its data (see `stoppedTag`)
+//     damaged               the repository has lost a part of the snapshot (see verify-backup.ts)
 //
 // Reads take no lock, so that a restore needs no write access and a dead server cannot block it.
 
 import { utimes } from "node:fs/promises";
 import { join } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { walkTree } from "../../io/disk/untrusted-tree.ts";
-import { type ProgramResult, runProgram } from "../../io/process/run-program.ts";
-import { systemClock } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
+import { runProgram } from "../../io/process/run-program.ts";
+import { runLocked } from "./repository-locks.ts";
+import {
+  causeOf,
+  jsonLines,
+  probe,
+  type RepositoryOptions,
+  Restic,
+  type ResticOptions,
+} from "./restic.ts";
 
-export interface RepositoryOptions {
-  /** The location as the user wrote it. */
-  readonly location: string;
-  /** The variables that give restic its address and credentials. */
-  readonly variables: Readonly<Record<string, string>>;
-  readonly key: string;
-  readonly cacheFolder: string;
-}
+export type { RepositoryOptions };
 
 /** A writer that may have to wait for another's lock. */
 export interface Writer {
   /** The tags that all snapshots of this server have. */
   readonly tags: readonly string[];
   warn(text: string): void;
-  /** Whether the machine with this host name is a server of the cluster that is offline. */
-  isDown(host: string): Promise<boolean>;
 }
 
 /** These are restic's own field names. */
@@ -48,127 +49,124 @@ export interface Snapshot {
   readonly tags?: readonly string[];
 }
 
-const retention = ["--keep-within=2d", "--keep-daily=14", "--keep-weekly=8", "--keep-monthly=6"];
-/** restic takes a lock for stale after 30 minutes, so this outlasts that of a server that has died. */
-const lockWait = { attempts: 80, pauseMs: 30_000 };
-/** Newer versions of restic would retry an unreachable server for 15 minutes. */
-const probeTimeoutMs = 90_000;
-/** restic 0.14 waits for ever for a server or a mount that hangs. */
-const idleMs = 300_000;
-/** restic renews its lock every five minutes. */
-const abandonedLockMinutes = 6;
-const lockPattern = /already locked (exclusively )?by PID \d+ on (\S+).*\n.*\((?:(\d+)m[\d.]+s)?/;
+export interface SavedSnapshot {
+  /** The snapshot's short id. */
+  readonly id: string;
+  /** The files that restic could not read, and that the snapshot lacks, with its messages. */
+  readonly unread: readonly { readonly path: string; readonly message: string }[];
+}
+
+/** restic 0.14 retries each lost file for a minute, which only a damaged repository should cut short. */
+const impatient = { idleMs: 10_000 };
+/** A download that leaves less space than this has failed for lack of it. */
+const minFreeBytes = 2 ** 20;
+/** restic has written a snapshot, but could not read all files. */
+const incompleteCode = 3;
 
 export class Repository {
-  readonly #options: RepositoryOptions;
+  readonly restic: Restic;
+  #isIntact: Promise<boolean> | undefined;
 
   constructor(options: RepositoryOptions) {
-    this.#options = options;
+    this.restic = new Restic(options);
   }
 
   /** Checks that the key opens the repository, and creates a missing one if `mayCreate` is set. */
   async open(mayCreate: boolean): Promise<void> {
-    const opened = await this.#run(["cat", "config", "--no-lock"], probeTimeoutMs);
+    const { location } = this.restic.options;
+    const opened = await this.restic.run(["cat", "config", "--no-lock"], probe);
     if (opened.exitCode === 0) return;
     if (!mayCreate)
       throw new OperationError(
-        `Cannot find the earlier backups in ${this.#options.location}: ${causeOf(opened)}`,
+        `Cannot find the earlier backups in ${location}: ${causeOf(opened)}`,
         "mount its disk, or check the credentials. If the backups are lost, choose another directory or prefix",
       );
     // A server that did not answer in time may well have a repository.
-    const created = opened.exitCode && (await this.#run(["init"], probeTimeoutMs));
+    const created = opened.exitCode && (await this.restic.run(["init"], probe));
     if (created && created.exitCode === 0) return;
     const causes = created ? `${causeOf(opened)}\n  ${causeOf(created)}` : causeOf(opened);
     throw new OperationError(
-      `Cannot back up to ${this.#options.location}:\n  ${causes}`,
+      `Cannot back up to ${location}:\n  ${causes}`,
       "check the location and the credentials. If it holds the backups of another site, choose another prefix, or restore them on an empty server with `portal setup --restore`",
     );
   }
 
-  /** Returns restic's messages about the files that it could not read. The snapshot lacks those. */
-  async save(words: readonly string[], writer: Writer): Promise<string[]> {
-    const result = await this.#runLocked(["backup", ...words], writer);
-    if (result.exitCode !== 0 && result.exitCode !== 3) throw this.#failure("write to", result);
-    // A running app may delete a file after restic has listed it. Only the text tells that apart.
-    const lines = result.exitCode === 3 ? result.errors.split("\n") : [];
-    return lines.filter((line) => !/no such file or directory$|at least one source/.test(line));
+  /** Writes a snapshot with the writer's tags. `words` are the arguments of `restic backup`. */
+  async save(words: readonly string[], { tags, warn }: Writer): Promise<SavedSnapshot> {
+    const command = ["backup", "--json", `--tag=${tags}`, ...words];
+    const result = await runLocked(this.restic, command, warn);
+    const id = jsonLines(result.output).find((it) => it.message_type === "summary")?.snapshot_id;
+    if ((result.exitCode !== 0 && result.exitCode !== incompleteCode) || typeof id !== "string")
+      throw this.restic.failure("write to", result);
+    const unread = jsonLines(result.errors)
+      .filter((it) => it.message_type === "error")
+      .map((it) => ({ path: String(it.item), message: JSON.stringify(it.error) }));
+    if (unread.length === 0) unread.push({ path: "/", message: causeOf(result) });
+    return { id: id.slice(0, 8), unread: result.exitCode === incompleteCode ? unread : [] };
   }
 
-  /** Thins out one server's backups. Those of its predecessor may be all that is left of an app. */
-  async prune(writer: Writer): Promise<void> {
-    const words = ["forget", "--prune", "--group-by=host", ...retention];
-    const result = await this.#runLocked(words, writer);
-    if (result.exitCode !== 0) throw this.#failure("remove old backups from", result);
+  /**
+   * Returns the output of a command that takes a lock, and rejects if it fails. It adds no tags. A
+   * command that fails is repeated, because another server may have taken its lock first.
+   */
+  async write(words: readonly string[], { warn }: Writer, run = runProgram): Promise<string> {
+    const result = await runLocked(this.restic, words, warn, { run });
+    if (result.exitCode !== 0) throw this.restic.failure("write to", result);
+    return result.output;
+  }
+
+  /** Returns the output of a command that needs no lock, and rejects if it fails. */
+  read(words: readonly string[], run = runProgram): Promise<string> {
+    return this.restic.read(words, { run });
   }
 
   /** Returns the snapshots, oldest first. */
   async list(): Promise<Snapshot[]> {
-    await this.#read(["cat", "config"], probeTimeoutMs);
-    const snapshots: Snapshot[] = JSON.parse(await this.#read(["snapshots", "--json"]));
+    await this.restic.read(["cat", "config"], probe);
+    const snapshots: Snapshot[] = JSON.parse(await this.read(["snapshots", "--json"]));
     return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
+  }
+
+  /** Returns the type, such as "dir" or "file", of the given directories and their entries by path. */
+  async listEntries(id: string, directories: readonly string[]): Promise<Map<string, string>> {
+    const nodes = jsonLines(await this.read(["ls", "--json", id, ...directories]));
+    return new Map(nodes.filter((it) => it.path).map((it) => [String(it.path), String(it.type)]));
+  }
+
+  /** Checks that the repository has every file that a snapshot needs, without reading the data. */
+  async checkStructure(options?: ResticOptions) {
+    const result = await this.restic.run(["check", "--with-cache", "--no-lock"], options);
+    this.#isIntact = Promise.resolve(result.exitCode === 0);
+    return result;
   }
 
   /** Recreates the given paths, or else all, below the directory `target`. */
   async download(snapshot: Snapshot, target: string, paths: readonly string[] = []): Promise<void> {
     const patterns = paths.map((path) => `--include=${literalPattern(path)}`);
-    const hasSparse = (await this.#read(["restore", "--help"])).includes("--sparse");
+    const hasSparse = await this.restic.isAtLeast("0.15");
     const flags = [`--target=${target}`, ...patterns, ...(hasSparse ? ["--sparse"] : [])];
-    await this.#read(["restore", snapshot.short_id, ...flags]);
-    if (!hasSparse) await digHoles(target);
-  }
-
-  readFile(snapshot: Snapshot, path: string): Promise<string> {
-    return this.#read(["dump", snapshot.short_id, path]);
-  }
-
-  async #read(words: readonly string[], timeoutMs = 0): Promise<string> {
-    const result = await this.#run([...words, "--no-lock"], timeoutMs);
-    if (result.exitCode === 0) return result.output;
-    if (!/no space left on device|disk quota exceeded/.test(result.errors))
-      throw this.#failure("read from", result);
-    const problem = `Cannot download the backup: this server's disk is full: ${causeOf(result)}`;
-    throw new OperationError(problem, "free space, and repeat the command");
-  }
-
-  /**
-   * Pruning and checking exclude all other writers, and restic 0.14 cannot wait for a lock.
-   *
-   * A lock is removed early only if its server is down and has also missed a renewal, because a
-   * server that is merely cut off from the cluster may still be pruning. restic can only remove all
-   * locks, so the lock must also be exclusive. There is then no other.
-   */
-  async #runLocked(words: readonly string[], writer: Writer): Promise<ProgramResult> {
-    // A plain unlock removes only the locks of dead processes, and finds an unreachable server early.
-    let unlock = ["unlock"];
-    for (let attempt = 1; ; attempt++) {
-      const unlocked = await this.#run(unlock, probeTimeoutMs);
-      const result =
-        unlocked.exitCode === 0 ? await this.#run([...words, `--tag=${writer.tags}`]) : unlocked;
-      const [isLocked, isExclusive, host = "", minutes] = lockPattern.exec(result.errors) ?? [];
-      if (!isLocked || attempt === lockWait.attempts) return result;
-      if (attempt === 1) writer.warn(`${causeOf(result)}. Waiting for up to 40 minutes.`);
-      const isAbandoned =
-        isExclusive && Number(minutes) >= abandonedLockMinutes && (await writer.isDown(host));
-      unlock = isAbandoned ? ["unlock", "--remove-all"] : ["unlock"];
-      if (isAbandoned) writer.warn(`removing the lock of ${host}, which is down`);
-      else await delay(systemClock, lockWait.pauseMs);
+    const words = ["restore", snapshot.short_id, ...flags, "--no-lock"];
+    const result = await this.#readData(words);
+    if (result.exitCode === 0) return hasSparse ? undefined : digHoles(target);
+    // A quota leaves free space, and restic passes the system's text for it on.
+    if ((await freeBytesIn(target)) < minFreeBytes || /disk quota exceeded/.test(result.errors)) {
+      const problem = `Cannot download the backup: this server's disk is full: ${causeOf(result)}`;
+      throw new OperationError(problem, "free space, and repeat the command");
     }
+    const { message } = this.restic.failure("read from", result);
+    const hint = "check the location. If the backup is damaged, choose an earlier one with --to";
+    throw new OperationError(message, hint);
   }
 
-  #run(words: readonly string[], timeoutMs = 0): Promise<ProgramResult> {
-    const { variables, key, cacheFolder } = this.#options;
-    // The caller's own repository or credentials must not take precedence.
-    const inherited = Object.entries(process.env).filter(([name]) => !/^(RESTIC|AWS)_/.test(name));
-    const env = { ...Object.fromEntries(inherited), ...variables, RESTIC_PASSWORD: key };
-    const command = ["restic", "--quiet", `--cache-dir=${cacheFolder}`, ...words];
-    return runProgram(command, { env, timeout: timeoutMs, idleMs });
+  async readFile(snapshot: Snapshot, path: string): Promise<string> {
+    const result = await this.#readData(["dump", snapshot.short_id, path, "--no-lock"]);
+    if (result.exitCode !== 0) throw this.restic.failure("read from", result);
+    return result.output;
   }
 
-  #failure(action: string, result: ProgramResult): Error {
-    const { location } = this.#options;
-    const isMissing = location.startsWith("/") && /Is there a repository/.test(result.errors);
-    const cause = isMissing ? "it has no backups, so its disk may not be mounted" : causeOf(result);
-    return new OperationError(`cannot ${action} ${location}: ${cause}`);
+  async #readData(words: readonly string[]) {
+    this.#isIntact ??= this.checkStructure(impatient).then(({ exitCode }) => exitCode === 0);
+    return this.restic.run(words, (await this.#isIntact) ? {} : impatient);
   }
 }
 
@@ -187,13 +185,32 @@ function digHoles(folder: string): Promise<void> {
  *
  * The old servers of a restored cluster may return and write stale backups under the same names.
  * The snapshots of `cluster` therefore come first. Without any, the user must choose between two
- * clusters that were writing at the same time.
+ * clusters that were writing at the same time. The user must also choose between a damaged snapshot,
+ * whose damage may concern only another app, and an older one.
  */
 export function chooseSnapshot(
   snapshots: readonly Snapshot[],
   what: string,
   to?: string,
   cluster?: string,
+): Snapshot {
+  const found = findSnapshot(snapshots, what, to, cluster);
+  if (!isDamaged(found) || found.short_id === to) return found;
+  const intact = snapshots
+    .slice(0, snapshots.indexOf(found))
+    .findLast((it) => !isDamaged(it) && clusterOf(it) === clusterOf(found));
+  const older = intact ? `--to ${intact.short_id} restores the one from ${timeOf(intact)}. ` : "";
+  throw new OperationError(
+    `The backup of ${what} from ${timeOf(found)} is damaged`,
+    `${older}--to ${found.short_id} tries the damaged one, and changes nothing if a part that it needs is lost`,
+  );
+}
+
+function findSnapshot(
+  snapshots: readonly Snapshot[],
+  what: string,
+  to: string | undefined,
+  cluster: string | undefined,
 ): Snapshot {
   if (to !== undefined && isSnapshotId(to)) {
     const found = snapshots.find(({ short_id }) => short_id === to);
@@ -225,6 +242,10 @@ export function isSnapshotId(text: string): boolean {
   return /^[0-9a-f]{8}$/.test(text);
 }
 
+export function isDamaged({ tags }: Snapshot): boolean {
+  return tags?.includes("damaged") === true;
+}
+
 export function clusterOf({ tags }: Snapshot): string | undefined {
   return tags?.find((tag) => tag.startsWith("cluster="))?.slice("cluster=".length);
 }
@@ -243,12 +264,4 @@ export function workersIn({ tags = [] }: Snapshot) {
 /** Escapes a path for --include or --exclude. */
 export function literalPattern(path: string): string {
   return path.replace(/[\\*?[]/g, "\\$&");
-}
-
-/** restic prints retries before its fatal error, and advice after it. */
-function causeOf({ errors }: ProgramResult): string {
-  const first = errors.split("\n").find((line) => !/signal \w+ received/.test(line)) ?? "";
-  const fatal = /^Fatal: (.+)/m.exec(errors)?.[1];
-  // The count of a restore's errors does not name their cause, such as a full disk.
-  return (fatal === undefined || /^There were/.test(fatal) ? first : fatal).slice(0, 500);
 }

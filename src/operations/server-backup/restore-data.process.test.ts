@@ -1,7 +1,7 @@
 // Tests which backups a restore accepts. A list of tags takes the place of restic.
 
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { hostname, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { systemClock } from "../../io/time/clock.ts";
@@ -23,16 +23,16 @@ function startSite(backupCommand?: string) {
   const files = serverFiles(folder);
   const server = (agent: string) => ({ agent, identity: agent, cluster: "c", files });
   const snapshots: Snapshot[] = [];
-  const seen = { restored: -1, writer: undefined as Writer | undefined };
+  const seen = { restored: -1 };
   const repository = {
     list: async () => snapshots,
-    prune: async () => {},
+    read: async () => "[]",
+    write: async () => "",
     async save(words: readonly string[], writer: Writer) {
       const tags = [...writer.tags, ...words.flatMap((it) => /^--tag=(.*)/.exec(it)?.[1] ?? [])];
       const short_id = String(snapshots.length).padStart(8, "0");
       snapshots.push({ short_id, time: new Date().toISOString(), hostname: "", paths: [], tags });
-      seen.writer = writer;
-      return [] as string[];
+      return { id: short_id, unread: [] };
     },
     async download(snapshot: Snapshot) {
       seen.restored = snapshots.indexOf(snapshot);
@@ -126,14 +126,5 @@ describe.skipIf(process.platform !== "linux")("a restore", () => {
 describe.skipIf(process.platform !== "linux")("a backup", () => {
   test("fails if the dump goes to the command's output", async () => {
     await expect(startSite("pg_dump").backUp()).rejects.toThrow("prints too much");
-  });
-
-  test("takes only a known server without an agent for down", async () => {
-    const { world, seen, backUp } = startSite();
-    await backUp();
-    expect(await seen.writer?.isDown(hostname())).toBe(false);
-    world.loseAgent("one");
-    expect(await seen.writer?.isDown(hostname())).toBe(true);
-    expect(await seen.writer?.isDown("a laptop")).toBe(false);
   });
 });
