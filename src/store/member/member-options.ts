@@ -29,9 +29,11 @@ export interface MemberOptions
   readonly forceNewCluster: boolean;
   /**
    * Makes `forceNewCluster` refuse a member that is missing from its own membership, such as one
-   * that was still joining. A learner is always refused.
+   * that was still joining.
    */
   readonly forcesOnlyVoter?: boolean;
+  /** Makes `forceNewCluster` promote a learner, which it otherwise refuses. */
+  readonly promotesLearner?: boolean;
   /** Repairs a damaged database or log instead of stopping. Defaults to true. */
   readonly autoRepair?: boolean;
   /** Stops the member when it needs more repairs than this in an hour. Defaults to 10. */

@@ -347,7 +347,8 @@ async function forcedState(
   const membership = new Membership(state.store.getMeta(MetaKey.members), options);
   const confState = confStateOfStore(state.store, membership);
   const requiresVoter = options.forcesOnlyVoter === true;
-  const forced = forceNewCluster({ ...state, membership, confState, requiresVoter });
+  const rules = { requiresVoter, promotesLearner: options.promotesLearner === true };
+  const forced = forceNewCluster({ ...state, membership, confState, ...rules });
   logger?.named("node/open-state").warn("forcing a new cluster from this member's whole log", {
     "recorded-commit-index": state.hardState.commit,
     "last-index": (state.entries.at(-1) ?? state.applied).index,

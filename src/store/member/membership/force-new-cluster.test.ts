@@ -126,6 +126,13 @@ test.each<[string, Proposal[], Partial<MemberOptions>]>([
   expect(world.disk.bytesOf(segment).equals(before)).toBe(true);
 });
 
+test("promotes a learner if that is requested, and keeps its writes", async () => {
+  const options = { promotesLearner: true };
+  const { world } = await survivor([add(1n), addLearner(self)], [put("a")], options);
+  await expectAlone(world, ["a"]);
+  await world.close();
+});
+
 test("loses no write if the power fails during the forced start", async () => {
   const keys = [..."abcdef"];
   for (let seed = 0; seed < scaled(24); seed++) {

@@ -13,7 +13,7 @@
 
 import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
 import { ConfChange, ConfChangeType, ConfChangeV2 } from "../../../wire/generated/raft.ts";
-import { memberJson } from "../../../wire/member-json.ts";
+import { memberJson, promotionJson } from "../../../wire/member-json.ts";
 import { allVoters, applyChange, isJoint } from "../../raft/confchange/changer.ts";
 import { decodeMembershipChange, leaveJointProposal } from "../../raft/confchange/conf-change.ts";
 import type { ConfState } from "../../raft/message.ts";
@@ -31,6 +31,8 @@ export interface ForcedLog {
   readonly confState: ConfState;
   /** If true, a member that is missing from its own membership is refused instead of added. */
   readonly requiresVoter: boolean;
+  /** If true, a learner is promoted instead of refused. */
+  readonly promotesLearner: boolean;
   readonly hardState: HardState;
   /** The log entries after `applied`. */
   readonly entries: readonly Entry[];
@@ -77,7 +79,7 @@ export function forceNewCluster(log: ForcedLog): ForcedStart {
     else replay.apply(entry);
   }
   const isRefused = membership.get(memberId)
-    ? membership.isLearner(memberId)
+    ? membership.isLearner(memberId) && !log.promotesLearner
     : log.requiresVoter && !allVoters(replay.confState).includes(memberId);
   if (isRefused || membership.isRemoved(memberId)) throw new NotVoterError(memberId);
   const last = log.entries.at(-1) ?? applied;
@@ -133,6 +135,11 @@ class MembershipReplay {
     if (isJoint(this.confState)) add(leaveJointProposal);
     // Add this member before removing the others, so that the configuration is never empty.
     if (!this.#membership.get(id)) add(this.#additionOf(id));
+    if (this.#membership.isLearner(id)) {
+      const context = Buffer.from(promotionJson(id));
+      const data = encodeConfChange({ type: ConfChangeKind.addNode, nodeId: id, context });
+      add({ type: EntryType.confChange, data });
+    }
     if (!this.confState.voters.includes(id)) add(coreChange(ConfChangeType.ConfChangeAddNode, id));
     for (const { ID: nodeId } of this.#membership.list()) {
       const data = encodeConfChange({ type: ConfChangeKind.removeNode, nodeId });
