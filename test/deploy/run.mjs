@@ -15,6 +15,7 @@ await runParts("deploy", {
   restore: () => import("./restore.mjs"),
   cluster: () => import("./cluster.mjs"),
   "cluster-growth": () => import("./cluster-growth.mjs"),
+  "cluster-recovery": () => import("./cluster-recovery.mjs"),
   released: () => import("./released.mjs"),
   traffic: () => import("./traffic.mjs"),
   "outages-2.6": async () => (await import("./outages.mjs")).withCaddy(),

@@ -1,10 +1,12 @@
 // Implements `portal servers`. Its commands run as root on a server of a cluster.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
+import { runProgram } from "../../io/process/run-program.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
 import { type ConvergeAccess, converge } from "../../operations/setup/cluster/converge.ts";
 import { maxMembers } from "../../operations/setup/cluster/next-member-change.ts";
 import { withAccess } from "../../operations/setup/cluster/plan-enrolment.ts";
+import { recoverCluster } from "../../operations/setup/cluster/recover-cluster.ts";
 import {
   checkRemoval,
   findServer,
@@ -56,10 +58,52 @@ export async function remove(run: CommandRun, words: string[], flags: RemoveFlag
 }
 
 export async function sync(run: CommandRun): Promise<void> {
-  await withCluster(run, async (access, ownId) => {
-    await lockSettings();
-    await syncServer(access, ownId);
+  await checkServer(run);
+  // A recovery that holds the lock changes the endpoints, so they are read afterwards.
+  await lockSettings();
+  await withCluster(run, syncServer);
+}
+
+export async function recover(run: CommandRun, words: string[], flags: { readonly yes?: boolean }) {
+  if (words.length > 0) throw new UsageError(`recover takes no arguments: ${words.join(" ")}`);
+  await checkServer(run);
+  await lockSettings((text) => run.cli.note(text));
+  const { keptFolder, roster, waiting } = await recoverCluster({
+    ...(await machineSettings(host, undefined, undefined)),
+    ...clusterDependencies(run),
+    ...(run.isJson && { report: () => {} }),
+    copyMember,
+    continueAlone: (await import("../../store/server/continue-alone.ts")).continueAlone,
+    async confirm(text) {
+      run.cli.note(text);
+      if (!flags.yes) await confirm(run.cli);
+    },
   });
+  const isReplaced = (name: string) => roster.servers.some((server) => server.name === name);
+  const lost = roster.removed.filter(({ isLost, name }) => isLost && !isReplaced(name));
+  if (run.isJson) return run.printJson({ keptFolder, lost: lost.map((it) => it.name), waiting });
+  const lines = [
+    keptFolder
+      ? `The cluster has been recovered. The store as it was stays in ${keptFolder}, until you delete it.`
+      : "The cluster has been recovered already. Nothing needs to change.",
+    ...lost.map((it) => `${it.name} is removed. Take ${it.publicAddress} out of your DNS records.`),
+    ...waiting.map(({ app, server, isLost }) =>
+      isLost
+        ? `The kept data of ${app} was on ${server}. Restore its last backup with \`sudo portal data restore ${app}\`.`
+        : `${app} waits for ${server}. Start that server. If it is lost too, run \`sudo portal servers remove ${server}\` and \`sudo portal data restore ${app}\`.`,
+    ),
+    "The other apps start within a minute. Check them with `sudo portal status`.",
+    describeTolerance(roster),
+    "  laptop$ ssh root@SERVER portal token create --join | ssh root@NEW portal setup --join -",
+  ];
+  await run.printText(lines.join("\n"));
+}
+
+/** Links are followed, so that the copy shares no file with the original. */
+async function copyMember(source: string, target: string): Promise<void> {
+  await host.run("mkdir", "--mode=700", target);
+  const { exitCode, errors } = await runProgram(["cp", "-aL", `${source}/member`, target]);
+  if (exitCode !== 0) throw new Error(errors);
 }
 
 function describeTolerance({ servers, members }: Roster): string {
@@ -104,6 +148,13 @@ async function withCluster<Result>(
   run: CommandRun,
   use: (access: ConvergeAccess, ownId: string) => Promise<Result>,
 ): Promise<Result> {
+  await checkServer(run);
+  const settings = await machineSettings(host, undefined, undefined);
+  const ownId = settings.files.member.get("SERVER_ID");
+  return withAccess({ ...settings, ...clusterDependencies(run) }, (access) => use(access, ownId));
+}
+
+async function checkServer(run: CommandRun): Promise<void> {
   if (run.globals.endpointsSource === "flag")
     throw new UsageError("servers does not take --endpoints", "run it on one of the servers");
   if (!(await host.read(settingsPath("member")).catch(() => undefined))?.includes("SERVER_ID="))
@@ -111,7 +162,4 @@ async function withCluster<Result>(
       "This machine is not part of a cluster, or you are not root",
       "`sudo portal setup --private-address IP` lets other servers join it",
     );
-  const settings = await machineSettings(host, undefined, undefined);
-  const ownId = settings.files.member.get("SERVER_ID");
-  return withAccess({ ...settings, ...clusterDependencies(run) }, (access) => use(access, ownId));
 }

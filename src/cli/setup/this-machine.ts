@@ -24,8 +24,8 @@ export function clusterDependencies(run: CommandRun) {
 }
 
 /** Waits until no other command changes this machine's settings. */
-export function lockSettings(): Promise<void> {
-  return awaitLock("/run/portal-settings.lock", "`portal setup` or `portal servers`", 2);
+export function lockSettings(note?: (text: string) => void): Promise<void> {
+  return awaitLock("/run/portal-settings.lock", "`portal setup` or `portal servers`", 2, note);
 }
 
 /**

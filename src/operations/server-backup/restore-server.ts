@@ -17,6 +17,7 @@ import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
 import { plannerElection, prefixes } from "../../scheduler/model/keys.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { lostQuorumHint, otherMemberAddresses } from "../setup/cluster/lost-quorum.ts";
 import { accounts, localEndpoint, settingsPath, storePort } from "../setup/layout.ts";
 import { hasUnusedMember } from "../setup/plan-setup.ts";
 import { checkUnits } from "../setup/preflight.ts";
@@ -60,6 +61,11 @@ export async function planServerRestore(
   const member = await readUnit(host, "portal");
   if ((await readRestoreState(host)) === undefined) {
     const isSetUp = (await host.read(settingsPath("agent"))) !== undefined;
+    if (isSetUp && (await otherMemberAddresses(host)).length > 0)
+      throw new OperationError(
+        "Cannot restore: this server has been set up as part of a cluster, whose store may be newer than any backup",
+        `\`portal data restore APP\` restores one app's data here. If the store has no quorum, ${lostQuorumHint}`,
+      );
     if (isSetUp || (member.isActive && !(await hasUnusedMember(dependencies))))
       throw new OperationError(
         "Cannot restore: this server has been set up, or its store has data",

@@ -14,6 +14,7 @@ import { delay } from "../../io/time/delay.ts";
 import type { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { fetchInvitation } from "./cluster/invitation.ts";
+import { lostQuorumHint, refuseDuringRecovery } from "./cluster/lost-quorum.ts";
 import { joinFileSteps, planEnrolment } from "./cluster/plan-enrolment.ts";
 import type { ClusterDependencies } from "./cluster/roster.ts";
 import { findFrontDoorProblem } from "./front-door-check.ts";
@@ -129,6 +130,8 @@ export async function planSetup(
   ];
   const needsRestart = steps.length > 0 || (await host.read(markerPath)) !== undefined;
   const warnings = [...(await missingPrograms(host)), ...context.warnings];
+  if (enrolment?.lacksQuorum)
+    warnings.push(`The store does not answer. If it has no quorum, ${lostQuorumHint}.`);
   const caddy = await readUnit(host, "caddy");
   if (caddy.isActive || caddy.isEnabled) {
     if (await isCaddyUnconfigured(host, caddy))
@@ -152,7 +155,7 @@ export async function planSetup(
     steps.push(...(await joinFileSteps(context)));
   const apply = async () => {
     if (steps.length > 0) await host.write(markerPath, "");
-    for (const step of steps) await step.apply();
+    await applySteps(steps, enrolment?.lacksQuorum === true);
     await awaitServices(
       context,
       started.filter((unit) => !unit.isMasked),
@@ -163,12 +166,23 @@ export async function planSetup(
   return { settings: context, steps, warnings, apply, connect };
 }
 
+/** Without a quorum, the member does not become ready and refuses logins, whichever step notices it. */
+async function applySteps(steps: readonly Step[], lacksQuorum: boolean): Promise<void> {
+  try {
+    for (const step of steps) await step.apply();
+  } catch (error) {
+    if (!lacksQuorum || !(error instanceof OperationError)) throw error;
+    throw new OperationError(error.message, `if the store has no quorum, ${lostQuorumHint}`);
+  }
+}
+
 async function chooseSettings(
   options: SetupOptions,
   dependencies: SetupDependencies,
 ): Promise<Context> {
   const { host } = dependencies;
   const { privateAddress, publicAddress, ownAddresses } = options;
+  await refuseDuringRecovery(host);
   const isSetUp = (await host.read(settingsPath("member"))) !== undefined;
   // A machine that has joined, but only with an agent or not completely, has a login of its own.
   const join = options.join ?? (isSetUp ? undefined : await host.read(settingsPath("agent")));

@@ -17,6 +17,8 @@ const serverRecordSchema = z.object({
   publicAddress: z.string(),
   /** The record outlives the removal, so that a server that returns finds out about it. */
   isRemoved: z.boolean().optional(),
+  /** True if `portal servers recover` has removed the server, without a quorum. */
+  isLost: z.boolean().optional(),
 });
 
 export type ServerRecord = z.output<typeof serverRecordSchema>;

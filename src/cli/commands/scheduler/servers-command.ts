@@ -29,6 +29,14 @@ export function serversCommand(cli: Cli, program: Command): Command {
     .option("--yes", "do not ask for confirmation on a terminal")
     .option(...waitTimeoutOption);
   clientCommand(cli, group, {
+    usage: "recover",
+    summary: "Continue the cluster from this server, after most members are lost for good",
+    details:
+      "It keeps this server's copy of the store, and removes the lost servers. If one of them can be started, do that instead.",
+    examples: ["portal servers recover"],
+    load: async () => (await actions()).recover,
+  }).option("--yes", "do not ask for confirmation on a terminal");
+  clientCommand(cli, group, {
     usage: "sync",
     summary: "Apply the cluster's changes to this server now, instead of within a minute",
     examples: ["portal servers sync"],

@@ -12,6 +12,7 @@ import { delay } from "../../../io/time/delay.ts";
 import { serverKeys } from "../../../scheduler/model/keys.ts";
 import type { ServerRecord } from "../../../scheduler/store/server-records.ts";
 import type { Step } from "../units.ts";
+import { lostQuorumHint } from "./lost-quorum.ts";
 import { nextMemberChange } from "./next-member-change.ts";
 import { type ClusterAccess, type Roster, readRoster } from "./roster.ts";
 
@@ -94,8 +95,8 @@ export function memberStep(
 }
 
 export function putServer({ client }: ClusterAccess, record: ServerRecord): Promise<unknown> {
-  const { id, name, address, publicAddress, isRemoved } = record;
-  const text = JSON.stringify({ id, name, address, publicAddress, isRemoved });
+  const { id, name, address, publicAddress, isRemoved, isLost } = record;
+  const text = JSON.stringify({ id, name, address, publicAddress, isRemoved, isLost });
   // `converge` repeats failed steps. Records are never deleted, so a compare-and-swap defeats the late
   // copy, which could otherwise bring back a removed server.
   return client.update(serverKeys.records + id, () => text);
@@ -103,7 +104,5 @@ export function putServer({ client }: ClusterAccess, record: ServerRecord): Prom
 
 function stuck(step: string, cause: string): OperationError {
   const action = step.replace(/^./, (letter) => letter.toLowerCase());
-  const hint =
-    "start the servers that are down, and repeat the command. If most voters are lost for good, run `portal setup --restore` on an empty server";
-  return new OperationError(`Cannot ${action}: ${cause}`, hint);
+  return new OperationError(`Cannot ${action}: ${cause}`, lostQuorumHint);
 }

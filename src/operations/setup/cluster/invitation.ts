@@ -10,6 +10,7 @@ import { redeemJoinFile } from "../compat/release-0-3.ts";
 import { type Account, peerPort } from "../layout.ts";
 import type { Authority } from "../machine-identity.ts";
 import type { Login } from "../store-users.ts";
+import { lostQuorumHint } from "./lost-quorum.ts";
 import type { ClusterDependencies } from "./roster.ts";
 
 /** The secrets that all servers share. Servers of different versions exchange them, so fields may only be added. */
@@ -28,6 +29,8 @@ export interface Invitation extends Credentials {
   readonly ownAddress: string;
 }
 
+const quorumAdvice = `If the cluster has no quorum, ${lostQuorumHint}`;
+
 /** `text` is a join token, or a join file of version 0.3.0. Rejects with an OperationError. */
 export async function fetchInvitation(
   text: string,
@@ -36,12 +39,13 @@ export async function fetchInvitation(
   const token = parseToken(text);
   using transfer = token && new TokenClient(token);
   const reply = await (transfer?.join() ?? redeemJoinFile(text, dependencies)).catch((error) => {
-    throw new OperationError(`Cannot join: ${error.message}`, error.hint);
+    const hints = [error.hint, error.code === "unavailable" && quorumAdvice].filter(Boolean);
+    throw new OperationError(`Cannot join: ${error.message}`, hints.join(". ") || undefined);
   });
   if (!reply)
     throw new UsageError(
       "Cannot join: the input is not a join token",
-      "pass the output of `sudo portal token create --join` on a server of the cluster",
+      `pass the output of \`sudo portal token create --join\` on a server of the cluster. ${quorumAdvice}`,
     );
   if (!reply.credentials)
     throw new OperationError(

@@ -10,6 +10,7 @@ import { exists, memberFolder, readUnit, type Step } from "../units.ts";
 import { type ConvergeAccess, converge } from "./converge.ts";
 import { checkEnrolment, type Enrolment, enrolmentStep, enrolServer } from "./enrol-server.ts";
 import type { Credentials } from "./invitation.ts";
+import { otherMemberAddresses } from "./lost-quorum.ts";
 import { type ClusterDependencies, readRoster } from "./roster.ts";
 import { findOwnMember, hasOtherVoter } from "./sync-server.ts";
 
@@ -28,6 +29,8 @@ export interface EnrolmentPlan {
   readonly isDue: boolean;
   /** True if the server takes the name of a former one, whose agent may still have its lease. */
   readonly inheritsName: boolean;
+  /** True if the server has peers, and the store has not answered. */
+  readonly lacksQuorum: boolean;
   readonly step: Step;
 }
 
@@ -56,6 +59,7 @@ export async function planEnrolment(
       inheritsName: [replaces, ...(roster?.removed ?? []).map(({ name }) => name)].includes(
         self.name,
       ),
+      lacksQuorum: !roster && (await otherMemberAddresses(context.host)).length > 0,
       step,
     };
   });
@@ -65,7 +69,10 @@ export async function planEnrolment(
  * Decides without the cluster, which may need this very member for its quorum. Data alone is not
  * enough, because a server without a member keeps the store that its package has started.
  */
-async function hasLocalMember({ host, files: { member } }: EnrolmentContext): Promise<boolean> {
+export async function hasLocalMember({
+  host,
+  files: { member },
+}: Pick<EnrolmentContext, "host" | "files">): Promise<boolean> {
   const isFounder = member.get("ETCD_INITIAL_CLUSTER_STATE") !== "existing";
   if (isFounder || (await readUnit(host, "portal")).isEnabled) return true;
   return member.get("ETCD_INITIAL_CLUSTER") !== "" && exists(host, await memberFolder(host));

@@ -22,11 +22,13 @@ import {
   writeSteps,
 } from "../units.ts";
 import { type ConvergeAccess, converge, memberStep } from "./converge.ts";
+import { isFenced } from "./fence-servers.ts";
+import { refuseDuringRecovery } from "./lost-quorum.ts";
 import { maxMembers } from "./next-member-change.ts";
 import { hasAddress, type Roster, type RosterMember } from "./roster.ts";
 
 /** The services that read PORTAL_ENDPOINTS. Each has the account of the same name. */
-const clients = ["agent", "transfer", "backup"] as const;
+export const clients = ["agent", "transfer", "backup"] as const;
 /** The order in which a removed server stops its units. */
 const units = ["data-backup.timer", ...clients, "apps", "front-door"].map(
   (name) => `portal-${name}`,
@@ -34,11 +36,16 @@ const units = ["data-backup.timer", ...clients, "apps", "front-door"].map(
 
 /** Does the periodic work of the server with this id. Returns false if the server has been removed. */
 export async function syncServer(access: ConvergeAccess, id: string): Promise<boolean> {
+  await refuseDuringRecovery(access.host);
   const findSelf = ({ servers }: Roster) => servers.find((server) => server.id === id);
   const roster = await converge(access, (current) => {
     const self = findSelf(current);
     return memberStep(access, current) ?? (self && ownMemberStep(access, current, self));
   });
+  if (await isFenced(access, roster, id)) {
+    await retire(access);
+    return false;
+  }
   const self = findSelf(roster);
   if (self) {
     await followMembers(access, roster, self);
@@ -105,11 +112,11 @@ export async function followMembers(
   const admin = await SettingsFile.open(host, settingsPath("admin"), {});
   if (endpoints.length === 0 || admin.get("PORTAL_ENDPOINTS") === endpoints.join()) return;
   report(`Point the services at ${endpoints.join(", ")}`);
-  for (const account of clients) await update(host, account, variables);
+  for (const account of clients) await updateSettings(host, account, variables);
   // The restart would wait for portal.service, which may be unable to become ready.
   await host.run("systemctl", "try-restart", "--no-block", ...clients.map((it) => `portal-${it}`));
   // This file comes last, so that the next run repeats an interrupted restart.
-  await update(host, "admin", variables);
+  await updateSettings(host, "admin", variables);
 }
 
 /** A member that later loses its data then asks its peers, instead of founding an empty cluster. */
@@ -119,10 +126,10 @@ async function writePeers(host: Host, { members }: Roster, own: RosterMember): P
     member.peerUrls.map((url) => `${member === own ? name : member.id.toString(16)}=${url}`),
   );
   const variables = { ETCD_INITIAL_CLUSTER: peers.join(), ETCD_INITIAL_CLUSTER_STATE: "existing" };
-  await update(host, "member", variables);
+  await updateSettings(host, "member", variables);
 }
 
-async function update(
+export async function updateSettings(
   host: Host,
   name: Parameters<typeof settingsPath>[0],
   variables: Record<string, string>,

@@ -64,6 +64,7 @@ export class MemoryHost implements Host {
     if (action === "try-restart")
       for (const unit of words)
         if (this.running.has(unit)) this.running.set(unit, new Map(this.files));
+    if (action === "stop") this.running.delete(name);
     if (action === "useradd") this.users.add(name);
     if (action === "enable") this.enabled.add(name);
     if (action === "disable") for (const units of [this.enabled, this.running]) units.delete(name);

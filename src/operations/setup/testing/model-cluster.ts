@@ -3,9 +3,11 @@
 
 import { assert } from "../../../base/assert.ts";
 import { silentLogger } from "../../../base/log/logger.ts";
+import { Status } from "../../../base/status.ts";
 import { openDeployServer } from "../../../cli/server/deploy-server.ts";
 import { Client, type ClientOptions } from "../../../client/client.ts";
 import type { Member } from "../../../client/cluster.ts";
+import { PortalError } from "../../../client/errors.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { Portal } from "../../../portal.ts";
 import { parseSystemdEnvFile } from "../../../scheduler/import/env-file.ts";
@@ -14,6 +16,7 @@ import { ClientStore } from "../../../scheduler/store/client-store.ts";
 import { createToken } from "../../../scheduler/tokens/deploy-tokens.ts";
 import type { ConvergeAccess } from "../cluster/converge.ts";
 import { withAccess } from "../cluster/plan-enrolment.ts";
+import { type RecoveryContext, recoverCluster } from "../cluster/recover-cluster.ts";
 import { syncServer } from "../cluster/sync-server.ts";
 import { type Account, peerPort, settingsPath } from "../layout.ts";
 import { machineSettings } from "../machine-settings.ts";
@@ -21,6 +24,9 @@ import { planSetup, type SetupOptions } from "../plan-setup.ts";
 import { MemoryHost } from "./memory-host.ts";
 
 export const dataPath = "/var/lib/portal/data";
+/** The data of a member that has been forced to be the only one is this prefix and its id. */
+const forced = "forced ";
+const copyEndpoint = "copy";
 const clock: Clock = { ...systemClock, setTimer: (_, fire) => systemClock.setTimer(1, fire) };
 
 export class Machine extends MemoryHost {
@@ -35,6 +41,17 @@ export class Machine extends MemoryHost {
     this.files.set(dataPath, "the package's empty store");
   }
 
+  /** One entry of `files` stands for the data directory and for the member in it. */
+  override run(program: string, ...words: string[]): Promise<string> {
+    return super.run(program, ...words.map((it) => (it === `${dataPath}/member` ? dataPath : it)));
+  }
+
+  /** Starts the enabled units, as after a power cut. */
+  async reboot(): Promise<void> {
+    this.running.clear();
+    for (const unit of [...this.enabled]) await this.run("systemctl", "start", unit);
+  }
+
   variables(file: Account | "member"): Record<string, string | undefined> {
     return parseSystemdEnvFile(this.files.get(settingsPath(file)) ?? "");
   }
@@ -46,6 +63,9 @@ export class ModelCluster implements AsyncDisposable {
   ];
   /** The number of voters after each change of the members. */
   readonly voterCounts: number[] = [];
+  /** If true, a wait advances the clock, so that a command without a quorum gives up at once. */
+  skipsWaits = false;
+  #skippedMs = 0;
   readonly #machines: Machine[] = [];
   readonly #portal: Portal;
   readonly #transfer: Awaited<ReturnType<typeof openDeployServer>>;
@@ -117,6 +137,25 @@ export class ModelCluster implements AsyncDisposable {
     return this.access(machine, (access) => syncServer(access, id));
   }
 
+  /** All members share one store here, so an edit of the copy takes effect at once. */
+  async recover(machine: Machine, overrides: Partial<RecoveryContext> = {}) {
+    const { files } = machine;
+    return recoverCluster({
+      ...(await machineSettings(machine, undefined, undefined)),
+      ...this.#dependencies(machine),
+      confirm: async () => {},
+      async copyMember(_, target) {
+        assert(!machine.running.has("portal"), "a running member is copied");
+        await machine.write(`${target}/member`, files.get(dataPath) ?? "");
+      },
+      async continueAlone(copy, edit) {
+        await machine.write(`${copy}/member`, forced + files.get(`${copy}/member`));
+        await edit([copyEndpoint]);
+      },
+      ...overrides,
+    });
+  }
+
   /** Returns the members' names in order, with a question mark after each learner. */
   get roles(): string {
     return this.members.map(({ name, isLearner }) => name + (isLearner ? "?" : "")).join(" ");
@@ -130,7 +169,12 @@ export class ModelCluster implements AsyncDisposable {
 
   #startMember(machine: Machine): void {
     const variables = machine.variables("member");
-    const data = machine.files.get(dataPath);
+    const stored = machine.files.get(dataPath);
+    const data = stored?.replace(forced, "");
+    if (data !== stored)
+      this.members = this.members.flatMap((one) =>
+        String(one.id) === data ? { ...one, isLearner: false } : [],
+      );
     const member = this.members.find(({ id, peerUrls }) =>
       data === undefined
         ? peerUrls[0] === variables.ETCD_INITIAL_ADVERTISE_PEER_URLS
@@ -161,6 +205,11 @@ export class ModelCluster implements AsyncDisposable {
     return this.members.filter((one) => !one.isLearner && this.#isRunning(one));
   }
 
+  get #hasQuorum(): boolean {
+    const voters = this.members.filter(({ isLearner }) => !isLearner);
+    return this.#runningVoters.length > voters.length / 2;
+  }
+
   #dependencies(machine: Machine) {
     const probe = async (address: string, port: number) =>
       this.#machines.some(
@@ -172,15 +221,29 @@ export class ModelCluster implements AsyncDisposable {
         ? machine.address
         : undefined;
     const connect = (options: ClientOptions) => this.#connect(machine, options);
-    return { host: machine, clock, connect, probe, report: () => {} };
+    const skipping: Clock = {
+      ...clock,
+      now: () => clock.now() + this.#skippedMs,
+      setTimer: (ms, fire) => {
+        if (this.skipsWaits) this.#skippedMs += ms * 10;
+        return clock.setTimer(ms, fire);
+      },
+    };
+    return { host: machine, clock: skipping, connect, probe, report: () => {} };
   }
 
-  #connect(machine: Machine, { auth }: ClientOptions): Client {
+  #connect(machine: Machine, { auth, endpoints }: ClientOptions): Client {
     const client = new Client({
       endpoints: this.#portal.endpoints,
       timeoutMs: 60_000,
       ...(auth && { auth }),
     });
+    if (String(endpoints) === copyEndpoint) return client;
+    const authenticate = client.auth.authenticate.bind(client.auth);
+    client.auth.authenticate = (...words) =>
+      this.#hasQuorum
+        ? authenticate(...words)
+        : Promise.reject(new PortalError(Status.UNAVAILABLE, "no leader"));
     // Only the store that the package has started is used without a login.
     if (!auth && machine.files.get(dataPath) === "the package's empty store") {
       const count = async () => ({ header: { revision: 1 }, count: 0 });
@@ -193,7 +256,7 @@ export class ModelCluster implements AsyncDisposable {
         machine.change();
         apply(...words);
         const voters = this.members.filter(({ isLearner }) => !isLearner).length;
-        assert(this.#runningVoters.length > voters / 2, "the store has lost its quorum");
+        assert(this.#hasQuorum, "the store has lost its quorum");
         this.voterCounts.push(voters);
       };
     const cluster = {
