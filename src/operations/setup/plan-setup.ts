@@ -68,6 +68,8 @@ export interface SetupDependencies extends ClusterDependencies {
   readonly caddy: Pick<CaddyAdmin, "config">;
   /** Receives the text of each change of the cluster. */
   report(text: string): void;
+  /** Changes a restored store once it runs, before the other services start. */
+  readonly adaptStore?: ((client: Client) => Promise<void>) | undefined;
 }
 
 export interface SetupPlan {
@@ -147,6 +149,7 @@ export async function planSetup(
     steps.push(
       ...(await unitSteps(context, store, needsRestart)),
       ...(await userSteps(context, needsRestart)),
+      ...adaptationSteps(context),
     );
   if (enrolment && (enrolment.isDue || needsRestart)) steps.push(enrolment.step);
   for (const unit of started)
@@ -303,6 +306,18 @@ async function userSteps(context: Context, mayBeIncomplete: boolean): Promise<St
   const text =
     "Give the services store users, and require a password from every client of the store";
   return [{ text, apply }];
+}
+
+function adaptationSteps(context: Context): Step[] {
+  const { adaptStore, files } = context;
+  if (!adaptStore) return [];
+  const apply = async () => {
+    await using client = connectAs(context, loginOf(files.admin));
+    await adaptStore(client).catch((error) => {
+      throw error instanceof PortalError ? storeFailure(context, error) : error;
+    });
+  };
+  return [{ text: "Adapt the restored store to this machine", apply }];
 }
 
 /** Returns true if the member that the package has started was never written to. */

@@ -161,7 +161,8 @@ export async function statBelow(
   return disk.statEntry(join(root, path));
 }
 
-async function findReplacements(
+/** Lists the replacements of a path, newest first, even if its entry is missing. */
+export async function findReplacements(
   disk: TreeDisk,
   dataFolder: string,
   ledger: LinkLedger,

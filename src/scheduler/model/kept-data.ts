@@ -61,6 +61,8 @@ export const dataRecordSchema = z.object({
   formerPaths: z.array(z.string()).optional(),
   /** The identity of the machine that had the data before a restore. Its agent removes this field. */
   replaces: z.string().optional(),
+  /** Identifies the last restore. One that was interrupted has taken effect only if its id is here. */
+  restoreId: z.string().optional(),
   /** Asks the agent to delete the data and then this record. */
   isDeleting: z.boolean().optional(),
 });
