@@ -30,5 +30,8 @@ async function list(run: CommandRun): Promise<void> {
   if (run.isJson)
     return run.printJson({ data: Array.from(data, ([name, it]) => ({ name, ...it })) });
   if (data.size === 0) run.cli.note("No worker has kept data.");
-  for (const [name, record] of data) await run.printText(`${name}: ${dataText(record)}`);
+  for (const [name, record] of data) {
+    await run.printText(`${name}: ${dataText(record)}`);
+    if (record.problem) run.cli.note(record.problem);
+  }
 }

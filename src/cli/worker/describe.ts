@@ -82,8 +82,9 @@ export function factLines(
     .map(([name, value = ""]) => `  ${colors.dim(name.padEnd(10))}  ${escapeLine(value)}`);
 }
 
-export function dataText({ agent, directory, paths }: NonNullable<WorkerView["data"]>): string {
-  return `${paths?.join(", ") || "nothing yet"} on agent ${agent}${directory ? `, in ${directory}` : ""}`;
+export function dataText(data: NonNullable<WorkerView["data"]>): string {
+  const { agent, directory, paths, problem } = data;
+  return `${paths?.join(", ") || "nothing yet"} on agent ${agent}${directory ? `, in ${directory}` : ""}${problem ? " (missing)" : ""}`;
 }
 
 export function instanceTable(instances: readonly InstanceView[], screen: Screen): string {

@@ -15,6 +15,7 @@ export interface TreeDisk extends Disk {
   readonly walkTree: typeof tree.walkTree;
   readonly transferTree: typeof tree.transferTree;
   readonly copyEntry: typeof tree.copyEntry;
+  readonly copyAttributes: typeof tree.copyAttributes;
   readonly readEntry: typeof tree.readEntry;
   readonly startsWith: typeof tree.startsWith;
   readonly makePrivate: typeof tree.makePrivate;
@@ -41,6 +42,7 @@ export const systemTreeDisk: TreeDisk = {
   walkTree: tree.walkTree,
   transferTree: tree.transferTree,
   copyEntry: tree.copyEntry,
+  copyAttributes: tree.copyAttributes,
   readEntry: tree.readEntry,
   startsWith: tree.startsWith,
   makePrivate: tree.makePrivate,

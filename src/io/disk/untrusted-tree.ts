@@ -8,6 +8,7 @@ import {
   chmod,
   lchown,
   lstat,
+  lutimes,
   mkdir,
   open,
   readdir,
@@ -130,6 +131,13 @@ export async function copyEntry(
   if (process.getuid?.() === 0) await lchown(to, owner.uid, owner.gid);
 }
 
+/** Gives the trusted path `to` the owner, mode and times of `stats`, as far as its file system can. */
+export async function copyAttributes(stats: Stats, to: string): Promise<void> {
+  if (process.getuid?.() === 0) await lchown(to, stats.uid, stats.gid);
+  if (!stats.isSymbolicLink()) await chmod(to, stats.mode & 0o1777).catch(() => undefined);
+  await lutimes(to, stats.atimeMs / 1000, stats.mtimeMs / 1000).catch(() => undefined);
+}
+
 /** Returns the first `maxBytes` of a file as text. It neither follows a link nor blocks. */
 export async function readEntry(path: string, maxBytes: number): Promise<string> {
   const file = await open(path, constants.O_NOFOLLOW | constants.O_NONBLOCK);
@@ -186,7 +194,17 @@ async function enter<Result>(
   if (!stats.isDirectory()) throw new Error("the path leads through a link or a file");
   if (!hasDescriptorPaths) return use(String(path), stats);
   const handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW);
-  return use(`${descriptors}/${handle.fd}`, stats).finally(() => handle.close());
+  const directory = `${descriptors}/${handle.fd}`;
+  try {
+    return await use(directory, stats);
+  } catch (error) {
+    // The descriptor's path would mean nothing to the reader of the message.
+    if (error instanceof Error && error.message.includes(directory))
+      error.message = error.message.replace(new RegExp(`${directory}\\b`, "g"), () => String(path));
+    throw error;
+  } finally {
+    await handle.close();
+  }
 }
 
 function ignoreMissing(error: NodeJS.ErrnoException): undefined {

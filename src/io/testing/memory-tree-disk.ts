@@ -186,6 +186,7 @@ function entryOperations(calls: SystemCalls) {
       hooks.beforeChange("symlink", [path, target]);
       files.create(path, "link", 0o777, undefined, target);
     },
+    copyAttributes: (stats, to) => calls.chown(to, stats),
     async copyEntry(from, stats, to, owner) {
       const { ino, ctimeMs, text } = await calls.read(() => ({ ...contentsOf(from) }));
       if (ino !== stats.ino || ctimeMs !== stats.ctimeMs)

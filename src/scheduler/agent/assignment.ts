@@ -394,6 +394,7 @@ export class Assignment {
           if (this.#occupant?.instance === instance) this.#changed();
         },
         warn: (message, eventKind) => this.#dependencies.onWarning(this, message, eventKind),
+        prepareStart: () => this.#release.prepareStart(),
         mayBegin: () => mayStart && (!this.stopsWhenCutOff || this.#dependencies.isSafe()),
         send: (message) => this.#channel.send(message),
       },
@@ -433,6 +434,7 @@ export class Assignment {
       const mayDrain = killTimeMs(this.#state) === Number.POSITIVE_INFINITY;
       await (mayDrain ? this.#traffic.drainThen(stop) : stop());
       await this.#dependencies.tails.finish(order, instance, end);
+      if (mayDrain && !this.#shouldRun && !this.#isDetached) await this.#release.noteIdle();
       if (this.#isDetached) return;
     }
     this.#apply({ type: "emptied" });

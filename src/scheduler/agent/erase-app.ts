@@ -2,12 +2,12 @@
 // only by its name, so a later app of that name could otherwise read them.
 
 import { dirname, join } from "node:path";
-import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
-import { makePrivate, removeTree } from "../../io/disk/untrusted-tree.ts";
+import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
 import { type AppUsers, appUserName } from "../../io/process/app-users.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { Releases } from "../artifacts/releases.ts";
+import { removeRescueGroup } from "../artifacts/rescue-folders.ts";
 import { prefixes } from "../model/keys.ts";
 import { appOf } from "../model/names.ts";
 import type { EraseRequest } from "../model/records.ts";
@@ -60,9 +60,10 @@ export async function eraseApp(
     const time = String(Math.floor(clock.wallNow()));
     const saved = join(folder.path, "rescued", withCaseTag(`${app}@home`), time);
     await disk.makeFolder(dirname(saved));
-    await makePrivate(dirname(saved));
+    await disk.makePrivate(dirname(saved));
     await disk.rename(home, saved);
   }
   appUsers?.forget(user);
-  if (deletesData) for (const path of await ownFolders("rescued")) await removeTree(path);
+  if (deletesData)
+    for (const path of await ownFolders("rescued")) await removeRescueGroup(disk, path);
 }

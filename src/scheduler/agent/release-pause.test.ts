@@ -12,7 +12,9 @@ test("a paused instance stops, and starts again when the pause ends", async () =
   world.releases = {
     open: (_, user) => {
       users.push(user);
-      return { path: "/release", install: async () => {}, noteStarted, close() {} };
+      const succeed = async () => {};
+      const steps = { install: succeed, prepareStart: succeed, noteStopped: succeed };
+      return { path: "/release", ...steps, noteStarted, close() {} };
     },
     prune: async () => {},
     close() {},

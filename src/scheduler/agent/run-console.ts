@@ -91,6 +91,7 @@ async function runCommand(
   }
   const installed = release.use(order);
   release.noteStarted();
+  await release.prepareStart();
   const terminal = start.terminal && (await hasPseudoTerminals()) ? start.terminal : undefined;
   const command = start.command.length > 0 ? start.command : defaultShell;
   const spec = {

@@ -131,6 +131,17 @@ export class SlotRelease {
     return this.#pause !== undefined;
   }
 
+  /** Checks the kept data for the release of the last call to `use`. See `ReleaseHandle`. */
+  prepareStart(): Promise<void> | undefined {
+    return this.#running?.prepareStart();
+  }
+
+  /** Reports that the slot has stopped its processes, and that no other is to follow for now. */
+  async noteIdle(): Promise<void> {
+    this.noteStopped();
+    await this.#running?.noteStopped();
+  }
+
   /** Reports that the slot has a process in the release of the last call to `use`. */
   noteStarted(): void {
     this.#running?.noteStarted();

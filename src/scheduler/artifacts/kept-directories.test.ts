@@ -31,6 +31,11 @@ test.skipIf(process.platform === "win32").each([
   );
   const [path, trash] = [join(root, "release"), join(root, "trash")];
   const release = { path, installedAt: Date.now() + 60_000, isInUse: true, carried: new Map() };
-  await kept.link("shop", ["notes"], release, { sources: [], users: [], trash, pause: vi.fn() });
+  await kept.link("shop", ["notes"], release, {
+    sources: async () => [],
+    users: [],
+    trash,
+    pause: vi.fn(),
+  });
   expect(write.mock.calls).toMatchObject([[[{ message: expect.stringContaining(remedy) }]]]);
 });

@@ -1,61 +1,48 @@
-// The data of workers on one agent.
+// The data of workers on one agent, and its contract with the store.
 //
-//     kept/WORKER/PATH/       a kept directory, with "+" for each "/" of its path
-//     kept/WORKER/PATH+/NAME  a kept file, in a directory of its own that has room for its journals
-//     rescued/WORKER/TIME/    files that the worker wrote elsewhere in a release that is now gone
+// The record of a worker's data promises its kept paths. This file checks the disk against that
+// promise before anything uses or changes the data, and reports in the record whether it holds.
+// kept-inventory.ts defines the check, and kept-linker.ts moves and links the files.
 //
-// Every release of a worker links to all of its kept directories, whatever its generation's `keep`
-// says. A rollback therefore never hides data. Only the agent can write to kept/WORKER/, so a worker
-// cannot replace a kept directory with a link. Only `isDeleting` in the store removes one.
-//
-// A link suits a SQLite database, because of how SQLite's Unix layer opens one (os_unix.c). It
-// resolves every link in the path, even a dangling one, and creates the database, its rollback
-// journal and its WAL at the resolved path. All releases therefore share them.
-//
-// An open connection keeps the path that it has resolved. If its database were moved and linked, it
-// would not notice, because `fileHasMoved` follows the link and finds the same inode. It would then
-// use another journal or WAL than newer connections, which corrupts the database. So a file is moved
-// only while all processes that share it are stopped. A directory can move at any time, because the
-// old and the new path then lead to the same journal.
-//
-// A program that renames a new file over the link leaves the kept file behind. That file stays in
-// its release. The next update takes it over if it is a database, which a restore replaces once.
-// Any other file may be replaced again during the update, so refuse-data-loss.ts refuses that.
+// Every release of a worker links to all of its kept paths, whatever its generation's `keep` says.
+// A rollback therefore never hides data. Only `isDeleting` in the store removes any.
 
-import { basename, dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
-import { withCaseTag } from "../../io/disk/letter-case.ts";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
-import { platform } from "../../io/platform/platform.ts";
-import type { EventWriter } from "../events/event-writer.ts";
 import {
   type DataRecord,
   dataRecordSchema,
   describeMissingData,
-  isFileName,
-  unkeptEventKind,
+  missingDataEventKind,
 } from "../model/kept-data.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
-import { isApp } from "../model/processes.ts";
 import { workerRecordSchema } from "../model/records.ts";
 import { parseKnownPart, recordOf } from "../store/record.ts";
-import { putJson, type StoreDependencies, unchangedEntry } from "../store/store.ts";
+import { type Entry, putJson, unchangedEntry } from "../store/store.ts";
+import { clearKeptData } from "./clear-kept-data.ts";
 import { findDataFirst } from "./compat/tolerated-files.ts";
-import type { ReleaseSystem } from "./release-system.ts";
 import {
-  findWritten,
-  type InstalledRelease,
-  isWithin,
-  isWritten,
-  journalSuffixes,
-  mergeWritten,
-  saveWritten,
-} from "./written-files.ts";
+  describeContract,
+  describeMissingPaths,
+  inspectKeptData,
+  type KeptInventory,
+  statBelow,
+} from "./kept-inventory.ts";
+import { keptFolder } from "./kept-layout.ts";
+import { KeptLinker, linkTarget } from "./kept-linker.ts";
+import { KeptNotices, type KeptNoticesDependencies } from "./kept-notices.ts";
+import { listLedgers, readLedger, writeLedger } from "./link-ledger.ts";
+import { hasPlacement } from "./place-restored-data.ts";
+import type { ReleaseSystem } from "./release-system.ts";
+import { pruneRescued, rescueDays } from "./rescue-folders.ts";
+import { type InstalledRelease, isWithin, saveWritten } from "./written-files.ts";
 
 export interface KeptDirectoriesOptions {
   readonly dataFolder: string;
@@ -64,144 +51,178 @@ export interface KeptDirectoriesOptions {
 }
 
 export interface KeptDirectoriesDependencies
-  extends StoreDependencies,
-    Pick<ReleaseSystem, "disk" | "admitOnly"> {
-  readonly events: Pick<EventWriter, "write">;
-}
+  extends KeptNoticesDependencies,
+    Pick<ReleaseSystem, "admitOnly"> {}
 
-export interface LinkOptions {
-  /** The releases from which new paths are taken, best first. */
-  readonly sources: readonly InstalledRelease[];
-  /** The users of all releases that share the data. */
-  readonly users: readonly (string | undefined)[];
+export interface ChangeOptions {
   /** A directory that only the agent can enter, and that the caller removes afterwards. */
   readonly trash: string;
-  /** Stops all processes that share the data, until the caller has linked all their releases. */
+  /** Stops all processes that share the data, until the caller has finished. */
   readonly pause: () => Promise<void>;
 }
 
-const rescueDays = 14;
-/** Number of rescued directories of each worker. Beyond that, the oldest are removed early. */
-const maxRescued = 10;
+export interface LinkOptions extends ChangeOptions {
+  /** Returns the releases from which new paths are taken, best first. */
+  readonly sources: () => Promise<readonly InstalledRelease[]>;
+  /** The users of all releases that share the data. */
+  readonly users: readonly (string | undefined)[];
+}
 
-/** The caller must not let calls that change the same worker's files overlap. */
+/** Returns the `keep` settings with which a worker is running, or undefined if it is not. */
+export type KeepOf = (worker: string) => readonly string[] | undefined;
+
+/** Reports data that cannot be used now, but may return without a command. */
+export class UnavailableDataError extends Error {
+  override readonly name = "UnavailableDataError";
+}
+
 export class KeptDirectories {
   readonly #disk: TreeDisk;
   readonly #options: KeptDirectoriesOptions;
   readonly #dependencies: KeptDirectoriesDependencies;
+  readonly #notices: KeptNotices;
+  /** The last known entry of each worker's record. A restart during an outage is checked with it. */
+  readonly #entries = new Map<string, Entry | undefined>();
+  /** Keeps the inspections and changes of one worker's data apart. An idle queue is removed. */
+  readonly #queues = new Map<string, { queue: SerialQueue; calls: number }>();
 
   constructor(options: KeptDirectoriesOptions, dependencies: KeptDirectoriesDependencies) {
     this.#disk = dependencies.disk;
     this.#options = options;
     this.#dependencies = dependencies;
+    this.#notices = new KeptNotices(options, dependencies);
+  }
+
+  /** Reads the record, which later checks use. Rejects if that fails and no earlier one is known. */
+  async refresh(worker: string): Promise<void> {
+    try {
+      const { entries } = await this.#dependencies.store.readKeys([keys.data(worker)]);
+      this.#entries.set(worker, entries[0]);
+    } catch (error) {
+      if (!this.#entries.has(worker)) throw error;
+    }
   }
 
   /** Rejects if the data is elsewhere. A reinstalled agent inherits the orders of its name. */
   async requireHere(worker: string): Promise<void> {
-    const [entry] = (await this.#dependencies.store.readKeys([keys.data(worker)])).entries;
-    const record = entry && recordOf(dataRecordSchema, entry);
-    if (!record || record.identity === this.#options.identity) return;
-    throw new Error(describeMissingData(worker, record, "had another data directory"));
+    await this.refresh(worker);
+    const problem = this.#describeOtherHolder(worker);
+    if (problem) throw new Error(problem);
   }
 
-  /** Returns the worker's kept paths. */
+  /** Returns the worker's kept paths that are on disk. */
   async list(worker: string): Promise<string[]> {
-    const names = await this.#disk.list(this.#folder("kept", worker));
-    return names.map((name) => name.replace(/\+$/, "").replaceAll("+", "/"));
+    const { paths } = await this.#exclusively(worker, () => this.#inspect(worker));
+    return paths.map(({ path }) => path);
   }
 
   /**
-   * Links `paths` into `release`. A path that is not kept yet is taken from the first source in
-   * which the worker has written to it, or else from the code. The running code's files win over those
-   * of the new code, whose deploy may yet fail. The code's other copies are discarded.
+   * Compares a release with the data. Rejects with an UnavailableDataError if no process may use that.
+   * `replacing` lists the releases in which the program has replaced a link, now or earlier.
    */
-  async link(
-    worker: string,
-    paths: readonly string[],
-    release: InstalledRelease,
-    options: LinkOptions,
-  ): Promise<void> {
-    const folder = this.#folder("kept", worker);
-    await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
-    await this.#disk.allowTraversal(dirname(folder));
-    await this.#dependencies.admitOnly(folder, options.users);
-    const known = await this.list(worker);
-    const sorted = [...new Set(paths)].sort();
-    for (const path of sorted) {
-      const outer = sorted.find((other) => other !== path && isWithin(path, other));
-      try {
-        const isNew = !known.includes(path);
-        if (isNew && outer !== undefined) continue;
-        if (isNew) await this.#adopt(worker, path, release, options);
-        const directory = join(folder, flatten(path));
-        const isFile = await this.#disk.exists(`${directory}+`);
-        await this.#disk.makePrivate(isFile ? `${directory}+` : directory);
-        const target = isFile ? join(`${directory}+`, basename(path)) : directory;
-        const root = outer === undefined ? release.path : join(folder, flatten(outer));
-        const inner = path.slice(outer === undefined ? 0 : outer.length + 1);
-        await this.#disk.withEntry(root, inner, async (entry) => {
-          if (await this.#disk.isLinkTo(entry, target)) return;
-          const [stats, kept] = await Promise.all([
-            this.#disk.statEntry(entry),
-            this.#disk.statEntry(target),
-          ]);
-          if (!stats) return this.#disk.replaceWithLink(entry, target);
-          // The adoption of a file has been interrupted if both names lead to it.
-          if (isFile && stats.ino === kept?.ino)
-            return swap(this.#disk, entry, target, options.trash, path);
-          // If the program has replaced the link, its own file is the newer one and must stay.
-          const isOwn = isWritten(release, path, stats) || known.includes(outer ?? "");
-          if (isFile && isOwn && stats.ctimeMs > (kept?.ctimeMs ?? 0)) return;
-          const name = isFile ? path : `${path}/`;
-          const hasData =
-            outer !== undefined || (await findWritten(this.#disk, release, path)).length > 0;
-          const aside = hasData ? await this.#startRescue(worker, [name]) : options.trash;
-          await swap(this.#disk, entry, target, aside, path);
-          if (!hasData) await this.#warnOfIgnored(worker, name, aside);
-        });
-      } catch (error) {
-        throw new Error(`cannot keep ${path}: ${errorText(error)}`, { cause: error });
+  check(worker: string, release: string, keep: readonly string[]) {
+    return this.#exclusively(worker, async () => {
+      const { dataFolder } = this.#options;
+      const { paths, ledger } = await this.#require(worker, keep);
+      const linked = ledger.releases[relative(dataFolder, release)] ?? [];
+      const owner = paths.length > 0 ? await this.#disk.statEntry(release) : undefined;
+      let isLinked = findNew(keep, paths).length === 0;
+      for (const kept of paths) {
+        const target = linkTarget(keptFolder(dataFolder, worker), kept);
+        isLinked &&=
+          linked.includes(kept.path) &&
+          (await this.#disk.isLinkTo(join(release, kept.path), target)) &&
+          (await this.#disk.statEntry(kept.directory))?.uid === owner?.uid;
       }
-    }
-    await syncFolderIfPossible(this.#disk, folder);
+      const replaced = paths.flatMap((it) => it.replacements.map(({ key }) => key));
+      const pathsOf = (all: string[]) => all.map((key) => join(dataFolder, key));
+      return {
+        isEmpty: paths.length + keep.length === 0,
+        isLinked,
+        replaced: pathsOf(replaced),
+        replacing: pathsOf([...replaced, ...ledger.replacing]),
+      };
+    });
   }
 
-  /** Keeps each database that has replaced its link in `release`, and rescues the previous one. */
-  async takeOverRestored(
-    worker: string,
-    release: InstalledRelease,
-    { trash, pause }: Pick<LinkOptions, "trash" | "pause">,
-  ): Promise<void> {
-    for (const path of await this.list(worker)) {
-      const holder = join(this.#folder("kept", worker), `${flatten(path)}+`);
-      if (
-        !(await this.#disk.exists(holder)) ||
-        !(await findCopies(this.#disk, [release], path)).length
-      )
-        continue;
-      if (
-        !(await findWritten(this.#disk, release, path, (_, isDatabase) => isDatabase)).includes(
-          path,
-        )
-      )
-        continue;
-      await pause();
-      const notice = `now keeps the file that replaced ${path}. The previous database stays`;
-      // After a crash between these steps, the path is adopted like one that was never kept.
-      const aside = await this.#startRescue(worker, [path], notice);
-      await this.#disk.rename(holder, join(aside, basename(holder)));
-      await adoptFile(this.#disk, release, path, holder, trash);
-      await this.#disk.makePrivate(holder);
+  /** Starts to keep the paths of `keep` that are new, and links all kept paths into the release. */
+  link(worker: string, keep: readonly string[], release: InstalledRelease, options: LinkOptions) {
+    return this.#exclusively(worker, async () => {
+      const inventory = await this.#require(worker, keep);
+      const added = findNew(keep, inventory.paths);
+      const folder = keptFolder(this.#options.dataFolder, worker);
+      if (added.length > 0) await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
+      await this.#disk.allowTraversal(dirname(folder));
+      await this.#dependencies.admitOnly(folder, options.users);
+      const linker = this.#createLinker(worker, inventory, options);
+      await linker.link(release, keep);
+      if (added.length === 0) return;
+      const sources = await options.sources();
+      // A new directory must contain the links to the kept paths inside it, and no copies of them.
+      if (inventory.paths.some(({ path }) => added.some((outer) => isWithin(path, outer))))
+        for (const source of sources) await linker.link(source, []);
+      for (const path of added) await linker.adopt(path, release, sources);
+      await linker.link(release, keep);
+      // The release that is being replaced needs the links too, because it still receives data.
+      for (const source of sources) if (source.isInUse) await linker.link(source, []);
+    });
+  }
+
+  /** Moves every replacement of a link into kept/. It calls `pause` only if there is one. */
+  takeOver(worker: string, options: ChangeOptions): Promise<void> {
+    return this.#exclusively(worker, async () => {
+      const inspect = () =>
+        this.#recordOf(worker) ? this.#require(worker) : this.#inspect(worker);
+      if (!(await inspect()).paths.some((it) => it.replacement)) return;
+      await options.pause();
+      // The processes may have saved again while they stopped.
+      const inventory = await inspect();
+      const linker = this.#createLinker(worker, inventory, options);
+      for (const kept of inventory.paths) await linker.takeOver(kept);
+    });
+  }
+
+  /** Returns the workers whose newest data is a replacement in a release of `worker`. */
+  async findOwnersIn(worker: string, release: string): Promise<string[]> {
+    const { dataFolder } = this.#options;
+    const key = relative(dataFolder, release);
+    const owners = [];
+    for (const owner of new Set([worker, ...(await listLedgers(this.#disk, dataFolder))])) {
+      const ledger = await readLedger(this.#disk, dataFolder, owner);
+      if (ledger && !ledger.releases[key]) continue;
+      const inventory = await this.#exclusively(owner, () => this.#inspect(owner));
+      const known = [...inventory.missing, ...inventory.paths.map(({ path }) => path)];
+      for (const path of inventory.ledger.releases[key] ?? []) {
+        const stats = known.includes(path) && (await statBelow(this.#disk, release, path));
+        if (stats && (stats.isFile() || stats.isDirectory())) owners.push(owner);
+      }
+    }
+    return [...new Set(owners)];
+  }
+
+  /** Call it before a release is unpacked, so that its files do not pass for replacements. */
+  async forgetRelease(release: string): Promise<void> {
+    const { dataFolder } = this.#options;
+    const key = relative(dataFolder, release);
+    const read = (worker: string) => readLedger(this.#disk, dataFolder, worker);
+    for (const worker of await listLedgers(this.#disk, dataFolder)) {
+      if (!(await read(worker))?.releases[key]) continue;
+      await this.#exclusively(worker, async () => {
+        const ledger = await read(worker);
+        delete ledger?.releases[key];
+        await writeLedger(this.#disk, dataFolder, worker, ledger);
+      });
     }
   }
 
   /** Gives the worker's data to the owner of a release. */
-  async giveTo(worker: string, release: string): Promise<void> {
-    const owner = await this.#disk.statEntry(release);
-    const folder = this.#folder("kept", worker);
-    for (const name of await this.#disk.list(folder)) {
-      if (owner) await this.#disk.transferTree(join(folder, name), owner);
-    }
+  giveTo(worker: string, release: string): Promise<void> {
+    return this.#exclusively(worker, async () => {
+      const owner = await this.#disk.statEntry(release);
+      if (!owner || (await this.#isBeingRestored(worker))) return;
+      for (const { directory } of (await this.#inspect(worker)).paths)
+        await this.#disk.transferTree(directory, owner);
+    });
   }
 
   /** Warns if the worker has written data into a release that is being replaced. */
@@ -211,7 +232,7 @@ export class KeptDirectories {
     // Keeping a directory of build output would freeze the code in it.
     const flags =
       data.map((name) => `--keep ${name.replace(/\/$/, "")}`).join(" ") || "--keep PATH";
-    this.#warn(
+    this.#notices.warn(
       worker,
       `has written files that the new release does not have (${names.join(", ")}). They are in ${release.path}, and will be rescued for up to ${rescueDays} days when that is removed: deploy with ${flags} to carry data over, and list what may be lost in \`discard\``,
     );
@@ -219,29 +240,22 @@ export class KeptDirectories {
 
   /** Saves the worker's data from a release that is about to be removed. */
   async rescue(worker: string, release: InstalledRelease): Promise<void> {
-    const found = await findDataFirst(this.#disk, release).catch(() => undefined);
+    const [disk, notices] = [this.#disk, this.#notices];
+    const found = await findDataFirst(disk, release).catch(() => undefined);
     if (found) {
-      const makeTarget = () =>
-        this.#startRescue(worker, found.names, undefined, found.data.length === 0);
-      return saveWritten(this.#disk, release, makeTarget);
+      const isMinor = found.data.length === 0;
+      const makeTarget = () => notices.startUnkeptRescue(worker, release, found.names, isMinor);
+      return saveWritten(disk, release, makeTarget);
     }
-    // A release with a locked or very deep directory would otherwise never leave the this.#disk.
+    // A release with a locked or very deep directory would otherwise never leave the disk.
     const notice = "had a release that cannot be searched for data. All its files stay";
-    const aside = await this.#startRescue(worker, ["release"], notice);
-    await this.#disk.rename(release.path, join(aside, "release"));
+    const aside = await notices.startRescue(worker, release.path, notice);
+    await disk.rename(release.path, join(aside, "release"));
+    await syncFolderIfPossible(disk, aside);
   }
 
-  async pruneRescued(): Promise<void> {
-    const root = this.#folder("rescued", "");
-    const oldest = this.#dependencies.clock.wallNow() - rescueDays * 86_400_000;
-    for (const worker of await this.#disk.list(root)) {
-      const times = (await this.#disk.list(join(root, worker))).reverse();
-      if (times.length === 0) await this.#disk.remove(join(root, worker));
-      for (const [at, time] of times.entries()) {
-        if (at >= maxRescued || Number(time) < oldest)
-          await this.#disk.removeTree(join(root, worker, time));
-      }
-    }
+  pruneRescued(): Promise<void> {
+    return pruneRescued(this.#disk, this.#options.dataFolder, this.#dependencies.clock.wallNow());
   }
 
   /** Calls `onChange` whenever `sync` may have work to do. */
@@ -252,219 +266,189 @@ export class KeptDirectories {
   }
 
   /**
-   * Reports this agent's data in the store, carries out requested deletions, and sets aside data that
-   * a restore elsewhere has replaced. `removeReleases` removes the releases that link to the data, and
+   * Reads all records, carries out requested deletions, sets aside data that a restore elsewhere has
+   * replaced, and reports the rest. `removeReleases` removes the releases that link to the data, and
    * returns false if one is still in use.
    */
-  async sync(removeReleases: (worker: string) => Promise<boolean>): Promise<void> {
+  async sync(removeReleases: (worker: string) => Promise<boolean>, keepOf?: KeepOf): Promise<void> {
+    const known = new Map(this.#entries);
+    const { entries } = await this.#dependencies.store.read([prefixes.data]);
+    const found = new Map(entries.map((it) => [it.key.slice(prefixes.data.length), it]));
+    for (const worker of new Set([...known.keys(), ...found.keys()])) {
+      // An entry that has changed during the read may be the newer one.
+      if (this.#entries.get(worker) !== known.get(worker)) continue;
+      if (found.has(worker) || keepOf?.(worker)) this.#entries.set(worker, found.get(worker));
+      else this.#entries.delete(worker);
+    }
+    for (const [worker, entry] of found) {
+      if (!isName(worker)) continue;
+      await this.#clear(worker, entry, removeReleases).catch((error) => this.#log(worker, error));
+    }
+    await this.reportAll(keepOf);
+  }
+
+  /** Calls `report` for each worker whose data is here. */
+  async reportAll(keepOf?: KeepOf): Promise<void> {
+    for (const worker of [...this.#entries.keys()].filter(isName))
+      await this.report(worker, keepOf?.(worker));
+  }
+
+  /**
+   * Adds new paths to the worker's record, or reports there that its data is missing. It uses the
+   * store only if something has changed. With `isThorough`, it also notices a directory that the
+   * program has emptied. Never rejects.
+   */
+  async report(worker: string, keep: readonly string[] | undefined, isThorough = false) {
     const { store } = this.#dependencies;
-    const { agent, identity } = this.#options;
-    for (const entry of (await store.read([prefixes.data])).entries) {
-      const worker = entry.key.slice(prefixes.data.length);
-      const record = recordOf(dataRecordSchema, entry);
-      if (!record || !isName(worker)) continue;
-      const directory = this.#folder("kept", worker);
-      if (record.replaces === identity && (await removeReleases(worker))) {
-        const notice = `was restored on ${record.agent}. Its files here, which may be newer than that backup, stay`;
-        if (await this.#disk.exists(directory))
-          await this.#disk.rename(
-            directory,
-            join(await this.#startRescue(worker, ["kept"], notice), "kept"),
-          );
-        await store.commit(
-          [unchangedEntry(entry)],
-          [putJson(entry.key, { ...record, replaces: undefined })],
+    try {
+      const [entry, record] = [this.#entries.get(worker), this.#recordOf(worker)];
+      if (!entry || record?.agent !== this.#options.agent) return;
+      const named = keep ?? (record.filled ? undefined : await this.#readKeep(worker));
+      const next = await this.#exclusively(worker, async () => {
+        if (await this.#isBeingRestored(worker)) return record;
+        const described = await this.#describe(worker, record, named, isThorough);
+        return (await this.#isBeingRestored(worker)) ? record : described;
+      });
+      if (isDeepStrictEqual(JSON.parse(JSON.stringify(next)), record)) return;
+      const { committed } = await store.commit([unchangedEntry(entry)], [putJson(entry.key, next)]);
+      await this.refresh(worker);
+      if (!committed || next.problem === record.problem) return;
+      const text = next.problem ?? `the kept data of ${worker} is back on agent ${record.agent}`;
+      this.#notices.report(worker, missingDataEventKind, text);
+    } catch (error) {
+      this.#log(worker, error);
+    }
+  }
+
+  /** Returns the record that describes the disk. It never drops a path that the disk lacks. */
+  async #describe(
+    worker: string,
+    record: DataRecord,
+    keep: readonly string[] | undefined,
+    isThorough: boolean,
+  ): Promise<DataRecord> {
+    const { dataFolder, agent } = this.#options;
+    const inventory = await inspectKeptData(this.#disk, dataFolder, worker, record, keep);
+    const problem = record.isDeleting ? undefined : describeMissingPaths(worker, agent, inventory);
+    if (problem) return { ...record, problem, directory: inventory.folder && record.directory };
+    const earlier = isThorough ? undefined : record;
+    const contract = await describeContract(this.#disk, dataFolder, worker, inventory, earlier);
+    // An empty path that no setting names is left over from a failed deploy, and promises nothing.
+    const isPromised = (path: string) =>
+      (keep ?? record.paths ?? [path]).includes(path) ||
+      contract.filled?.some((it) => it.path === path) ||
+      inventory.paths.some((it) => it.path === path && it.replacement);
+    const cleared = { problem: undefined, isReported: undefined, formerPaths: undefined };
+    return { ...record, ...contract, paths: contract.paths?.filter(isPromised), ...cleared };
+  }
+
+  async #clear(worker: string, entry: Entry, removeReleases: (it: string) => Promise<boolean>) {
+    const { dataFolder, agent, identity } = this.#options;
+    const record = recordOf(dataRecordSchema, entry);
+    const isReplaced = record?.replaces === identity && record.identity !== identity;
+    const isDeleting = record?.isDeleting && record.identity === identity && record.agent === agent;
+    if (!record || !(isDeleting || record.replaces === identity)) return;
+    if (await this.#isBeingRestored(worker)) return;
+    if ((isReplaced || isDeleting) && !(await removeReleases(worker))) return;
+    await this.#exclusively(worker, async () => {
+      if (!isReplaced && !isDeleting) return;
+      const inventory = await this.#inspect(worker);
+      const notice = `was restored on ${record.agent}. Its files here, which may be newer than that backup, stay`;
+      const startRescue = (near: string) => this.#notices.startRescue(worker, near, notice);
+      const folder = keptFolder(dataFolder, worker);
+      await clearKeptData(this.#disk, folder, inventory, isDeleting ? undefined : startRescue);
+      await writeLedger(this.#disk, dataFolder, worker, undefined);
+      if (inventory.unmounted.length > 0)
+        this.#notices.warn(
+          worker,
+          `may still have files on the volume of ${inventory.unmounted[0]}, which is not mounted`,
         );
-      }
-      if (record.identity !== identity || record.agent !== agent) continue;
-      if (record.isDeleting && (await removeReleases(worker))) {
-        await this.#disk.removeTree(directory);
-        await store.commit([unchangedEntry(entry)], [{ delete: entry.key }]);
-        continue;
-      }
-      const next: DataRecord = { ...record, directory, paths: await this.list(worker) };
-      if (isDeepStrictEqual(next, record)) continue;
-      await store.commit([unchangedEntry(entry)], [putJson(entry.key, next)]);
-    }
-  }
-
-  /** Creates a kept directory by renaming, so that a running program keeps its open files. */
-  async #adopt(
-    worker: string,
-    path: string,
-    release: InstalledRelease,
-    options: LinkOptions,
-  ): Promise<void> {
-    const target = join(this.#folder("kept", worker), flatten(path));
-    const { sources } = options;
-    const findSources = async () => {
-      const found = await Promise.all(
-        sources.map((source) => findWritten(this.#disk, source, path)),
-      );
-      return sources.filter((_, at) => found[at]?.length);
-    };
-    const running = sources.filter((it) => it.isInUse && it.path !== release.path);
-    const unwritten = (await findCopies(this.#disk, running, path))[0]?.source ?? release;
-    const written = await findSources();
-    const [first = unwritten, ...others] = written;
-    const copies = await findCopies(this.#disk, [first, release, ...sources], path);
-    if (copies[0]?.stats.isFile() ?? isFileName(path)) {
-      if (!platform.hasFileLinks || !this.#disk.link)
-        throw new Error("this system can keep only directories");
-      await options.pause();
-      // The processes may have written the file while they stopped.
-      const [newest] = await findCopies(
-        this.#disk,
-        [...(await findSources()), unwritten, release, ...sources],
-        path,
-      );
-      return adoptFile(this.#disk, newest?.source ?? release, path, `${target}+`, options.trash);
-    }
-    await this.#disk.withEntry(first.path, path, async (entry) => {
-      if ((await this.#disk.statEntry(entry))?.isDirectory())
-        this.#disk.replaceWithLink(entry, target, target);
-      else await this.#disk.makeFolder(target);
     });
-    if (written.length === 0 && first !== release)
-      await addMissing(this.#disk, release, path, target);
-    for (const other of others) {
-      if (await mergeWritten(this.#disk, other, path, target).catch(() => false)) continue;
-      this.#warn(
-        worker,
-        `has older files in ${join(other.path, path)} that --keep cannot merge with the newer ones. They will be deleted: stop the worker and copy those that you need to ${target}`,
-      );
-    }
+    const next = putJson(entry.key, { ...record, replaces: undefined });
+    const change = isDeleting ? { delete: entry.key } : next;
+    await this.#dependencies.store.commit([unchangedEntry(entry)], [change]);
+    await this.refresh(worker);
   }
 
-  /** A kept directory such as db/ would otherwise hide new migrations without a trace. */
-  async #warnOfIgnored(worker: string, shown: string, trash: string): Promise<void> {
-    const path = shown.replace(/\/$/, "");
-    let example: string | undefined;
-    await this.#disk.walkTree(trash, (name, stats) => {
-      if (example || !isWithin(name, flatten(path)) || name.includes("/.")) return false;
-      if (stats.isFile()) example = path + name.slice(path.length);
-      return true;
-    });
-    if (example === undefined) return;
-    // The wording of a warning must not fail an installation.
-    const found = await this.#dependencies.store.readKeys([keys.worker(worker)]).catch(() => {});
-    const record = found?.entries[0] && parseKnownPart(workerRecordSchema, found.entries[0]);
-    const remedy =
-      record && isApp(record.spec)
-        ? `by adding /${path} to \`exclude\` in portal.yaml`
-        : `with --exclude /${path}`;
-    this.#warn(
-      worker,
-      shown === path
-        ? `keeps ${path}, so it ignores the deployed copy. Omit that ${remedy}`
-        : `keeps ${path}/, so it ignores the deployed files there, such as ${example}. Move code out of that directory, and omit the rest ${remedy}`,
-    );
-  }
-
-  /** Creates and announces a directory for rescued files. */
-  async #startRescue(
-    worker: string,
-    names: readonly string[],
-    notice = `had written files without --keep (${names.join(", ")}). They stay`,
-    isMinor = false,
-  ): Promise<string> {
-    // Files that refuse no update can come with every deploy, so they must not displace the others.
-    const parent = this.#folder("rescued", isMinor ? `${worker}@logs` : worker);
-    const last = Number((await this.#disk.list(parent)).at(-1)) || 0;
-    const folder = join(
-      parent,
-      String(Math.max(last + 1, Math.floor(this.#dependencies.clock.wallNow()))),
-    );
-    await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
-    this.#warn(worker, `${notice} in ${folder} for up to ${rescueDays} days`);
-    return folder;
-  }
-
-  #warn(worker: string, text: string): void {
+  /** Returns the inventory, or rejects if no process may use the data. */
+  async #require(worker: string, keep?: readonly string[]): Promise<KeptInventory> {
     const { agent } = this.#options;
-    // The worker chooses the file names, and the message reaches terminals.
-    const message = `${worker} on agent ${agent} ${text}`.replace(/\p{Cc}/gu, "?");
-    this.#dependencies.log.warn(message);
-    void this.#dependencies.events.write([{ kind: unkeptEventKind, worker, agent, message }]);
+    if (await this.#isBeingRestored(worker))
+      throw new UnavailableDataError(`the data of ${worker} is being restored`);
+    const inventory = await this.#inspect(worker, keep);
+    const hasData = this.#recordOf(worker) || inventory.ledger.paths.length > 0 || keep?.length;
+    let problem = this.#describeOtherHolder(worker);
+    if (hasData) problem ??= describeMissingPaths(worker, agent, inventory);
+    if (!problem && !inventory.folder && keep?.length) problem = await this.#findBareKept();
+    if (problem) throw new UnavailableDataError(problem);
+    return inventory;
   }
 
-  #folder(kind: "kept" | "rescued", worker: string): string {
-    return join(this.#options.dataFolder, kind, withCaseTag(worker));
-  }
-}
-
-/** Returns the releases that have a file or directory at `path`, in the given order. */
-async function findCopies(disk: TreeDisk, releases: readonly InstalledRelease[], path: string) {
-  const copies = [];
-  for (const source of releases) {
-    const stats = await disk.statEntry(join(source.path, path)).catch(() => undefined);
-    if (stats && !stats.isSymbolicLink()) copies.push({ source, stats });
-  }
-  return copies;
-}
-
-/** Moves the entries below the path `below` that the directory `target` lacks into it. */
-function addMissing(
-  disk: TreeDisk,
-  release: InstalledRelease,
-  below: string,
-  target: string,
-): Promise<void> {
-  return disk.walkTree(release.path, (name, _, entry) => {
-    if (!name.startsWith(`${below}/`)) return isWithin(below, name);
-    return disk.withEntry(target, name.slice(below.length + 1), async (to) => {
-      const present = await disk.statEntry(to);
-      if (!present) await disk.rename(entry, to);
-      return present?.isDirectory() === true;
-    });
-  });
-}
-
-/**
- * Creates the directory `holder` with the file and its journals, which a stopped program may have
- * left. It collects them as hard links and then renames the directory, so that a crash cannot
- * separate a database from its WAL.
- */
-async function adoptFile(
-  disk: TreeDisk,
-  source: InstalledRelease,
-  path: string,
-  holder: string,
-  trash: string,
-) {
-  const staged = join(trash, "+");
-  await disk.makeFolder(staged);
-  // A later change of owner must not apply to a file of root that the program has linked here.
-  const owner = await disk.statEntry(source.path);
-  if (owner) await disk.transferTree(staged, owner);
-  await disk.withEntry(source.path, path, async (entry) => {
-    for (const suffix of ["", ...journalSuffixes]) {
-      if (!(await disk.statEntry(entry + suffix))?.isFile()) continue;
-      await disk.link?.(entry + suffix, join(staged, basename(path) + suffix));
+  /** A new worker's record lists no volumes, but the others show whether kept/ is one. */
+  async #findBareKept(): Promise<string | undefined> {
+    const { dataFolder, agent } = this.#options;
+    const root = await this.#disk.realPath(dirname(keptFolder(dataFolder, "any")));
+    for (const other of this.#entries.keys()) {
+      if (!root || !this.#recordOf(other)?.volumes?.some((it) => isWithin(root, it))) continue;
+      const inventory = await this.#inspect(other);
+      if (inventory.unmounted.some((it) => isWithin(root, it)))
+        return describeMissingPaths(other, agent, inventory);
     }
-    await syncFolderIfPossible(disk, staged);
-    await disk.rename(staged, holder);
-    await syncFolderIfPossible(disk, dirname(holder));
-    if (await disk.statEntry(entry))
-      await swap(disk, entry, join(holder, basename(path)), trash, path);
-  });
-}
-
-/** Moves the entry and any journals of it into the directory `aside`, and links it to `target`. */
-async function swap(
-  disk: TreeDisk,
-  entry: string,
-  target: string,
-  aside: string,
-  path: string,
-): Promise<void> {
-  const moved = join(aside, flatten(path));
-  for (const suffix of (await disk.statEntry(entry))?.isFile() ? journalSuffixes : []) {
-    if (await disk.statEntry(entry + suffix)) await disk.rename(entry + suffix, moved + suffix);
+    return undefined;
   }
-  disk.replaceWithLink(entry, target, moved);
+
+  #inspect(worker: string, keep?: readonly string[]): Promise<KeptInventory> {
+    const record = this.#recordOf(worker);
+    return inspectKeptData(this.#disk, this.#options.dataFolder, worker, record, keep);
+  }
+
+  /** Returns the last known record, if it pins the worker to this machine. */
+  #recordOf(worker: string): DataRecord | undefined {
+    const entry = this.#entries.get(worker);
+    const record = entry && recordOf(dataRecordSchema, entry);
+    return record?.identity === this.#options.identity ? record : undefined;
+  }
+
+  #describeOtherHolder(worker: string): string | undefined {
+    const entry = this.#entries.get(worker);
+    const record = entry && recordOf(dataRecordSchema, entry);
+    if (!record || record.identity === this.#options.identity) return undefined;
+    return describeMissingData(worker, record, "had another data directory");
+  }
+
+  async #readKeep(worker: string): Promise<readonly string[] | undefined> {
+    const [entry] = (await this.#dependencies.store.readKeys([keys.worker(worker)])).entries;
+    const record = entry && parseKnownPart(workerRecordSchema, entry);
+    return record && (record.spec.keep ?? []);
+  }
+
+  #isBeingRestored(worker: string): Promise<boolean> {
+    return hasPlacement(this.#disk, this.#options.dataFolder, worker);
+  }
+
+  #createLinker(worker: string, inventory: KeptInventory, { trash, pause }: ChangeOptions) {
+    const options = { dataFolder: this.#options.dataFolder, worker, inventory, trash };
+    return new KeptLinker(options, { disk: this.#disk, notices: this.#notices, pause });
+  }
+
+  /** The agent's other views already report an outage of the store. */
+  #log(worker: string, error: unknown): void {
+    const level = (error as NodeJS.ErrnoException).syscall ? "warn" : "debug";
+    this.#dependencies.log[level](`cannot update the kept data of ${worker}: ${errorText(error)}`);
+  }
+
+  #exclusively<Result>(worker: string, work: () => Promise<Result>): Promise<Result> {
+    const held = this.#queues.get(worker) ?? { queue: new SerialQueue(), calls: 0 };
+    this.#queues.set(worker, held);
+    held.calls++;
+    return held.queue.run(work).finally(() => --held.calls === 0 && this.#queues.delete(worker));
+  }
 }
 
-function flatten(path: string): string {
-  return path.replaceAll("/", "+");
+/** Returns the paths of `keep` that are neither kept nor inside another kept path. */
+function findNew(keep: readonly string[], kept: KeptInventory["paths"]): string[] {
+  const known = kept.map(({ path }) => path);
+  const isCovered = (path: string) =>
+    known.some((it) => isWithin(path, it)) || keep.some((it) => it !== path && isWithin(path, it));
+  return [...new Set(keep)].filter((path) => !isCovered(path)).sort();
 }

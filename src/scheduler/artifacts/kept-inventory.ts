@@ -107,7 +107,7 @@ export function describeMissingPaths(
     unmounted.length > 0
       ? `, because no volume is at ${unmounted.join(", ")}`
       : folder && ` in ${folder}`;
-  return `the kept data of ${worker}${what} is missing on agent ${agent}${where ?? ""}. Mount its volume or put the files back, and ${worker} starts automatically. If they are lost, run \`sudo portal data restore ${worker}\`. To continue with the data as it is now, stop ${worker} and run \`portal worker data move ${worker} ${agent}\``;
+  return `the kept data of ${worker}${what} is missing on agent ${agent}${where ?? ""}. Mount its volume or put the files back, and ${worker} starts automatically. If they are lost, run \`sudo portal data restore ${worker}\`. To continue with the data as it is now, stop ${worker}${unmounted.length > 0 ? ", remove any link to the volume," : ""} and run \`portal worker data move ${worker} ${agent}\``;
 }
 
 /**

@@ -231,16 +231,15 @@ describe.runIf(platform.hasFileLinks)("a kept file", () => {
     expect(warnings.join()).toContain("They stay in");
   });
 
-  test("whose link the program replaces stays in its release, and stops the next update", async () => {
+  test("whose link the program replaces stays in its release until the next update takes it over", async () => {
     const first = await deploy("v1", { keep: ["state.json"], files: { "state.json": "old" } });
     writeTree(first.path, { part: "new" });
     fs.renameSync(join(first.path, "part"), join(first.path, "state.json"));
     const again = await deploy("v1", { files: { "state.json": "old" } });
     expect(read(again, "state.json")).toBe("new");
-    await expect(deploy("v2")).rejects.toThrow("replaced the link to the kept state.json");
-    const both = { keep: ["state.json"], discard: ["*.json"] };
-    await expect(deploy("v2", both)).rejects.toThrow("replaced the link to the kept state.json");
-    await deploy("v2", { discard: ["state.json"] });
+    expect(fs.lstatSync(join(again.path, "state.json")).isFile()).toBe(true);
+    const next = await deploy("v2", { keep: ["state.json"], discard: ["*.json"] });
+    expect(read(next, "state.json")).toBe("new");
   });
 
   test.each([[[]], [keep]])("is taken over after a restore, with discard %j", async (discard) => {

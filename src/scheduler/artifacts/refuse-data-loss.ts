@@ -34,8 +34,8 @@ export async function readUpdateKind(
 
 /**
  * Rejects with the remedy if an update would leave data behind in `serving`. Scripts for earlier
- * releases deploy plain workers, so those are refused only for databases and for files that are
- * meant to be kept. `kept` lists the paths that are kept already, and `keep` those that will be.
+ * releases deploy plain workers, so those are refused only for databases. `kept` lists the paths
+ * that are kept already, and `keep` those that will be.
  */
 export async function refuseDataLoss(
   disk: TreeDisk,
@@ -43,32 +43,15 @@ export async function refuseDataLoss(
   kind: "app" | "worker",
   { kept, keep }: { readonly kept: readonly string[]; readonly keep: readonly string[] },
 ): Promise<void> {
-  const isIn = (paths: readonly string[], name: string) => paths.some((it) => isWithin(name, it));
-  const names = await findWritten(
-    disk,
-    withoutTolerated(serving),
-    undefined,
-    (name, isDatabase) => {
-      if (kept.includes(name)) return true;
-      if (isIn(keep, name) && !isIn(kept, name)) return false;
-      return kind === "app" || isDatabase;
-    },
-  );
-  // `discard` does not apply to a file that is still listed in `keep`.
-  for (const path of keep.filter((it) => kept.includes(it))) {
-    if ((await findWritten(disk, serving, path, (name) => name === path)).length > 0)
-      names.unshift(path);
-  }
+  const isLost = (name: string, isDatabase: boolean) =>
+    ![...kept, ...keep].some((it) => isWithin(name, it)) && (kind === "app" || isDatabase);
+  const names = await findWritten(disk, withoutTolerated(serving), undefined, isLost);
   if (names.length === 0) return;
   const paths = names.map((name) => name.replace(/\/$/, ""));
-  const replaced = paths.find((path) => isIn(kept, path));
   const setting = (field: string, values: readonly string[]) =>
     kind === "app" ? `\`${field}: [${values.join(", ")}]\`` : `--${field} ${values.join(",")}`;
   const add = kind === "app" ? "add to portal.yaml" : "deploy with";
-  const text =
-    replaced === undefined
-      ? `the new release would not have what the previous one has written (${names.join(", ")}): ${add} ${setting("keep", [...new Set([...keep, ...paths])])} to carry it over, or ${setting("discard", paths)} if it may be lost`
-      : `the program has replaced the link to the kept ${replaced}, so its newest data is only in ${serving.path}: copy it into a kept directory and make the program use that. Only then remove it from ${kind === "app" ? "`keep`" : "--keep"}, and ${add} ${setting("discard", [replaced])}`;
+  const text = `the new release would not have what the previous one has written (${names.join(", ")}): ${add} ${setting("keep", [...new Set([...keep, ...paths])])} to carry it over, or ${setting("discard", paths)} if it may be lost`;
   // The worker chooses the file names, and the message reaches terminals.
   throw new Error(text.replace(/\p{Cc}/gu, "?"));
 }

@@ -99,13 +99,15 @@ export class ReleaseFiles {
   /** Returns undefined unless the release is complete. */
   async describe(path: string, isInUse: boolean): Promise<InstalledRelease | undefined> {
     if (!(await this.#isComplete(path))) return undefined;
+    const mark = this.#fileOf("installed", path);
     const installedAt =
-      (await this.#disk.modifiedAt?.(this.#fileOf("installed", path))) ??
-      (await estimateInstallation(this.#disk, path));
+      (await this.#disk.modifiedAt?.(mark)) ?? (await estimateInstallation(this.#disk, path));
     const saved =
       parseJsonObject(await readTextFile(this.#disk, this.#fileOf("carried", path))) ?? {};
     const carried = new Map(Object.entries(saved as Record<string, CarriedAsset>));
-    return { path, installedAt, isInUse, carried };
+    // Only a copy that preserves times, as tar and `cp -a` make, is younger than its last change.
+    const isCopied = ((await this.#disk.createdAt?.(mark)) ?? 0) > installedAt;
+    return { path, installedAt, isInUse, carried, isCopied };
   }
 
   #fileOf(kind: "installed" | "carried", path: string): string {

@@ -35,6 +35,8 @@ export class ReleaseUsers {
   readonly #users = new Set<ReleaseUser>();
   /** The releases of the users that have started a process, longest running first. */
   readonly #started = new Map<ReleaseUser, string>();
+  /** The slots that have stopped their processes, and have not begun to start another. */
+  readonly #idle = new Set<string>();
   /** The end of each pause that is in progress, by the owner of the data. */
   readonly #pauses = new Map<string, Promise<void>>();
   readonly #fileAccess = new SerialQueue();
@@ -63,7 +65,26 @@ export class ReleaseUsers {
 
   remove(user: ReleaseUser): void {
     this.#users.delete(user);
+    if (![...this.#users].some((it) => idOf(it) === idOf(user))) this.#idle.delete(idOf(user));
     if (this.#started.delete(user)) this.#updateServing(user.order.worker);
+  }
+
+  noteIdle(user: ReleaseUser, isIdle: boolean): void {
+    if (isIdle && this.#users.has(user)) this.#idle.add(idOf(user));
+    else this.#idle.delete(idOf(user));
+  }
+
+  /**
+   * Whether no process can be using the data of `owner`, given that the slot of `self` has none. A
+   * slot that has not reported yet may have a process that an earlier agent started.
+   */
+  isIdle(owner: string, self: ReleaseUser | undefined): boolean {
+    return this.#othersOf(owner, self).every((it) => this.#idle.has(idOf(it)));
+  }
+
+  /** Whether the user is an instance of a service that may have a process. */
+  hasService(user: ReleaseUser): boolean {
+    return isService(user) && this.#started.has(user) && !this.#idle.has(idOf(user));
   }
 
   /** Returns the `discard` patterns of the generations that the worker runs or is changing to. */
@@ -92,19 +113,26 @@ export class ReleaseUsers {
   /**
    * Runs `work`, which may call `pause` to stop every process that shares the data of `owner`. The
    * processes start again when `work` has settled. A job must not run twice, so it makes `pause` reject.
+   * The slot of `self` is about to start its process, and is left alone.
    */
-  async withPause(owner: string, work: (pause: () => Promise<void>) => Promise<void>) {
-    const sharesData = (user: ReleaseUser) => ownerOf(user) === owner;
+  async withPause(
+    owner: string,
+    work: (pause: () => Promise<void>) => Promise<void>,
+    self?: ReleaseUser,
+  ) {
     const resumed = withResolvers<void>();
     const pause = async () => {
       if (this.#pauses.has(owner)) return;
-      const job = [...this.#started.keys()].filter(sharesData).find((it) => !isService(it));
-      if (job) {
-        const id = instanceId(job.order.worker, job.order.slot);
-        throw new Error(`the job ${id} may be using it. Deploy again when the job has ended`);
-      }
+      const others = this.#othersOf(owner, self);
+      const active = others.filter((it) => !this.#idle.has(idOf(it)));
+      const job = active.find((it) => this.#started.has(it) && !isService(it));
+      if (job)
+        throw new Error(
+          `the job ${idOf(job)} may be using it. Deploy again when the job has ended`,
+        );
       this.#pauses.set(owner, resumed.promise);
-      const stops = [...this.#users].filter(sharesData).map((it) => it.pause(resumed.promise));
+      for (const it of others) if (!active.includes(it)) void it.pause(resumed.promise);
+      const stops = active.map((it) => it.pause(resumed.promise));
       if (await settlesWithin(this.#dependencies.clock, maxPauseMs, Promise.all(stops))) return;
       throw new Error(`its processes did not stop within ${maxPauseMs / 1000} s`);
     };
@@ -112,6 +140,11 @@ export class ReleaseUsers {
       this.#pauses.delete(owner);
       resumed.resolve();
     });
+  }
+
+  #othersOf(owner: string, self: ReleaseUser | undefined): ReleaseUser[] {
+    const own = self && idOf(self);
+    return [...this.#users].filter((it) => ownerOf(it) === owner && idOf(it) !== own);
   }
 
   #runningReleases(worker: string): string[] {
@@ -144,6 +177,10 @@ export class ReleaseUsers {
 
 export function isService({ order: { spec } }: ReleaseUser): boolean {
   return spec.kind === "service" && !spec.schedule;
+}
+
+function idOf({ order }: ReleaseUser): string {
+  return instanceId(order.worker, order.slot);
 }
 
 function ownerOf({ order }: ReleaseUser): string {

@@ -22,6 +22,7 @@ import { type AssetDirectory, carryAssets, expireAssets } from "./carried-assets
 import type { KeptDirectories } from "./kept-directories.ts";
 import { PublicFiles } from "./public-files.ts";
 import { readUpdateKind, refuseDataLoss } from "./refuse-data-loss.ts";
+import { ReleaseData } from "./release-data.ts";
 import { ReleaseFiles, type ReleaseFilesDependencies } from "./release-files.ts";
 import { isService, type ReleaseUser, ReleaseUsers } from "./release-users.ts";
 import type { InstalledRelease } from "./written-files.ts";
@@ -50,8 +51,15 @@ export interface ReleaseHandle {
    * Calls for the same release share the work.
    */
   install(build?: BuildStep): Promise<void>;
+  /**
+   * Call it before every start of a process in the installed release. Rejects with a message for the
+   * user while the kept data cannot be used. A later call may succeed.
+   */
+  prepareStart(): Promise<void>;
   /** Reports that the handle's user has a process in the release. */
   noteStarted(): void;
+  /** Reports that the user's slot has stopped its processes on request. Never rejects. */
+  noteStopped(): Promise<void>;
   close(): void;
 }
 
@@ -70,6 +78,8 @@ interface Use {
 const maxUnused = 2;
 const pruneIntervalMs = 600_000;
 const storeRetryMs = 1_000;
+/** Interval at which the kept data is compared with its records, so that a loss is reported soon. */
+const reportIntervalMs = 5_000;
 
 export class Releases {
   readonly #disk: TreeDisk;
@@ -77,6 +87,7 @@ export class Releases {
   readonly #files: ReleaseFiles;
   readonly #public: PublicFiles;
   readonly #users: ReleaseUsers;
+  readonly #data: ReleaseData;
   readonly #dependencies: ReleasesDependencies;
   /** The releases that have open handles, by path. */
   readonly #uses = new Map<string, Use>();
@@ -92,6 +103,7 @@ export class Releases {
   #dataWatch: { close(): unknown } | undefined;
   #isPassQueued = false;
   #timer: Timer | undefined;
+  #reportTimer: Timer | undefined;
   #isClosed = false;
 
   constructor(dataFolder: string, dependencies: ReleasesDependencies) {
@@ -100,6 +112,14 @@ export class Releases {
     this.#files = new ReleaseFiles(this.#root, dependencies);
     this.#public = new PublicFiles(dataFolder, this.#files, dependencies);
     this.#users = new ReleaseUsers(dataFolder, dependencies);
+    this.#data = new ReleaseData({
+      ...dependencies,
+      users: this.#users,
+      files: this.#files,
+      changes: this.#dataChanges,
+      describe: (path) => this.#describe(path),
+      releasesOf: (worker) => this.#releasesOf(worker),
+    });
     this.#dependencies = dependencies;
   }
 
@@ -109,8 +129,13 @@ export class Releases {
     this.#uses.set(path, use);
     use.handles++;
     if (user) this.#users.add(user);
+    const { worker, dataOf: owner = worker, keep = [] } = request;
+    const data = { path, worker, owner, keep, runsAs: request.user, user };
+    this.#data.add(data);
     return {
       path,
+      prepareStart: () => this.#data.prepareStart(data),
+      noteStopped: () => this.#data.noteStopped(data),
       noteStarted: () => user && this.#users.noteStarted(user, path),
       install: async (build) => {
         if (!use.installation) {
@@ -123,15 +148,17 @@ export class Releases {
           use.installation = { done, abort };
         }
         await use.installation.done;
+        await this.#retryStore(path, () => this.#dependencies.kept.refresh(owner));
         if (user) await this.#refuseDataLoss(request, path, user);
         // Generations that share a release can differ in `keep`.
-        await this.#linkData(request, path);
+        await this.#data.install(data);
         await this.#shareAssets(request, path);
         if (user) await this.#public.publish(user.order, path);
         await this.#warnOfWritten(request.worker, path);
       },
       close: () => {
         if (user) this.#users.remove(user);
+        this.#data.remove(data);
         if (--use.handles > 0) return;
         use.installation?.abort.abort();
         this.#uses.delete(path);
@@ -154,6 +181,7 @@ export class Releases {
     this.#timer?.cancel();
     this.#timer = clock.setTimer(pruneIntervalMs, () => void this.prune(), { unref: true });
     this.#dataWatch ??= kept.watch(() => void this.prune());
+    if (!this.#reportTimer) this.#scheduleReport();
     this.#isPassQueued = true;
     return this.#passes
       .run(async () => {
@@ -171,6 +199,14 @@ export class Releases {
     this.#dataWatch?.close();
     for (const { installation } of this.#uses.values()) installation?.abort.abort();
     this.#timer?.cancel();
+    this.#reportTimer?.cancel();
+  }
+
+  #scheduleReport(): void {
+    const { clock, kept } = this.#dependencies;
+    const report = () => void kept.reportAll(this.#data.keepOf).then(() => this.#scheduleReport());
+    if (!this.#isClosed)
+      this.#reportTimer = clock.setTimer(reportIntervalMs, report, { unref: true });
   }
 
   async #install(
@@ -182,8 +218,10 @@ export class Releases {
     await this.#installing.get(path)?.catch(() => undefined);
     try {
       const isComplete = await this.#files.isComplete(path);
-      if (!isComplete)
+      if (!isComplete) {
+        await this.#dependencies.kept.forgetRelease(path);
         await this.#files.inStaging((staged) => this.#files.unpack(request, staged, path, signal));
+      }
       for (const parent of [dirname(this.#root), this.#root]) {
         if (request.user !== undefined) await this.#disk.allowTraversal(parent);
       }
@@ -224,9 +262,8 @@ export class Releases {
       const serving = await this.#describe(previous);
       if (!serving) return;
       const { dataOf = request.worker, keep = [] } = request;
-      await this.#users.withPause(dataOf, (pause) =>
-        this.#files.inStaging((trash) => kept.takeOverRestored(dataOf, serving, { trash, pause })),
-      );
+      // An update must not stop the running processes for a release that could not start.
+      await kept.check(dataOf, path, keep);
       await refuseDataLoss(this.#disk, serving, kind, { kept: await kept.list(dataOf), keep });
     });
   }
@@ -247,37 +284,6 @@ export class Releases {
       }
       await delay(this.#dependencies.clock, storeRetryMs);
     }
-  }
-
-  async #linkData(
-    { worker, keep = [], dataOf = worker }: ReleaseRequest,
-    path: string,
-  ): Promise<void> {
-    const { kept } = this.#dependencies;
-    const known = await kept.list(dataOf);
-    if (known.length + keep.length === 0) return;
-    const hasNew = keep.some((name) => !known.includes(name));
-    if (hasNew) await this.#requireData(dataOf, path);
-    await this.#dataChanges.run(async () => {
-      const own = await this.#describe(path);
-      if (!own?.isInUse) return;
-      const sources = hasNew ? await this.#releasesOf(dataOf) : [];
-      const users = [...this.#uses.values()].map(({ request: other }) =>
-        (other.dataOf ?? other.worker) === dataOf ? other.user : undefined,
-      );
-      // The release that is being replaced needs the links too, because it still receives data.
-      await this.#users.withPause(dataOf, async (pause) => {
-        for (const release of [own, ...sources.filter(({ isInUse }) => isInUse)]) {
-          await this.#files.inStaging((trash) =>
-            kept.link(dataOf, [...known, ...keep], release, { sources, users, trash, pause }),
-          );
-        }
-      });
-      // A worker that only shares the data, such as root's backup job, must not lock out its owner.
-      const owner = dataOf === worker ? undefined : this.#usesOf(dataOf)[0]?.[0];
-      if (hasNew || owner === undefined) await kept.giveTo(dataOf, owner ?? path);
-    });
-    if (hasNew && this.#timer) void this.prune();
   }
 
   /** Exchanges assets with the worker's other releases that are in use. Never rejects. */
@@ -318,7 +324,7 @@ export class Releases {
       return !this.#isClosed && (await this.#releasesOf(worker)).length === 0;
     };
     return kept
-      .sync(removeReleases)
+      .sync(removeReleases, this.#data.keepOf)
       .catch((error) =>
         log[error?.syscall ? "warn" : "debug"]("cannot update kept data", { error }),
       );
@@ -421,7 +427,12 @@ export class Releases {
         if (this.#latest.get(worker) === path) this.#latest.delete(worker);
         return true;
       });
-    return this.#files.inStaging((staged) => this.#dataChanges.run(() => moveTo(staged)));
+    const remove = async (staged: string) => {
+      if (this.#uses.has(path) || this.#isClosed) return;
+      await this.#data.vacate(worker, path);
+      await moveTo(staged);
+    };
+    return this.#files.inStaging((staged) => this.#dataChanges.run(() => remove(staged)));
   }
 }
 

@@ -45,6 +45,7 @@ export async function createRescueFolder(
   // The worker can see its own directory, so that is used only if it is the whole volume.
   const base = near === mount ? near : dirname(near);
   const folder = join(base, `${volumePrefix}${withCaseTag(group)}-${time}`);
+  if (await disk.statEntry(folder)) throw new Error(`${folder} is in the way. Move it elsewhere`);
   disk.replaceWithLink(listed, folder);
   await syncFolderIfPossible(disk, parent);
   await makeDurableFolder(disk, folder, base);

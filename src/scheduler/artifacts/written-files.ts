@@ -3,13 +3,18 @@
 // Every such file matters, unless the owner has listed it in `discard`.
 
 import type { Stats } from "node:fs";
+import { dirname, join } from "node:path";
+import { syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
+import { moveEntry } from "./move-entries.ts";
 
 export interface InstalledRelease {
   readonly path: string;
   /** When the release became complete, on the file system's clock. */
   readonly installedAt: number;
   readonly isInUse: boolean;
+  /** Whether the agent's directory has been copied since, which has changed every inode. */
+  readonly isCopied?: boolean;
   /** The files that the agent has copied in from other releases, by relative path. */
   readonly carried: Map<string, CarriedAsset>;
   /** Matches the written files that the worker can do without. */
@@ -59,14 +64,15 @@ export async function findWritten(
   return [...found];
 }
 
-/** Saves the files that the worker has written. `makeTarget` is called if there are any. */
-export function saveWritten(
+/** Durably saves the files that the worker has written. `makeTarget` is called if there are any. */
+export async function saveWritten(
   disk: TreeDisk,
   release: InstalledRelease,
   makeTarget: () => Promise<string>,
 ): Promise<void> {
   let target: string | undefined;
-  return disk.walkTree(release.path, async (name, stats, entry) => {
+  const folders = new Set<string>();
+  await disk.walkTree(release.path, async (name, stats, entry) => {
     if (isDiscarded(release, name)) return false;
     // A WAL is useless without its database, which may be unchanged.
     const wal = stats.isFile() ? await disk.statEntry(`${entry}-wal`) : undefined;
@@ -76,8 +82,10 @@ export function saveWritten(
     await disk.withEntry(target, name, (saved) =>
       (disk.link ?? disk.rename)(entry, saved).catch(() => disk.rename(entry, saved)),
     );
+    for (let at = name; at !== "."; at = dirname(at)) folders.add(join(target, dirname(at)));
     return false;
   });
+  for (const folder of folders) await syncFolderIfPossible(disk, folder);
 }
 
 /**
@@ -102,13 +110,13 @@ export async function mergeWritten(
   await forEachFile(async (_, to) => {
     hasCollision ||= (await disk.statEntry(to)) !== undefined;
   });
-  if (!hasCollision) await forEachFile(disk.rename);
+  if (!hasCollision) await forEachFile((from, to) => moveEntry(disk, from, to));
   return !hasCollision;
 }
 
 export function isWritten(release: InstalledRelease, name: string, stats: Stats): boolean {
   const since = release.carried.get(name)?.copiedAt ?? release.installedAt;
-  return stats.isFile() && stats.ctimeMs > since;
+  return stats.isFile() && (release.isCopied ? stats.mtimeMs : stats.ctimeMs) > since;
 }
 
 export function isWithin(path: string, directory: string): boolean {

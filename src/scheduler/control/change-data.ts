@@ -61,7 +61,12 @@ function applyChange(
   if (change.action === "forget")
     return [undefined, `no longer pinned to agent ${agent}; no files were deleted`];
   if (identity === undefined) throw noSuchAgent(agent);
-  return [{ agent, identity }, `pinned to agent ${agent}; no files were copied or deleted`];
+  // Without `paths`, the record promises nothing, so the agent accepts the data as it finds it.
+  const formerPaths = record.paths ?? record.formerPaths;
+  return [
+    { agent, identity, formerPaths },
+    `pinned to agent ${agent}; no files were copied or deleted`,
+  ];
 }
 
 /** Lists the owner of kept data and the workers that share it. */

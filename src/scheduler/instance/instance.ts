@@ -11,6 +11,7 @@ import { isAppUser } from "../../io/process/run-as.ts";
 import { type Ports, portNames, portVariables } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { withAbsolutePath } from "./absolute-path.ts";
+import { awaitPermission } from "./await-permission.ts";
 import { ClusterReload, programOf, reloadedRecord } from "./cluster-reload.ts";
 import { describeBytes, describeKill, describeMs, toMessage } from "./describe.ts";
 import { ExitPolicy, type RunResult } from "./exit-policy.ts";
@@ -23,6 +24,7 @@ import { hasKeyOf } from "./primary.ts";
 import type { ProbedRun, RunProbe } from "./probes.ts";
 import { redactSecrets } from "./redact-secrets.ts";
 import { Run } from "./run.ts";
+import { ignoreFailure } from "./run-files.ts";
 import { RunMonitor, type RunMonitorOptions } from "./run-monitor.ts";
 import type { RunRecord } from "./run-record.ts";
 import type {
@@ -279,6 +281,10 @@ export class ProcessInstance implements Instance {
   }
 
   async #launch(): Promise<Launched> {
+    const [host, isWanted, report] = [this.#host, () => this.#wants("run"), this.#set.bind(this)];
+    const interrupt = new AutoResetEvent(this.#dependencies.clock, host.detached);
+    this.#pause = interrupt;
+    await awaitPermission(this.#options.spec.kind, { host, interrupt, isWanted, report });
     const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
     const names = portNames(this.#options.spec);
     const assigned =
@@ -487,12 +493,4 @@ export class ProcessInstance implements Instance {
     this.#facts = { ...this.#facts, ...changes };
     this.#host.changed();
   }
-}
-
-/**
- * Ignores the failure of a file operation. The files serve only a later agent, and a full disk must
- * not stop supervision.
- */
-async function ignoreFailure(work: Promise<unknown>): Promise<void> {
-  await work.catch(() => undefined);
 }

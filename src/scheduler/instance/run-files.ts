@@ -77,3 +77,11 @@ export class RunFiles {
     return this.#queue.run(() => this.#disk.remove(this.#outcomePath));
   }
 }
+
+/**
+ * Ignores the failure of a file operation. The files serve only a later agent, and a full disk must
+ * not stop supervision.
+ */
+export async function ignoreFailure(work: Promise<unknown>): Promise<void> {
+  await work.catch(() => undefined);
+}

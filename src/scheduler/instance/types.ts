@@ -111,6 +111,8 @@ export interface InstanceHost {
   changed(): void;
   /** Logs a problem that the facts do not show. With `eventKind`, it also becomes an event. */
   warn(message: string, eventKind?: "killed"): void;
+  /** Called before each launch. Rejects with the reason while the program must not start. */
+  prepareStart?(): Promise<void> | undefined;
   /**
    * Called just before a program starts. Returns false if the slot may have been reassigned. An
    * agent that was paused notices that only when its timers fire, and an overdue restart could fire

@@ -42,6 +42,7 @@ export type AlertKind =
   | "agent-lost"
   | "backup-failed"
   | "backup-overdue"
+  | "missing-data"
   | "test";
 
 export type WebhookRecord = z.output<typeof webhookRecordSchema>;

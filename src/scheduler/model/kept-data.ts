@@ -57,6 +57,8 @@ export const dataRecordSchema = z.object({
   volumes: z.array(z.string()).optional(),
   /** Explains, with the remedies, why the data cannot be used. The agent sets and removes it. */
   problem: z.string().optional(),
+  /** The planner sets this once it has queued the alert for `problem`. */
+  isReported: z.boolean().optional(),
   /** The value of `paths` before a move. The agent keeps those that its disk has. */
   formerPaths: z.array(z.string()).optional(),
   /** The identity of the machine that had the data before a restore. Its agent removes this field. */

@@ -129,6 +129,8 @@ export class ClusterState {
   readonly drains = new Map<string, DrainRecord>();
   /** The location of kept data by worker, including deleted workers. */
   readonly data = new Map<string, DataRecord>();
+  /** The entries of those records that report a problem for which no alert has been queued. */
+  readonly unreportedData = new Map<string, Entry>();
   /** Backup records by agent. It is empty if the servers have no backups. */
   readonly backups = new Map<string, Observed<BackupRecord>>();
   /** Listener records by worker and agent. `seenMs` is when their addresses last changed. */
@@ -289,6 +291,8 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.data,
     (cluster, entry, { names: [name = ""] }) => {
       setOrDelete(cluster.data, name, entry && parseRecord(dataRecordSchema, entry));
+      const { problem, isReported } = cluster.data.get(name) ?? {};
+      setOrDelete(cluster.unreportedData, name, problem && !isReported ? entry : undefined);
       return true;
     },
   ],

@@ -2,7 +2,8 @@
 // `keep`, so two machines never start separate copies of the data. `Machines` enforces it.
 
 import { keys } from "../model/keys.ts";
-import { putJson } from "../store/store.ts";
+import { putJson, unchangedEntry } from "../store/store.ts";
+import { jsonOf } from "./cluster-state.ts";
 import { placementRequestOf } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { isReady, type ReplicaSet } from "./replica-set.ts";
@@ -31,4 +32,16 @@ export function pinData(builder: PlanBuilder, replicaSet: ReplicaSet): boolean {
     event: { kind: "place", worker, agent, message: `${worker} keeps its data on agent ${agent}` },
   });
   return true;
+}
+
+/** Queues one alert when an agent reports that kept data is missing. The agent writes the event. */
+export function alertMissingData(builder: PlanBuilder): void {
+  for (const [worker, entry] of builder.cluster.unreportedData) {
+    const { agent, problem: message = "" } = builder.cluster.data.get(worker) ?? {};
+    const marked = putJson(entry.key, { ...jsonOf(entry), isReported: true });
+    builder.addAction({
+      conditions: [unchangedEntry(entry)],
+      changes: [marked, ...builder.alert({ kind: "missing-data", worker, agent, message })],
+    });
+  }
 }

@@ -9,7 +9,7 @@ import { untriedAddress } from "./addresses.ts";
 import { deleteOrphan, hasActiveProcess, waitsForApp } from "./app-processes.ts";
 import { alertBackupProblems } from "./backup-alerts.ts";
 import type { Allocation, ClusterState, WorkerState } from "./cluster-state.ts";
-import { pinData } from "./data-pins.ts";
+import { alertMissingData, pinData } from "./data-pins.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
@@ -83,6 +83,7 @@ export function plan(cluster: ClusterState, now: Now): Plan {
   }
   pruneAccessRecords(builder);
   alertBackupProblems(builder);
+  alertMissingData(builder);
   const { actions, reasons, slotReasons, replanAtMs, needs, needsAuthStatus } = builder;
   return { actions, reasons, slotReasons, replanAtMs, needs: [...needs], needsAuthStatus };
 }

@@ -267,6 +267,9 @@ function problemsOf(
     const text = message || `is ${instance.phase === "running" ? "not ready" : instance.phase}`;
     byMessage.set(text, [...(byMessage.get(text) ?? []), instance]);
   }
+  // A process may still be running, and a stopped worker has no instance that could report this.
+  const { problem } = cluster.data.get(record.spec.dataOf ?? worker.name) ?? {};
+  if (problem && ![...byMessage.keys()].some((it) => it.includes(problem))) problems.push(problem);
   const backoffs: WorkerView["backoffs"] = [];
   for (const [message, group] of byMessage) {
     const ids = someOf(group.map(({ id }) => id));
