@@ -15,6 +15,7 @@ import {
   loadOrRecall,
   readSettings,
 } from "../../operations/server-backup/backup-settings.ts";
+import { isDumpSnapshot } from "../../operations/server-backup/dumps-catalog.ts";
 import {
   Repository,
   type Snapshot,
@@ -31,6 +32,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { age } from "../worker/describe.ts";
 import { onlyName, withOperator } from "../worker/scheduler-run.ts";
+import { dumpListing } from "./dump-listing.ts";
 import { awaitLock } from "./this-machine.ts";
 
 const files = serverFiles();
@@ -40,7 +42,7 @@ const backupsOff = () =>
 export async function backUp(
   run: CommandRun,
   words: string[],
-  flags: { ifEnabled?: boolean; loaded?: string },
+  flags: { ifEnabled?: boolean; loaded?: string; resume?: string },
 ) {
   rejectArguments(words, "`portal setup --backup LOCATION` chooses where backups go");
   const machine = await readServer();
@@ -67,7 +69,7 @@ export async function backUp(
   const exec = ["portal", "worker", "exec", "--remote", "--wait-timeout=1h"];
   await withOperator(run, async ({ store }) =>
     backUpServer(server, {
-      ...{ ...common, store, loaded: flags.loaded },
+      ...{ ...common, store, loaded: flags.resume ?? flags.loaded, isHourly: flags.ifEnabled },
       saveStore: (await host.read(settingsPath("member"))) ? saveStore : undefined,
       runInWorker: (worker, command) => runProgram([...exec, worker, "--", ...command]),
     }),
@@ -79,16 +81,21 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
   const app = words.length > 0 ? onlyName(words, "app", "portal data list shop") : undefined;
   await readServer();
   const all = await new Repository(await requireSettings(run)).list();
+  const { dumps, dumpRows } = dumpListing(all, app);
   const backups = all
+    .filter((it) => !isDumpSnapshot(it))
     .map((it) => ({ id: it.short_id, time: timeOf(it), server: it.hostname, ...workersIn(it) }))
     .filter(({ data }) => app === undefined || data.includes(app));
-  if (run.isJson) return run.printJson({ backups });
-  if (backups.length === 0) return run.cli.note(`There is no backup${app ? ` of ${app}` : ""}.`);
+  if (run.isJson) return run.printJson({ backups, dumps });
+  if (backups.length + dumps.length === 0)
+    return run.cli.note(`There is no backup${app ? ` of ${app}` : ""}.`);
   const rows = backups.map(({ id, time, server, data, partial }) => {
     const names = data.map((name) => (partial.includes(name) ? `${name} (incomplete)` : name));
     return [id, time, server, names.join(", ")];
   });
-  await run.cli.print(plainTable(["ID", "TIME", "SERVER", "DATA"], rows, run.screen));
+  await run.cli.print(
+    plainTable(["ID", "TIME", "SERVER", "DATA"], [...rows, ...dumpRows], run.screen),
+  );
 }
 
 /** Returns a phrase for the backup, and warns of the apps whose data in it is doubtful. */

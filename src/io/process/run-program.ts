@@ -53,7 +53,7 @@ export function runProgram(
 }
 
 /** The kernel's counters include sockets. SIGKILL is needed, because a cleanup would hang too. */
-function killWhenIdle(child: ChildProcess, idleMs: number): void {
+export function killWhenIdle(child: ChildProcess, idleMs: number): void {
   let bytesBefore = 0;
   const timer = setInterval(async () => {
     const counters = await readFile(`/proc/${child.pid}/io`, "utf8").catch(() => "");

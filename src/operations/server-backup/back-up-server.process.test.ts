@@ -123,7 +123,7 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     rmSync(join(folder, "agent"), { recursive: true });
     const kill = () => expect.unreachable("killed");
     await expect(restoreOnTwo(kill)).rejects.toThrow("killed");
-    expect(await restoreOnTwo()).toEqual([expect.stringContaining("--loaded shop")]);
+    expect(await restoreOnTwo()).toEqual([expect.stringContaining("--resume shop")]);
     expect(["shop", "shop.mailer"].map((name) => world.record(name)?.stopped)).toEqual([
       false,
       true,
@@ -147,7 +147,7 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     for (const name of readdirSync(data())) rmSync(join(data(), name), { recursive: true });
     writeFileSync(join(data(), "dump"), "restored");
     setDump("no_such_password | gzip > new && mv new dump");
-    await expect(backUp(server("two"))).rejects.toThrow("shop makes no new dump until");
+    await expect(backUp(server("two"))).rejects.toThrow("shop makes no new dump, because");
     await expect(backUp(server("two"), "shop")).rejects.toThrow("The backup has failed");
     expect(world.json(keys.backup("two"))).toMatchObject({
       error: "the backup command of shop failed",

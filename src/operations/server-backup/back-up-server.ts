@@ -22,6 +22,7 @@ import { putJson, type Store, unchangedEntry } from "../../scheduler/store/store
 import { destinationKey, lastSettingsPath, readSettings } from "./backup-settings.ts";
 import { copyDatabases } from "./copy-databases.ts";
 import { type BackupCommandDependencies, runBackupCommands } from "./dumps-in-files.ts";
+import { type DumpDependencies, forgetOldDumps, saveDumps } from "./dumps-save.ts";
 import { clusterOf, literalPattern, type Repository, type Writer } from "./repository.ts";
 import { thinOut } from "./retention.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
@@ -35,7 +36,7 @@ export interface Server {
   readonly files: ServerFiles;
 }
 
-export interface BackupDependencies extends BackupCommandDependencies {
+export interface BackupDependencies extends BackupCommandDependencies, DumpDependencies {
   readonly store: Store;
   readonly repository: Repository;
   /** The server's settings and certificates. Missing paths are skipped. */
@@ -59,10 +60,13 @@ export async function backUpServer(
   try {
     const tags = await prepareData(server, cluster, dependencies, problems);
     problems.push(...(await saveFiles(server, tags, writer, dependencies)));
+    problems.push(...(await saveDumps(server.cluster, writer, dependencies)));
     if (problems.length === 0) succeededAt = startedAt;
     problems.unshift(...(await findSecondWriter(server, repository)));
-    if (before && dayOf(before.startedAt) !== dayOf(startedAt))
+    if (before && dayOf(before.startedAt) !== dayOf(startedAt)) {
+      await forgetOldDumps(repository, writer);
       await thinOut(repository, writer, [...cluster.data.keys()]);
+    }
   } catch (error) {
     problems.unshift(errorText(error));
   }

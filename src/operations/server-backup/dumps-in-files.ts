@@ -1,5 +1,10 @@
 // Runs the `backup:` commands of portal.yaml, which write a dump into an app's kept data before the
-// server's files are saved.
+// server's files are saved. `dump:` is their successor, which needs no kept data (dumps-save.ts).
+//
+// A restore brings such a file back, and its owner may need it at that path: if the database was lost
+// too, the next command would replace it with the dump of an empty one. The commands therefore pause
+// after a restore, and the backup reports that until the owner resumes them. Portal cannot know
+// whether the database has survived, so no message advises loading the file.
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +16,7 @@ import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
 import type { ServerFiles } from "./server-files.ts";
 
 export interface BackupCommandDependencies {
-  /** The worker whose restored dump the user has loaded, if any. */
+  /** The worker whose paused backup commands the user resumes, if any. */
   readonly loaded?: string | undefined;
   runInWorker(worker: string, command: readonly string[]): Promise<ProgramResult>;
   /** Reports details that are not meant for other apps' tokens, which can read the record. */
@@ -20,9 +25,9 @@ export interface BackupCommandDependencies {
 
 /** More output than this is probably the dump itself, which would be lost without notice. */
 const maxOutputLength = 10_000;
-const dumpAdvice = "Its output is not saved. Redirect the dump to a file in a kept directory.";
+const dumpAdvice = "Its output is not saved. To save it, rename `backup` to `dump` in portal.yaml.";
 /** A failure in a pipeline must count, and the sh of Debian 12 has no pipefail. */
-const dumpShell = ["/bin/bash", "--norc", "-o", "pipefail", "-c"];
+export const dumpShell = ["/bin/bash", "--norc", "-o", "pipefail", "-c"];
 
 /**
  * Runs the backup commands that write to a worker's data, which must be on this server. Adds their
@@ -66,5 +71,5 @@ export function dumpsOf(cluster: ClusterState, owner: string) {
 }
 
 export function describeRestoredDump(worker: string): string {
-  return `${worker} makes no new dump until you load the restored one and run \`sudo portal data backup --loaded ${worker}\``;
+  return `${worker} makes no new dump, because that would overwrite the restored dump file. The restore has not changed its database. \`sudo portal data backup --resume ${worker}\` resumes the dumps, and the earlier backups keep that file`;
 }

@@ -1,4 +1,4 @@
-// Defines `portal data`, which takes, lists and restores the backups of `portal setup --backup`.
+// Defines `portal data`, which takes, lists, restores and loads the backups of `portal setup --backup`.
 
 import type { Command } from "commander";
 import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
@@ -17,11 +17,15 @@ export function dataCommand(cli: Cli, program: Command): Command {
     examples: ["portal data backup"],
     load: async () => (await actions()).backUp,
   })
-    .option("--if-enabled", "succeed without a backup if `portal setup --backup` has not been run")
-    .option("--loaded <app>", "resume the app's dumps, because you have loaded the restored one");
+    .option(
+      "--if-enabled",
+      "as the timer does, succeed if backups are off, and skip dumps that are recent",
+    )
+    .option("--resume <app>", "resume the app's `backup` command, which a restore has paused")
+    .option("--loaded <app>", "the same as --resume");
   clientCommand(cli, group, {
     usage: "list [app]",
-    summary: "List the backups of all servers, or those of one app's data",
+    summary: "List the backups and dumps of all servers, or those of one app",
     examples: ["portal data list shop"],
     load: async () => (await actions()).list,
   });
@@ -35,5 +39,17 @@ export function dataCommand(cli: Cli, program: Command): Command {
   })
     .option("--to <time|id>", "use the last backup up to this time, or this backup")
     .option("--yes", "do not ask for confirmation on a terminal");
+  clientCommand(cli, group, {
+    usage: "load <app> <command>",
+    summary: "Feed a dump of an app's database to a command that loads it",
+    details:
+      "Use it only if the database has lost its data, because a load can delete newer rows. The dump is the output of `dump` in portal.yaml, and is verified first. The command runs in bash with the app's code and secrets, and reads the dump from standard input.",
+    examples: [
+      `portal data load shop 'psql -v ON_ERROR_STOP=1 --single-transaction "$DATABASE_URL"'`,
+    ],
+    load: async () => (await import("../../setup/load-action.ts")).load,
+  })
+    .option("--to <time|id>", "use the last dump up to this time, or this dump")
+    .option("--yes", "do not ask for confirmation; required without a terminal");
   return group;
 }

@@ -1,0 +1,191 @@
+// Saves and loads dumps with the real restic and a real agent. test/deploy/django.mjs covers a cluster.
+
+import { spawnSync } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { existsSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
+import { removeFolder } from "../../../test/support/remove-folder.ts";
+import { silentLogger } from "../../base/log/logger.ts";
+import { runCommandLine } from "../../cli/cli.ts";
+import { testIo } from "../../cli/testing/test-io.ts";
+import { Client } from "../../client/client.ts";
+import { streamProgram } from "../../io/process/stream-program.ts";
+import { ManualClock } from "../../io/testing/manual-clock.ts";
+import { Portal } from "../../portal.ts";
+import type { Agent } from "../../scheduler/agent/agent.ts";
+import { openAgent } from "../../scheduler/agent/open-agent.ts";
+import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { type Dump, listDumps } from "./dumps-catalog.ts";
+import { loadDump } from "./dumps-load.ts";
+import { type DumpDependencies, forgetOldDumps, saveDumps } from "./dumps-save.ts";
+import { Repository } from "./repository.ts";
+
+ignoreStalls();
+
+const hasPrograms = ["restic", "setpriv"].every((name) => !spawnSync(name, ["--help"]).error);
+const digest = (bytes: Buffer) => createHash("sha256").update(bytes).digest("hex");
+const failed = ["the dump of shop failed"];
+
+// Each test builds on the repository of the earlier ones, because every call of restic derives a key.
+describe.skipIf(!hasPrograms)("an app's dumps", { timeout: 180_000 }, () => {
+  const contents = randomBytes(12_000_000);
+  let folder: string;
+  let portal: Portal;
+  let client: Client;
+  let store: ClientStore;
+  let agent: Agent;
+  let repository: Repository;
+  let warnings: string[];
+  const writer = { tags: ["id=one", "cluster=a"], warn: (text: string) => warnings.push(text) };
+  const path = (name: string) => join(folder, name);
+  const dumps = async () => listDumps(await repository.list());
+  const appears = (name: string) =>
+    vi.waitFor(() => expect(existsSync(path(name))).toBe(true), { timeout: 120_000 });
+
+  async function command(...words: string[]) {
+    const { io, err } = testIo({ env: { PORTAL_ENDPOINTS: portal.endpoints.join() } });
+    expect(await runCommandLine(words, io), err()).toBe(0);
+  }
+
+  function save(script: string, options: Partial<DumpDependencies> = {}) {
+    writeFileSync(path("script"), script);
+    return saveDumps("a", writer, { store, repository, ...options });
+  }
+
+  function load(line: string, confirm = async (_: Dump) => {}) {
+    const author = { store, by: "test", now: Date.now, events: { write: async () => {} } };
+    const note = (bytes: Buffer) => warnings.push(String(bytes));
+    const dependencies = { author, repository, confirm, onOutput: note, onErrors: note };
+    return loadDump({ worker: "shop", line: `cd ${folder}; ${line}` }, dependencies);
+  }
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "portal-dumps-"));
+    writeFileSync(path("contents"), contents);
+    portal = await Portal.start({ memory: true });
+    client = new Client({ endpoints: portal.endpoints });
+    store = new ClientStore(client);
+    const limits = { leaseTtlMs: 60_000, reserveCpu: 0, reserveMemoryBytes: 0 };
+    const machine = { dataFolder: path("agent"), environment: process.env };
+    agent = await openAgent(
+      { name: "one", version: "1", labels: {}, endpoints: "", plans: true, ...limits, ...machine },
+      { store, log: silentLogger },
+    );
+    await agent.registered;
+    const dump = `dumpCommand=cd ${folder}; . ./script`;
+    await command("worker", "create", "shop", "--", "sleep", "600");
+    await command("worker", "set", "shop", dump);
+    const variables = { RESTIC_REPOSITORY: path("repository") };
+    const cacheFolder = path("cache");
+    repository = new Repository({ location: "there", variables, key: "key", cacheFolder });
+    await repository.open(true);
+  }, 120_000);
+
+  beforeEach(() => {
+    warnings = [];
+    vi.restoreAllMocks();
+  });
+
+  afterAll(async () => {
+    await agent.end("stop-workers");
+    await client.close();
+    await portal.close();
+    await removeFolder(folder);
+  });
+
+  test("binary output is saved once an hour, and loaded exactly", async () => {
+    expect(await save("cat contents; echo noise >&2", { isHourly: true })).toEqual([]);
+    expect(await save("exit 1", { isHourly: true })).toEqual([]);
+    const dump = await load("cat > loaded");
+    expect(dump).toMatchObject({ bytes: contents.length, hostname: "dump:shop" });
+    expect(digest(readFileSync(path("loaded")))).toBe(digest(contents));
+    // Every release selects a server's snapshots by these tags.
+    expect([dump.tags, dump.receipt.tags].join()).not.toMatch(/\b(id=|data=|store)/);
+    vi.spyOn(Date, "now").mockReturnValue(Date.now() + 46 * 60_000);
+    expect(await save("exit 1", { isHourly: true })).toEqual(failed);
+  });
+
+  test("a dump that fails or is empty is reported without its output", async () => {
+    expect(await save("(cat contents; echo no password >&2; exit 3) | cat")).toEqual(failed);
+    expect(await save("true")).toEqual(failed);
+    expect(warnings).toEqual([
+      "the dump of shop failed: its command exited with code 3\nno password",
+      expect.stringContaining("it is empty"),
+    ]);
+  });
+
+  test("a dump that hangs is stopped", async () => {
+    const clock = new ManualClock();
+    const saving = save("trap 'touch stopped; exit' HUP; touch started; sleep 600 & wait", {
+      clock,
+    });
+    await appears("started");
+    clock.advance(30 * 60_000);
+    expect(await saving).toEqual(failed);
+    expect(warnings.join()).toContain("printed nothing for 30 minutes");
+    await appears("stopped");
+  });
+
+  test("a snapshot of a stream that was cut off is no dump", async () => {
+    // restic reads end of file and succeeds, as it can when the backup is killed.
+    const write = repository.write.bind(repository);
+    vi.spyOn(repository, "write").mockImplementationOnce(async (words) => {
+      await write(words, writer, (command, options = {}) =>
+        streamProgram(command, options, (restic) => restic.write(contents.subarray(0, 1000))),
+      );
+      throw new Error("killed");
+    });
+    const before = await repository.list();
+    expect(await save("cat contents")).toEqual(failed);
+    expect(await repository.list()).toHaveLength(before.length + 1);
+    vi.spyOn(Date, "now").mockReturnValue(Date.now() + 25 * 3_600_000);
+    await forgetOldDumps(repository, writer);
+    const left = await repository.list();
+    expect([left.length, listDumps(left).map((it) => it.bytes)]).toEqual([2, [contents.length]]);
+  });
+
+  test("a load reports a command that fails or ignores the dump, and obeys a refusal", async () => {
+    await expect(load("echo denied >&2; exit 2")).rejects.toThrow("exited with code 2");
+    expect(warnings).toEqual(["denied\n"]);
+    await expect(load("true")).rejects.toThrow("before it had read the whole dump");
+    await expect(load("touch ran", () => Promise.reject(new Error("no")))).rejects.toThrow("no");
+    expect(existsSync(path("ran"))).toBe(false);
+  });
+
+  test("a load whose second read fails never passes on the end of the input", async () => {
+    const read = repository.read.bind(repository);
+    let reads = 0;
+    vi.spyOn(repository, "read").mockImplementation(async (words, run) => {
+      const output = await read(words, run);
+      if (words[0] === "dump" && ++reads === 2) throw new Error("the location is gone");
+      return output;
+    });
+    const line = "trap 'touch hung-up; exit' HUP; cat > /dev/null && touch committed";
+    await expect(load(line)).rejects.toThrow("The load has failed: the location is gone");
+    await appears("hung-up");
+    expect(existsSync(path("committed"))).toBe(false);
+  });
+
+  test("a dump that differs from its receipt is not fed to the command", async () => {
+    const all = await repository.list();
+    const changed = (tag: string) => tag.replace(/^sha256=/, "sha256=0");
+    vi.spyOn(repository, "list").mockResolvedValue(
+      all.map((it) => ({ ...it, tags: it.tags?.map(changed) ?? [] })),
+    );
+    await expect(load("touch ran")).rejects.toThrow("nothing was loaded: the dump differs");
+    expect(existsSync(path("ran"))).toBe(false);
+  });
+
+  test("an unreachable repository fails the dump, and a stopped app makes none", async () => {
+    renameSync(path("repository"), path("unmounted"));
+    expect(await save("cat contents")).toEqual(failed);
+    renameSync(path("unmounted"), path("repository"));
+    await command("worker", "stop", "shop");
+    expect(await save("cat contents")).toEqual([]);
+    expect(warnings.at(-1)).toBe("shop is stopped, so it makes no dump");
+    expect(await dumps()).toHaveLength(1);
+  });
+});
