@@ -20,7 +20,13 @@ import { askPassword } from "../ask-password.ts";
 import { readAll } from "../cli-io.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { list } from "./server-actions.ts";
-import { type BackupFlags, finishRestore, planBackups, restoreFirst } from "./setup-backups.ts";
+import {
+  type BackupFlags,
+  finishRestore,
+  planBackups,
+  planStoreAdaptation,
+  restoreFirst,
+} from "./setup-backups.ts";
 import { clusterDependencies, lockSettings } from "./this-machine.ts";
 
 interface SetupFlags extends BackupFlags {
@@ -63,14 +69,14 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   const isToken = flags.join?.startsWith("portal://");
   const join = isToken ? flags.join : flags.join && (await readInput(run, "--join", flags.join));
   const acmeCa = flags.acmeCaFile && (await readInput(run, "--acme-ca-file", flags.acmeCaFile));
-  const source = await restoreFirst(run, flags);
+  const { source, isRepeated } = (await restoreFirst(run, flags, options)) ?? {};
   const backups = await planBackups(run, flags.backup, source);
   // The plan depends on the restored settings.
-  if (source && flags.dryRun) return;
+  if (source && !isRepeated && flags.dryRun) return;
   const caddy = new CaddyAdmin(frontDoorSocket);
   const plan = await planSetup(
     { ...options, login, join, acmeCa },
-    { ...clusterDependencies(run), caddy },
+    { ...clusterDependencies(run), caddy, adaptStore: await planStoreAdaptation() },
   );
 
   const lines = [...plan.steps, ...(backups ? [backups] : [])]
@@ -83,8 +89,13 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
   if (lines) await cli.print("Applying the plan ...\n");
   await plan.apply();
   await using client = plan.connect();
-  const result =
-    ((await backups?.apply(client)) ?? "") + (source ? await finishRestore(client) : "");
+  const backupText = (await backups?.apply(client)) ?? "";
+  const restore = source && (await finishRestore(run, client, options));
+  const result = backupText + (restore?.text ?? "");
+  if (restore?.error) {
+    await cli.print(`${result}\n`);
+    throw restore.error;
+  }
   if (join === undefined) return cli.print(nextSteps(plan.settings) + (result || backupAdvice));
   await cli.print(joined);
   await list(run);

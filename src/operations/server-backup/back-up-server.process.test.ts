@@ -64,13 +64,13 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
 
   /** Returns the remaining steps. */
   async function restoreOnTwo(whenStopped = () => {}) {
-    const setStopped = async (names: string[], isStopped: boolean) => {
-      for (const name of names) await stopWorker(author, name, isStopped);
-      if (isStopped) whenStopped();
+    const stop = async (names: string[]) => {
+      for (const name of names) await stopWorker(author, name, true);
+      whenStopped();
     };
-    const none = { giveToApp: async () => {}, confirm: async () => {} };
-    const dependencies = { author, repository, host: systemHost, setStopped, ...none };
-    return restoreData({ ...server("two"), worker: "shop" }, dependencies);
+    const none = { giveToApp: async () => {}, confirm: async () => {}, awaitStart: async () => {} };
+    const dependencies = { author, repository, host: systemHost, stop, ...none };
+    return (await restoreData({ ...server("two"), worker: "shop" }, dependencies)).steps;
   }
 
   beforeAll(async () => {
@@ -128,7 +128,7 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
       false,
       true,
     ]);
-    expect(world.json(keys.data("shop"))).toEqual({
+    expect(world.json(keys.data("shop"))).toMatchObject({
       agent: "two",
       identity: "two",
       replaces: "one",

@@ -1,73 +1,79 @@
-// Tests which backups a restore accepts. A list of tags takes the place of restic.
+// Tests which backups a restore accepts, and what it does with them, with the real restic.
 
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { writeTree } from "../../io/archive/testing/archives.ts";
+import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import { writeLedger } from "../../scheduler/artifacts/link-ledger.ts";
 import { stopWorker } from "../../scheduler/control/worker-changes.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
 import { MemoryHost } from "../setup/testing/memory-host.ts";
 import { backUpServer, backUpWithoutStore } from "./back-up-server.ts";
-import type { Repository, Snapshot, Writer } from "./repository.ts";
-import { restoreData } from "./restore-data.ts";
+import { Repository, type Snapshot } from "./repository.ts";
+import { type DataRestoreOptions, restoreData } from "./restore-data.ts";
 import { serverFiles } from "./server-files.ts";
+import { createTestRepository, hasBackupPrograms } from "./testing/test-repository.ts";
 
-/** Runs shop on the server one, beside the empty server two. */
-function startSite(backupCommand?: string) {
-  const folder = mkdtempSync(join(tmpdir(), "portal-restore-data-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+/** Runs shop on the server one, beside the empty server two. Both use the same directory. */
+async function startSite(backupCommand?: string) {
+  const root = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), "portal-restore-data-")));
+  onTestFinished(() => fs.rmSync(root, { recursive: true }));
   const world = new PlanWorld(systemClock);
   const author = { ...world.author, store: world.store.client() };
-  const files = serverFiles(folder);
+  const files = serverFiles(join(root, "agent"));
+  const kept = join(files.kept, "shop");
   const server = (agent: string) => ({ agent, identity: agent, cluster: "c", files });
-  const snapshots: Snapshot[] = [];
-  const seen = { restored: -1 };
-  const repository = {
-    list: async () => snapshots,
-    read: async () => "[]",
-    write: async () => "",
-    async save(words: readonly string[], writer: Writer) {
-      const tags = [...writer.tags, ...words.flatMap((it) => /^--tag=(.*)/.exec(it)?.[1] ?? [])];
-      const short_id = String(snapshots.length).padStart(8, "0");
-      snapshots.push({ short_id, time: new Date().toISOString(), hostname: "", paths: [], tags });
-      return { id: short_id, unread: [] };
-    },
-    async download(snapshot: Snapshot) {
-      seen.restored = snapshots.indexOf(snapshot);
-      mkdirSync(join(files.download, files.kept, "shop"), { recursive: true });
-    },
-  } as Partial<Repository> as Repository;
+  const repository = new Repository(createTestRepository(root));
+  const host = new MemoryHost();
+  const seen = { restored: "", warnings: [] as readonly string[], stops: 0 };
   const runInWorker = async () => ({ exitCode: 0, output: "INSERT;".repeat(2000), errors: "" });
   const common = { repository, settingsPaths: [], saveStore: undefined, warn() {}, runInWorker };
   const setStopped = async (names: string[], isStopped: boolean) => {
     for (const name of names) await stopWorker(author, name, isStopped);
     world.settle();
   };
+  const keep = async (...paths: string[]) => {
+    world.put(keys.data("shop"), { agent: "one", identity: "one", paths, filled: [] });
+    const ledger = { paths, releases: {}, replacing: [] };
+    await writeLedger(systemTreeDisk, files.agentFolder, "shop", ledger);
+  };
   for (const name of ["one", "two"]) world.agent(name);
-  world.put(keys.data("shop"), { agent: "one", identity: "one" });
+  writeTree(kept, { "data/a": "saved" });
+  await keep("data");
   world.worker({ name: "shop", keep: ["data"], backupCommand });
   world.settle();
-  mkdirSync(join(files.kept, "shop"), { recursive: true });
-  const none = { host: new MemoryHost(), giveToApp: async () => {}, confirm: async () => {} };
+  const dependencies = {
+    ...{ author, repository, host },
+    giveToApp: async () => {},
+    async confirm(snapshot: Snapshot, warnings: readonly string[]) {
+      Object.assign(seen, { restored: snapshot.short_id, warnings });
+    },
+    stop: (names: string[]) => setStopped(names, true).then(() => void seen.stops++),
+    awaitStart: async () => world.settle(),
+  };
+  const restoreOn = (agent: string, more: Partial<DataRestoreOptions> = {}) =>
+    restoreData({ ...server(agent), worker: "shop", ...more }, dependencies);
   return {
-    ...{ world, author, seen, setStopped },
+    ...{ root, kept, world, author, host, seen, setStopped, keep, restoreOn },
+    read: (path: string) => fs.readFileSync(join(kept, path), "utf8"),
+    idOf: async (at: number) => (await repository.list())[at]?.short_id,
     backUp: (agent = "one") => backUpServer(server(agent), { ...common, store: author.store }),
     backUpAlone: () => backUpWithoutStore(server("one"), common),
-    restore: (to?: string) =>
-      restoreData(
-        { ...server("two"), worker: "shop", to },
-        { author, repository, setStopped, ...none },
-      ),
+    restore: async (to?: string) => (await restoreOn("two", { to })).steps,
   };
 }
 
-describe.skipIf(process.platform !== "linux")("a restore", () => {
+describe.skipIf(!hasBackupPrograms)("a restore", () => {
   const refusal = "which is online and may have newer writes";
 
   test("moves an app between live servers only with a backup from its present stop", async () => {
-    const { world, author, setStopped, backUp, restore } = startSite();
+    const { world, author, setStopped, backUp, restore, idOf } = await startSite();
     await backUp();
     await expect(restore()).rejects.toThrow(refusal);
     await stopWorker(author, "shop", true);
@@ -81,9 +87,9 @@ describe.skipIf(process.platform !== "linux")("a restore", () => {
       await expect(restore()).rejects.toThrow(refusal);
     }
     await backUp();
-    await expect(restore("00000002")).rejects.toThrow(refusal);
+    await expect(restore(await idOf(2))).rejects.toThrow(refusal);
     expect(await restore()).toEqual(["shop is stopped. `portal start --app shop` starts it"]);
-    expect(world.json(keys.data("shop"))).toEqual({
+    expect(world.json(keys.data("shop"))).toMatchObject({
       agent: "two",
       identity: "two",
       replaces: "one",
@@ -91,7 +97,7 @@ describe.skipIf(process.platform !== "linux")("a restore", () => {
   });
 
   test("does not trust a stop that the server's agent was not there to carry out", async () => {
-    const { world, setStopped, backUp, restore } = startSite();
+    const { world, setStopped, backUp, restore } = await startSite();
     await setStopped(["shop"], true);
     world.loseAgent("one");
     await backUp();
@@ -100,31 +106,95 @@ describe.skipIf(process.platform !== "linux")("a restore", () => {
   });
 
   test("takes a backup without the store only from the server that has the data", async () => {
-    const { world, seen, backUp, backUpAlone, restore } = startSite();
+    const { world, seen, backUp, backUpAlone, restore, idOf } = await startSite();
     await backUp();
     await backUpAlone();
     world.loseAgent("one");
     await restore();
-    expect(seen.restored).toBe(1);
+    expect(seen.restored).toBe(await idOf(1));
     await backUp("two");
     await backUpAlone();
     await restore();
-    expect(seen.restored).toBe(2);
-    await restore("00000003");
-    expect(seen.restored).toBe(3);
+    expect(seen.restored).toBe(await idOf(2));
+    await restore(await idOf(3));
+    expect(seen.restored).toBe(await idOf(3));
   });
 
   test("of a destroyed app says how to deploy it", async () => {
-    const { world, backUp, restore } = startSite();
+    const { world, backUp, restore } = await startSite();
     await backUp();
     world.store.commit([], [{ delete: keys.worker("shop") }, { delete: keys.data("shop") }]);
     world.settle();
     expect(await restore()).toEqual([expect.stringContaining("portal deploy --reuse-data")]);
   });
+
+  test("fills a volume behind a link, and leaves a path alone that the backup lacks", async () => {
+    const { root, kept, world, seen, keep, read, backUp, restoreOn } = await startSite();
+    await backUp();
+    fs.renameSync(join(kept, "data"), join(root, "volume"));
+    fs.symlinkSync(join(root, "volume"), join(kept, "data"));
+    writeTree(kept, { "data/a": "newer", "later/b": "newer" });
+    await keep("data", "later", "lost");
+    const { rescued } = await restoreOn("one");
+    expect([read("data/a"), read("later/b")]).toEqual(["saved", "newer"]);
+    expect(fs.readdirSync(join(root, "volume"))).toEqual(["a"]);
+    expect(fs.readFileSync(join(rescued[0] ?? "", "data/a"), "utf8")).toBe("newer");
+    expect(world.json(keys.data("shop"))).toMatchObject({ paths: ["data", "later"] });
+    expect(seen.warnings.join()).toMatch(/later, which stays as it is.*lost, which starts anew/);
+  });
+
+  test("brings deleted data back, but does not fill the place of a volume", async () => {
+    const { root, kept, world, host, read, keep, backUp, restoreOn } = await startSite();
+    await backUp();
+    fs.rmSync(kept, { recursive: true });
+    fs.symlinkSync(join(root, "volume"), kept);
+    await expect(restoreOn("one")).rejects.toThrow("volume, which does not exist");
+    fs.rmSync(kept);
+    fs.mkdirSync(kept);
+    host.files.set("/etc/fstab", `# /dev/sda ${root} ext4\n/dev/sdb ${kept} ext4 nofail 0 2\n`);
+    await expect(restoreOn("one")).rejects.toThrow(`${kept} is in /etc/fstab`);
+    host.files.delete("/etc/fstab");
+    world.put(keys.data("shop"), { ...world.json<object>(keys.data("shop")), volumes: [kept] });
+    await expect(restoreOn("one")).rejects.toThrow(`the volume at ${kept} is not mounted`);
+    expect(fs.readdirSync(kept)).toEqual([]);
+    fs.rmdirSync(kept);
+    await keep("data");
+    expect(await restoreOn("one")).toEqual({ rescued: [], steps: [] });
+    expect(read("data/a")).toBe("saved");
+  });
+
+  test("does not stop the app for a backup that has lost a file", async () => {
+    const { root, kept, seen, backUp, restoreOn } = await startSite();
+    fs.writeFileSync(join(kept, "data/photo"), randomBytes(100_000));
+    await backUp();
+    execFileSync("sh", ["-c", 'rm "$(ls -S data/*/* | head -n 1)"'], {
+      cwd: join(root, "repository"),
+    });
+    await expect(restoreOn("one")).rejects.toThrow(/has failed.*data of shop is unchanged$/s);
+    expect([seen.stops, fs.readdirSync(kept)]).toEqual([0, ["data"]]);
+  });
+
+  test("places a damaged database only on request", async () => {
+    const { kept, seen, backUp, restoreOn } = await startSite();
+    const path = join(kept, "data/db");
+    execFileSync("sqlite3", [path, "CREATE TABLE t AS SELECT 1"]);
+    const damaged = fs.readFileSync(path).fill(255, 4096);
+    fs.writeFileSync(path, damaged);
+    await backUp().catch((error) => expect(error.message).toContain("db"));
+    fs.writeFileSync(path, "newer");
+    await expect(restoreOn("one")).rejects.toMatchObject({
+      message: expect.stringContaining("is damaged: data/db ("),
+      hint: expect.stringContaining("--allow-damaged"),
+    });
+    expect([seen.stops, fs.readFileSync(path, "utf8")]).toEqual([0, "newer"]);
+    const { steps } = await restoreOn("one", { allowDamaged: true });
+    expect(steps).toEqual([expect.stringContaining("damaged: data/db")]);
+    expect(fs.readFileSync(path).subarray(4096)).toEqual(damaged.subarray(4096));
+  });
 });
 
-describe.skipIf(process.platform !== "linux")("a backup", () => {
+describe.skipIf(!hasBackupPrograms)("a backup", () => {
   test("fails if the dump goes to the command's output", async () => {
-    await expect(startSite("pg_dump").backUp()).rejects.toThrow("prints too much");
+    await expect((await startSite("pg_dump")).backUp()).rejects.toThrow("prints too much");
   });
 });

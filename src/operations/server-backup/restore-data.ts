@@ -2,22 +2,24 @@
 // serves to go back in time, to leave a server that is lost, and to move between two live servers.
 // A move requires a backup from the present stop of the worker, so that it loses no write.
 //
-// The worker runs until the download is complete. A note on disk then lists the workers that this
-// command stops, so that a repeated command starts them again even if the first one was killed.
+// A restore replaces the paths that the backup has. Any other path stays as it is, because the
+// backup says nothing about it. If such a path is missing, the store stops promising it.
 //
 // The lost server may return, and may even have kept running the worker. It then finds its orders
 // gone and stops the processes. The pin's `replaces` makes its agent set the stale data aside.
 
-import { join } from "node:path";
-import { OperationError } from "../../base/operation-error.ts";
-import { withCaseTag } from "../../io/disk/letter-case.ts";
+import { randomUUID } from "node:crypto";
+import { errorText } from "../../base/error-text.ts";
+import { InterruptedError, OperationError } from "../../base/operation-error.ts";
+import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
 import type { Host } from "../../io/process/system-host.ts";
-import { requireUnused, usersOfData } from "../../scheduler/control/change-data.ts";
-import type { Author } from "../../scheduler/control/worker-changes.ts";
-import { keys } from "../../scheduler/model/keys.ts";
+import { inspectKeptData } from "../../scheduler/artifacts/kept-inventory.ts";
+import { pathOfEntry } from "../../scheduler/artifacts/kept-layout.ts";
+import { ownRecord, replaceData } from "../../scheduler/control/replace-data.ts";
+import { settleRestore } from "../../scheduler/control/settle-restore.ts";
+import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
 import { appOf } from "../../scheduler/model/names.ts";
 import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { putJson, unchangedKey } from "../../scheduler/store/store.ts";
 import { type Server, stoppedTag } from "./back-up-server.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import {
@@ -28,11 +30,15 @@ import {
   timeOf,
   workersIn,
 } from "./repository.ts";
-import { type giveToApp, placeKeptData, temporaryFolder } from "./server-files.ts";
+import { dumpMarkerOf, type giveToApp } from "./server-files.ts";
+import { listKeptData } from "./snapshot-data.ts";
+import { damageError, requireVolumes, stageKeptData } from "./stage-kept-data.ts";
 
 export interface DataRestoreOptions extends Server {
   readonly worker: string;
   readonly to?: string | undefined;
+  /** Whether to restore SQLite databases that fail their check. */
+  readonly allowDamaged?: boolean | undefined;
 }
 
 export interface DataRestoreDependencies {
@@ -40,63 +46,142 @@ export interface DataRestoreDependencies {
   readonly repository: Repository;
   readonly host: Host;
   readonly giveToApp: typeof giveToApp;
-  /** Rejects if the user declines. `lostAgent` is the offline agent that has the data, if any. */
-  confirm(snapshot: Snapshot, lostAgent: string | undefined): Promise<void>;
-  /** Resolves when the workers have stopped, or are ready. */
-  setStopped(workers: string[], isStopped: boolean): Promise<void>;
+  /** Cancels the restore. The repository must obey it too. */
+  readonly signal?: AbortSignal;
+  /** Rejects if the user declines. */
+  confirm(snapshot: Snapshot, warnings: readonly string[]): Promise<void>;
+  /** Resolves when the workers have stopped. */
+  stop(workers: string[], timeoutMs: number): Promise<void>;
+  /** Resolves when the started workers are ready. */
+  awaitStart(started: readonly Changed[], timeoutMs?: number): Promise<void>;
 }
 
-/** The caller must hold the server's lock. Returns the steps that remain for the user. */
+export interface DataRestoreResult {
+  /** The real directories that have the replaced data. */
+  readonly rescued: readonly string[];
+  /** The steps that remain for the user. */
+  readonly steps: readonly string[];
+}
+
+/** The time that an agent gets to stop a worker beyond its grace period, or to start it again. */
+const agentTimeoutMs = 45_000;
+
+/** The caller must hold the server's lock and the lock of restores. */
 export async function restoreData(
   options: DataRestoreOptions,
-  { author, repository, host, giveToApp, confirm, setStopped }: DataRestoreDependencies,
-): Promise<string[]> {
-  const { agent, identity, files, worker, to } = options;
-  const { store, events, by } = author;
+  dependencies: DataRestoreDependencies,
+): Promise<DataRestoreResult> {
+  const { agent, identity, files, worker } = options;
+  const { author, repository, host, signal } = dependencies;
+  const site = { disk, dataFolder: files.agentFolder, worker };
+  await settleRestore(site, author);
+  const { snapshot, names } = await planRestore(options, dependencies);
+  const marker = dumpMarkerOf(files, worker);
+  const hadMarker = (await host.read(marker)) !== undefined;
+  const steps: string[] = [];
+  const stage = async () => {
+    const source = { repository, snapshot, files };
+    const { staging, damaged } = await stageKeptData(source, worker, names, dependencies.giveToApp);
+    if (damaged.length > 0 && !options.allowDamaged) throw damageError(worker, snapshot, damaged);
+    steps.push(...damaged.map((line) => `This database is damaged: ${line}`));
+    return staging;
+  };
+  const { failure, rescued, started } = await replaceData(
+    { ...site, agent, identity, id: randomUUID() },
+    {
+      ...{ author, signal, stage },
+      check: (cluster) => void findOtherHolder(cluster, snapshot, options),
+      stop: (workers, cluster) => dependencies.stop(workers, stopTimeoutMs(cluster, workers)),
+      beforeCommit: () => host.write(marker, ""),
+    },
+  );
+  if (failure) {
+    if (!hadMarker) await host.remove(marker).catch(() => {});
+    throw await describeFailure(worker, failure, started, dependencies);
+  }
+  const message = `${worker}: restored the data of ${timeOf(snapshot)} on agent ${agent} (by ${author.by})`;
+  await author.events.write([{ kind: "change", worker, agent, message }]);
+  try {
+    if (started.length > 0) await dependencies.awaitStart(started);
+    steps.unshift(...describeNextSteps(await readClusterState(author.store), worker, started));
+  } catch (error) {
+    const where = rescued.length > 0 ? ` Its previous data is in ${rescued.join(" and ")}.` : "";
+    throw new OperationError(
+      `${worker} has the restored data and has been started, but is not known to be ready.${where}\n${errorText(error)}`,
+      (error as OperationError).hint,
+    );
+  }
+  return { rescued, steps };
+}
+
+/** Chooses the backup and has it confirmed. It changes nothing. */
+async function planRestore(
+  options: DataRestoreOptions,
+  { author, repository, host, confirm }: DataRestoreDependencies,
+) {
+  const { files, worker, to } = options;
   const all = await repository.list();
-  const initial = await readClusterState(store);
-  const holder = `id=${initial.data.get(worker)?.identity}`;
+  const cluster = await readClusterState(author.store);
+  const holder = `id=${cluster.data.get(worker)?.identity}`;
   const isTrusted = ({ tags = [] }: Snapshot) =>
     !tags.includes("unverified") || tags.includes(holder) || isSnapshotId(to ?? "");
   const own = all.filter((it) => workersIn(it).data.includes(worker) && isTrusted(it));
   const snapshot = chooseSnapshot(own, `the data of ${worker}`, to, options.cluster);
-  const other = findOtherHolder(initial, snapshot, options);
-  await confirm(snapshot, other?.isOnline ? undefined : other?.agent);
-  await using _ = await temporaryFolder(files.download);
-  const paths = [files.kept, files.databases].map((folder) => join(folder, withCaseTag(worker)));
-  await repository.download(snapshot, files.download, paths);
+  const other = findOtherHolder(cluster, snapshot, options);
+  const record = ownRecord(cluster, options);
+  const kept = await inspectKeptData(disk, files.agentFolder, worker, record);
+  await requireVolumes(host, files, worker, kept.unmounted);
+  const names = await listKeptData({ repository, snapshot, files }, worker);
 
-  const note = join(files.work, `${withCaseTag(worker)}.stopped`);
-  const earlier = (await host.read(note))?.split("\n") ?? [];
-  const before = await readClusterState(store);
-  findOtherHolder(before, snapshot, options);
-  const running = usersOfData(before, worker).filter((name) => {
-    const record = before.workers.get(name)?.written?.value;
-    return record && (!record.stopped || earlier.includes(name));
-  });
-  await host.write(note, running.join("\n"));
-  if (running.length > 0) await setStopped(running, true);
+  const restored = names.map(pathOfEntry);
+  const staying = kept.paths.map(({ path }) => path).filter((path) => !restored.includes(path));
+  const promised = cluster.data.get(worker)?.paths ?? [];
+  const lost = promised.filter((path) => !restored.includes(path) && !staying.includes(path));
+  const warnings = [
+    ...staying.map((path) => `the backup does not have ${path}, which stays as it is`),
+    ...lost.map((path) => `neither the backup nor this server has ${path}, which starts anew`),
+  ];
+  if (kept.missing.length > 0)
+    warnings.push(
+      `${kept.missing.join(", ")} of ${worker} is missing here. If it is on a volume that is not mounted, mount that instead`,
+    );
+  if (other && !other.isOnline)
+    warnings.push(`if ${other.agent} is only cut off, it still runs ${worker}. Turn it off`);
+  await confirm(snapshot, warnings);
+  return { snapshot, names };
+}
 
-  const key = keys.data(worker);
-  const [entry] = (await store.readKeys([key])).entries;
-  const cluster = await readClusterState(store);
-  const replaces =
-    findOtherHolder(cluster, snapshot, options)?.identity ?? cluster.data.get(worker)?.replaces;
-  const conditions = [unchangedKey(key, entry), ...requireUnused(cluster, worker)];
-  await placeKeptData(files, worker, giveToApp);
-  await host.run("sync", "--file-system", files.kept);
-  const pin = putJson(key, { agent, identity, replaces });
-  if (!(await store.commit(conditions, [pin])).committed)
-    throw new OperationError(`${worker} was changed during the restore`, "repeat the command");
-  const message = `${worker}: restored the data of ${timeOf(snapshot)} on agent ${agent} (by ${by})`;
-  await events.write([{ kind: "change", worker, agent, message }]);
-  if (running.length > 0) await setStopped(running, false);
-  await host.remove(note);
+/** Adds the state in which the failure has left the worker. */
+async function describeFailure(
+  worker: string,
+  failure: OperationError,
+  started: readonly Changed[],
+  { awaitStart }: DataRestoreDependencies,
+): Promise<OperationError> {
+  let state = "";
+  if (started.length > 0)
+    state = await awaitStart(started, agentTimeoutMs).then(
+      () => ", and it runs again",
+      () => `, and it is starting again. See \`portal status --app ${appOf(worker)}\``,
+    );
+  return new (failure instanceof InterruptedError ? InterruptedError : OperationError)(
+    `${failure.message}\nThe data of ${worker} is unchanged${state}`,
+    failure.hint,
+  );
+}
+
+function describeNextSteps(cluster: ClusterState, worker: string, started: readonly Changed[]) {
   const steps = dumpsOf(cluster, worker).length > 0 ? [describeRestoredDump(worker)] : [];
   if (!cluster.workers.get(worker)?.written)
     return [`${worker} is not deployed. \`portal deploy --reuse-data\` starts it with this data`];
-  if (running.length > 0) return steps;
+  if (started.length > 0) return steps;
   return [`${worker} is stopped. \`portal start --app ${appOf(worker)}\` starts it`, ...steps];
+}
+
+/** Workers that depend on each other stop in turn. */
+function stopTimeoutMs({ workers }: ClusterState, names: readonly string[]): number {
+  const graceMs = (name: string) => workers.get(name)?.written?.value.spec.stop.timeoutMs ?? 0;
+  return names.reduce((sum, name) => sum + graceMs(name), agentTimeoutMs);
 }
 
 /** Returns the pin if it names another machine. Throws if that one is online and may have newer data. */

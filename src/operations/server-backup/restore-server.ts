@@ -1,8 +1,4 @@
 // Puts the files of a lost server on an empty one. The ordinary plan of `portal setup` then starts it.
-//
-// A marker records the progress. While it says "started", the machine holds nothing but parts of a
-// backup, so a repeated command may begin again, and a plain `portal setup` must not start it. Once
-// it says "done", the apps may have written new data, and a repeated command restores nothing.
 
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
@@ -10,9 +6,10 @@ import { OperationError } from "../../base/operation-error.ts";
 import { formatAddress } from "../../base/text/address.ts";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
-import { withCaseTag, withoutCaseTag } from "../../io/disk/letter-case.ts";
+import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
 import { runProgram } from "../../io/process/run-program.ts";
 import type { Host } from "../../io/process/system-host.ts";
+import { finishPlacement, undoPlacement } from "../../scheduler/artifacts/place-restored-data.ts";
 import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
 import { plannerElection, prefixes } from "../../scheduler/model/keys.ts";
 import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
@@ -25,8 +22,19 @@ import { SettingsFile } from "../setup/settings-file.ts";
 import { canLogIn } from "../setup/store-users.ts";
 import { installSteps, memberFolder, readUnit } from "../setup/units.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
-import { chooseSnapshot, type Repository, type Snapshot } from "./repository.ts";
-import { giveToApp, placeKeptData, type ServerFiles, temporaryFolder } from "./server-files.ts";
+import { chooseSnapshot, type Repository, type Snapshot, workersIn } from "./repository.ts";
+import { placeAllData, resetDataRecords } from "./restore-all-data.ts";
+import {
+  type RestoreRecord,
+  readRestoreRecord,
+  readRestoreState,
+  writeRestoreRecord,
+  writeRestoreState,
+} from "./restore-record.ts";
+import { type AddressOptions, checkPrivateAddress, readPublicHost } from "./restored-addresses.ts";
+import { dumpMarkerOf, giveToApp, type ServerFiles, temporaryFolder } from "./server-files.ts";
+import { downloadServerFiles, type SnapshotSource } from "./snapshot-data.ts";
+import { requireVolumes } from "./stage-kept-data.ts";
 
 export interface ServerRestoreDependencies {
   readonly host: Host;
@@ -34,7 +42,13 @@ export interface ServerRestoreDependencies {
   connect(options: ClientOptions): Client;
 }
 
-const markerPath = "/etc/portal-restore";
+export type ServerRestoreRequest = Pick<
+  RestoreRecord,
+  "location" | "to" | "pendingBackup" | "notes"
+> & {
+  readonly allowDamaged?: boolean | undefined;
+};
+
 const memberDefaults = "/etc/default/portal";
 const revisionBump = 1_000_000_000;
 
@@ -44,12 +58,6 @@ export async function listSettingsPaths(): Promise<string[]> {
   const dropIns = (await systemDisk.list(units)).filter((name) => /^portal.*\.d$/.test(name));
   const fixed = ["/etc/portal", memberDefaults, "/var/lib/portal-front-door"];
   return [...fixed, ...dropIns.map((it) => join(units, it))];
-}
-
-/** A server whose settings have been deleted since, as by its removal, counts as empty again. */
-export async function readRestoreState(host: Host) {
-  const state = (await host.read(markerPath)) as "started" | "done" | undefined;
-  return state === "started" || (await host.read(settingsPath("agent"))) ? state : undefined;
 }
 
 /** Returns the backup to restore, and changes nothing. Rejects unless this machine is empty. */
@@ -87,24 +95,49 @@ export async function planServerRestore(
   return snapshot;
 }
 
+/** Rejects if the backup cannot run on this machine. Returns the steps that will remain for the user. */
+export async function checkMachineFits(
+  { repository, snapshot, files }: SnapshotSource,
+  host: Host,
+  addresses: AddressOptions,
+): Promise<string[]> {
+  for (const worker of workersIn(snapshot).data) await requireVolumes(host, files, worker);
+  const member = parseSystemdEnvFile(await repository.readFile(snapshot, settingsPath("member")));
+  const step = checkPrivateAddress(member.PRIVATE_ADDRESS, addresses);
+  return step ? [step] : [];
+}
+
 export async function restoreServer(
-  snapshot: Snapshot,
-  files: ServerFiles,
-  dependencies: ServerRestoreDependencies,
+  source: SnapshotSource,
+  { allowDamaged = false, ...request }: ServerRestoreRequest,
+  host: Host,
 ): Promise<void> {
-  const { host, repository } = dependencies;
+  const { snapshot, files } = source;
   await using _ = await temporaryFolder(files.download);
-  await repository.download(snapshot, files.download);
-  await host.write(markerPath, "started");
+  const settings = await downloadServerFiles(source, files.download);
+  const undoAll = async (run: RestoreRecord | undefined) => {
+    for (const worker of run?.workers ?? [])
+      await undoPlacement(systemTreeDisk, files.agentFolder, worker);
+  };
+  // An interrupted run may have placed the data of another backup.
+  await undoAll(await readRestoreRecord(host));
+  const record = { ...request, id: snapshot.short_id, workers: workersIn(snapshot).data };
+  await writeRestoreRecord(host, record);
+  const wasStarted = (await readRestoreState(host)) === "started";
+  await writeRestoreState(host, "started");
+  const placed = await placeAllData(source, allowDamaged, { host, giveToApp }).catch(
+    async (error) => {
+      await undoAll(record);
+      if (!wasStarted) await writeRestoreState(host, undefined);
+      throw error;
+    },
+  );
   for (const step of await installSteps(host, { name: "portal" })) await step.apply();
   await host.run("systemctl", "daemon-reload");
   await host.run("systemctl", "disable", "--now", "portal");
-  for (const name of await systemDisk.list(join(files.download, files.kept)))
-    await placeKeptData(files, withoutCaseTag(name), giveToApp);
   // The users have other numbers here. systemd gives Caddy its directory if root owns it.
   const copy = ["--archive", "--no-preserve=ownership", "--no-target-directory"];
-  for (const path of snapshot.paths.filter((it) => it !== files.kept && it !== files.saved))
-    await host.run("cp", ...copy, join(files.download, path), path);
+  for (const path of settings) await host.run("cp", ...copy, join(files.download, path), path);
   // The restored store has one member, and no other may be mistaken for its peer.
   for (const account of accounts) {
     const file = await SettingsFile.open(host, settingsPath(account), {});
@@ -114,7 +147,21 @@ export async function restoreServer(
   await restoreStore(host, join(files.download, files.store));
   await host.run("systemctl", "enable", "portal");
   await host.run("sync");
-  await host.write(markerPath, "done");
+  const notes = [...record.notes, ...placed.notes];
+  await writeRestoreRecord(host, { ...record, notes, pendingPaths: placed.paths });
+  for (const worker of record.workers)
+    await finishPlacement(systemTreeDisk, files.agentFolder, worker);
+  await writeRestoreState(host, "done");
+}
+
+/** Adapts the restored store to this machine, once. Call it before the agent and Transfer start. */
+export async function adaptStore(client: Client, host: Host, identity: string): Promise<void> {
+  const record = await readRestoreRecord(host);
+  if (!record?.pendingPaths) return;
+  const store = new ClientStore(client);
+  await resetDataRecords(store, identity, record.pendingPaths);
+  const publicHost = await readPublicHost(store);
+  await writeRestoreRecord(host, { ...record, publicHost, pendingPaths: undefined });
 }
 
 /**
@@ -135,7 +182,7 @@ export async function finishRestore(client: Client, identity: string, files: Ser
     "Tokens that were revoked after the backup work again, and secrets have their earlier values. Check `sudo portal token list`",
   ];
   for (const [worker, pin] of cluster.data) {
-    const isHeld = await systemDisk.exists(join(files.restored, withCaseTag(worker)));
+    const isHeld = await systemDisk.exists(dumpMarkerOf(files, worker));
     if (pin.identity !== identity && !cluster.agents.has(pin.agent))
       steps.push(
         `${worker} waits for ${pin.agent}. If that server is lost, run \`sudo portal data restore ${worker}\``,

@@ -9,6 +9,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { DiskReserve } from "../../io/disk/disk-reserve.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
+import { takeFlock } from "../../io/lock/flock.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { type SocketFolder, socketFolder } from "../../io/net/socket-folder.ts";
 import { outboundAddress } from "../../io/net/udp.ts";
@@ -21,6 +22,7 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { KeptDirectories } from "../artifacts/kept-directories.ts";
 import { realReleaseSystem } from "../artifacts/release-system.ts";
 import { Releases } from "../artifacts/releases.ts";
+import { restoreLockPath } from "../control/settle-restore.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { FrontDoor } from "../front-door/front-door.ts";
 import {
@@ -42,6 +44,7 @@ import type { CompanionDependencies } from "./companion.ts";
 import { Consoles } from "./consoles.ts";
 import { eraseApp } from "./erase-app.ts";
 import { GuardSupervisor } from "./guard-supervisor.ts";
+import { InterruptedRestores } from "./interrupted-restores.ts";
 import { localMemberFinder } from "./local-member.ts";
 import { killAll, OrphanReaper, readRuns, treeOf } from "./orphan-reaper.ts";
 import { ownedChannels } from "./owned-channels.ts";
@@ -148,6 +151,9 @@ export async function openAgent(
         lock.release(),
       ]);
     agent.ended.then(unlock, unlock);
+    // Only the servers of `portal setup` restore data, and their agents isolate apps.
+    if (options.isolatesApps)
+      settleRestores(options.name, dataFolder, agent, { store, clock, log });
     return agent;
   } catch (error) {
     await lock.release();
@@ -194,6 +200,19 @@ function openReleases(
     { ...realReleaseSystem, ...common, events },
   );
   return new Releases(path, { ...realReleaseSystem, ...common, kept });
+}
+
+/** Runs until the agent ends. */
+function settleRestores(name: string, dataFolder: string, agent: Agent, common: StoreDependencies) {
+  const events = new EventWriter(`${name}-restores`, common);
+  const lock = () => takeFlock(restoreLockPath, "file");
+  const restores = new InterruptedRestores(
+    { agent: name, dataFolder },
+    { ...common, disk: realReleaseSystem.disk, events, lock },
+  );
+  void restores.poll();
+  const close = () => restores.close();
+  agent.ended.then(close, close);
 }
 
 function openConsoles(options: OpenAgentOptions, dependencies: ConsoleDependencies): Consoles {

@@ -41,7 +41,7 @@ async function stage() {
   const staging = await prepareStaging(disk, dataFolder, "shop");
   writeTree(staging.areas[0].staged, { "db+/db": "new", "state+/state": "new" });
   writeTree(staging.areas[1]?.staged ?? "", { "uploads/a": "new", "uploads/c": "new" });
-  const replacements = [{ name: "db+", path: join(root, "release/db") }];
+  const replacements = [{ name: "db+", path: join(root, "release/db"), release: root }];
   const startRescue = async () => {
     fs.mkdirSync(join(root, "rescued"));
     return join(root, "rescued");

@@ -24,6 +24,7 @@ import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-f
 import { withCaseTag } from "../../io/disk/letter-case.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
+import { keptFolder, listContents, reservedPrefix } from "./kept-layout.ts";
 import { journalSuffixes } from "./written-files.ts";
 
 export interface Staging {
@@ -48,8 +49,8 @@ export interface Placement {
   /** Identifies this restore to `readPlacementId`. */
   readonly id: string;
   readonly staging: Staging;
-  /** The real paths at which the app has replaced a link in a release, with that link's entry. */
-  readonly replacements: readonly { readonly name: string; readonly path: string }[];
+  /** The real paths at which the app has replaced a link in a release, with the entry's `name`. */
+  readonly replacements: readonly Readonly<Record<"name" | "path" | "release", string>>[];
 }
 
 const exchangeSchema = z.object({
@@ -68,8 +69,7 @@ const journalSchema = z.object({
 });
 type Exchange = z.output<typeof exchangeSchema>;
 
-/** No kept path can have this name, because of the comma. */
-const stagingName = ".portal,restore";
+const stagingName = `${reservedPrefix}restore`;
 
 /** Creates empty staging directories. There must be no journal. */
 export async function prepareStaging(
@@ -106,31 +106,29 @@ export async function placeRestoredData(
   /** The rescue directory of each file system. */
   const rescues = new Map<string, string>();
   const exchanges: Exchange[] = [];
-  const add = async (exchange: Exchange, below: string) => {
+  const add = async (exchange: Exchange, below: string, near = exchange.live) => {
     await requireReal(disk, exchange.staged ?? exchange.live);
     exchanges.push(exchange);
     if ((await listLive(disk, exchange)).length === 0) return;
     const mount = await disk.mountOf(exchange.live);
-    const rescue = rescues.get(mount) ?? (await startRescue(exchange.live));
+    const rescue = rescues.get(mount) ?? (await startRescue(near));
     rescues.set(mount, rescue);
     exchange.aside = join(rescue, below);
     await makeDurableFolder(disk, exchange.aside, rescue);
   };
   const [{ live, staged }, ...volumes] = staging.areas;
-  const names = await listData(disk, staged);
+  const names = await listStaged(disk, staging);
   for (const { live, staged, entry = "" } of volumes) {
-    if (!(await disk.statEntry(join(staged, entry)))) continue;
-    names.push(entry);
-    await add({ live, staged: join(staged, entry) }, entry);
+    if (names.includes(entry)) await add({ live, staged: join(staged, entry) }, entry);
   }
   // A path may be kept as a file today and as a directory in the backup, or the other way round.
   const replaced = names.flatMap((name) => [name, otherKindOf(name)]);
   const plain = replaced.filter((name) => !names.includes(name) || !isVolume(staging, name));
   await add({ live, staged, names: plain }, "");
-  for (const [at, { name, path }] of replacements.entries()) {
+  for (const [at, { name, path, release }] of replacements.entries()) {
     if (!replaced.includes(name)) continue;
     const files = ["", ...journalSuffixes].map((suffix) => basename(path) + suffix);
-    await add({ live: dirname(path), names: files }, `in-release,${at + 1}`);
+    await add({ live: dirname(path), names: files }, `in-release,${at + 1}`, release);
   }
 
   const { clearing, filling } = journalPaths(dataFolder, worker);
@@ -142,8 +140,19 @@ export async function placeRestoredData(
     if (it.aside) await move(disk, await listLive(disk, it), it.live, it.aside);
   await renameJournal(disk, clearing, filling);
   for (const it of exchanges)
-    if (it.staged) await move(disk, await listData(disk, it.staged), it.staged, it.live);
-  return { names: names.sort(), rescued };
+    if (it.staged) await move(disk, await listContents(disk, it.staged), it.staged, it.live);
+  return { names, rescued };
+}
+
+/** Returns the sorted names of the staged entries. */
+export async function listStaged(disk: TreeDisk, { areas }: Staging): Promise<string[]> {
+  const names: string[] = [];
+  for (const { staged, entry } of areas) {
+    await requireReal(disk, staged);
+    const found = await listContents(disk, staged);
+    names.push(...found.filter((name) => entry === undefined || name === entry));
+  }
+  return names.sort();
 }
 
 /** Makes a complete placement final. */
@@ -228,7 +237,7 @@ async function removeStaging(disk: TreeDisk, dataFolder: string, worker: string)
 /** Lists the entries of kept/WORKER that are mount points, or links to a directory. */
 async function findVolumes(disk: TreeDisk, folder: string) {
   const volumes: { entry: string; live: string }[] = [];
-  for (const entry of await listData(disk, folder)) {
+  for (const entry of await listContents(disk, folder)) {
     const live = await disk.realPath(join(folder, entry));
     if (live === undefined || !(await disk.statEntry(live))?.isDirectory()) continue;
     if (live !== join(folder, entry) || (await disk.mountOf(live)) === live)
@@ -245,13 +254,7 @@ async function move(disk: TreeDisk, names: readonly string[], from: string, to: 
 }
 
 async function listLive(disk: TreeDisk, { live, names }: Exchange): Promise<string[]> {
-  return (await listData(disk, live)).filter((name) => names?.includes(name) ?? true);
-}
-
-/** Omits Portal's own directories, and the one that belongs to the file system of a volume. */
-async function listData(disk: TreeDisk, folder: string): Promise<string[]> {
-  const names = await disk.list(folder);
-  return names.filter((name) => !name.startsWith(".portal,") && name !== "lost+found");
+  return (await listContents(disk, live)).filter((name) => names?.includes(name) ?? true);
 }
 
 /** The app could have replaced a directory with a link while it was running. */
@@ -266,10 +269,6 @@ function isVolume({ areas }: Staging, name: string): boolean {
 
 function otherKindOf(name: string): string {
   return name.endsWith("+") ? name.slice(0, -1) : `${name}+`;
-}
-
-function keptFolder(dataFolder: string, worker: string): string {
-  return join(dataFolder, "kept", withCaseTag(worker));
 }
 
 function journalPaths(dataFolder: string, worker: string) {

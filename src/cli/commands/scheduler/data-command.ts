@@ -33,11 +33,12 @@ export function dataCommand(cli: Cli, program: Command): Command {
     usage: "restore <app>",
     summary: "Run an app on this server with the data of a backup",
     details:
-      "Run it on the server that has the app's data, or on any other if that one is lost or has backed up the stopped app. It stops the app while it replaces the files, and keeps the present ones for 14 days.",
+      "Run it on the server that has the app's data, or on any other if that one is lost or has backed up the stopped app. It downloads and checks the backup first, then stops the app while it replaces the files, and keeps the present ones for 14 days.",
     examples: ["portal data restore shop", "portal data restore shop --to 2026-11-21T10:30:00Z"],
     load: async () => (await import("../../setup/restore-action.ts")).restore,
   })
     .option("--to <time|id>", "use the last backup up to this time, or this backup")
+    .option("--allow-damaged", "restore SQLite databases even if they fail their check")
     .option("--yes", "do not ask for confirmation on a terminal");
   clientCommand(cli, group, {
     usage: "load <app> <command>",

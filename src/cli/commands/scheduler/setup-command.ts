@@ -39,6 +39,7 @@ export function setupCommand(cli: Cli, program: Command): Command {
     )
     .option("--restore <location>", "turn this empty server into the one that was backed up there")
     .option("--to <time|id>", "with --restore, use the last backup up to this time, or this backup")
+    .option("--allow-damaged", "with --restore, restore whatever a damaged backup still has")
     .option("--name <name>", "name of this machine's agent (default: the host name)")
     .option("--acme-email <address>", "contact address for the certificate authority")
     .option("--acme-directory <url>", "ACME directory of another certificate authority")

@@ -1,0 +1,126 @@
+// Downloads a worker's data to the file systems on which it will be kept, and checks it there. The
+// worker may run meanwhile, because nothing outside the staging directories changes.
+
+import { stat } from "node:fs/promises";
+import { dirname, join, relative } from "node:path";
+import { errorText } from "../../base/error-text.ts";
+import { OperationError } from "../../base/operation-error.ts";
+import { withCaseTag } from "../../io/disk/letter-case.ts";
+import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
+import { runProgram } from "../../io/process/run-program.ts";
+import type { Host } from "../../io/process/system-host.ts";
+import { pathOfEntry } from "../../scheduler/artifacts/kept-layout.ts";
+import {
+  prepareStaging,
+  type Staging,
+  type StagingArea,
+} from "../../scheduler/artifacts/place-restored-data.ts";
+import { checkDatabases } from "./check-databases.ts";
+import { type Snapshot, timeOf } from "./repository.ts";
+import type { giveToApp, ServerFiles } from "./server-files.ts";
+import { downloadKeptData, type SnapshotSource } from "./snapshot-data.ts";
+
+export interface StagedData {
+  readonly staging: Staging;
+  /** One line for each SQLite database that fails its check. */
+  readonly damaged: readonly string[];
+}
+
+/** Stages the entries `names` durably. The caller must finish or undo the placement, even if this rejects. */
+export async function stageKeptData(
+  source: SnapshotSource,
+  worker: string,
+  names: readonly string[],
+  setOwner: typeof giveToApp,
+): Promise<StagedData> {
+  const { files } = source;
+  const staging = await prepareStaging(disk, files.agentFolder, worker);
+  await disk.allowTraversal(files.kept);
+  const damaged: string[] = [];
+  for (const area of staging.areas) {
+    const areaOf = (name: string) => staging.areas.find(({ entry }) => entry === name);
+    const own = names.filter((name) => (areaOf(name) ?? staging.areas[0]) === area);
+    if (own.length === 0) continue;
+    const { databases } = await withStaged(area, async (staged) => {
+      const downloaded = await downloadKeptData(source, worker, staged, own);
+      await setOwner(files, worker, staged, [staging.folder, area.live, dirname(staged)]);
+      return downloaded;
+    });
+    const failures = await checkDatabases(area.staged, databases);
+    damaged.push(...failures.map(({ path, cause }) => `${keptPathOf(path)} (${cause})`));
+    const { exitCode, errors } = await runProgram(["sync", "--file-system", area.live]);
+    if (exitCode !== 0) throw new OperationError(`cannot write to ${area.live}: ${errors}`);
+  }
+  return { staging, damaged };
+}
+
+export function damageError(worker: string, snapshot: Snapshot, damaged: readonly string[]) {
+  return new OperationError(
+    `a database in the backup from ${timeOf(snapshot)} is damaged: ${damaged.slice(0, 5).join(", ")}`,
+    `choose an earlier backup from \`sudo portal data list ${worker}\` with --to. \`sudo portal data restore ${worker} --to ${snapshot.short_id} --allow-damaged\` restores this one as it is`,
+  );
+}
+
+/**
+ * Rejects if a volume for the worker's data is not mounted, because the restore would fill the disk
+ * below it, and the volume would later hide the result. `known` has those that the agent has seen.
+ */
+export async function requireVolumes(
+  host: Host,
+  files: ServerFiles,
+  worker: string,
+  known: readonly string[] = [],
+): Promise<void> {
+  const folder = join(files.kept, withCaseTag(worker));
+  const entries = (await disk.list(folder).catch(() => [])).map((name) => join(folder, name));
+  const refusal = (cause: string, remedy: string) =>
+    new OperationError(
+      `Cannot restore ${worker}: ${cause}`,
+      `mount the volume, which may still have the data. If it is lost, ${remedy}, and repeat the command`,
+    );
+  const lines = ((await host.read("/etc/fstab")) ?? "").split("\n");
+  const listed = lines.flatMap((line) => /^\s*[^#\s]\S*\s+(\/\S*[^/\s])/.exec(line)?.[1] ?? []);
+  for (const path of [files.agentFolder, files.kept, folder, ...entries]) {
+    const [real, target] = [await disk.realPath(path), await disk.readLink(path)];
+    if (real === undefined && target !== undefined)
+      throw refusal(`${path} links to ${target}, which does not exist`, "remove the link");
+    if (real === undefined) continue;
+    for (const escaped of listed) {
+      const point = await disk.realPath(escaped.replaceAll("\\040", " "));
+      const mount = await disk.mountOf(real);
+      if (point && `${real}/`.startsWith(`${point}/`) && point.length > mount.length)
+        throw refusal(`${point} is in /etc/fstab, but is not mounted`, "remove that line");
+    }
+  }
+  if (known[0] === undefined) return;
+  throw refusal(
+    `the volume at ${known[0]} is not mounted`,
+    `mount another there, or run \`portal stop --app ${worker}\` and \`portal worker data move ${worker} AGENT\``,
+  );
+}
+
+/** Converts a path below kept/WORKER/ to the one that the app uses. */
+function keptPathOf(path: string): string {
+  const [name = "", ...rest] = path.split("/");
+  return join(name.endsWith("+") ? dirname(pathOfEntry(name)) : pathOfEntry(name), ...rest);
+}
+
+/**
+ * Calls `use` with a path to the staging directory that the running app cannot divert. The app owns
+ * an entry that is a volume, and could replace the directory in it with a link while root writes
+ * there. The path leads through a descriptor of this process, and also works in its children.
+ */
+function withStaged<Result>(
+  { live, staged, entry }: StagingArea,
+  use: (path: string) => Promise<Result>,
+): Promise<Result> {
+  if (entry === undefined) return use(staged);
+  return disk.withEntry(live, relative(live, staged), async (own) => {
+    if ((await stat(dirname(own))).uid !== process.getuid?.())
+      throw new OperationError(`the app has replaced ${dirname(staged)}`, "stop the app first");
+    const path = own.replace("/proc/self/", `/proc/${process.pid}/`);
+    return use(path).catch((error) => {
+      throw new OperationError(errorText(error).replaceAll(path, staged), error.hint);
+    });
+  });
+}
