@@ -80,7 +80,7 @@ export async function recover(run: CommandRun, words: string[], flags: { readonl
     },
   });
   const isReplaced = (name: string) => roster.servers.some((server) => server.name === name);
-  const lost = roster.removed.filter(({ isLost, name }) => isLost && !isReplaced(name));
+  const lost = roster.removed.filter(({ lostAt, name }) => lostAt && !isReplaced(name));
   if (run.isJson) return run.printJson({ keptFolder, lost: lost.map((it) => it.name), waiting });
   const lines = [
     keptFolder
@@ -94,6 +94,7 @@ export async function recover(run: CommandRun, words: string[], flags: { readonl
     ),
     "The other apps start within a minute. Check them with `sudo portal status`.",
     describeTolerance(roster),
+    "Add servers that have Portal installed.",
     "  laptop$ ssh root@SERVER portal token create --join | ssh root@NEW portal setup --join -",
   ];
   await run.printText(lines.join("\n"));

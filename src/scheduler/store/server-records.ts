@@ -17,8 +17,8 @@ const serverRecordSchema = z.object({
   publicAddress: z.string(),
   /** The record outlives the removal, so that a server that returns finds out about it. */
   isRemoved: z.boolean().optional(),
-  /** True if `portal servers recover` has removed the server, without a quorum. */
-  isLost: z.boolean().optional(),
+  /** The time at which `portal servers recover` removed the server, without a quorum. */
+  lostAt: z.number().optional(),
 });
 
 export type ServerRecord = z.output<typeof serverRecordSchema>;
@@ -28,4 +28,13 @@ export async function readServers(store: Pick<Store, "read">): Promise<ServerRec
   const { entries } = await store.read([serverKeys.records]);
   const byAge = entries.toSorted((a, b) => a.createRevision - b.createRevision);
   return recordsUnder(byAge, serverKeys.records, serverRecordSchema);
+}
+
+/**
+ * Returns true if a recovery had given up the server with this name by then, and no other has taken
+ * the name. Such a server can still have run with the old cluster, whose id is the same.
+ */
+export function wasLostBy(servers: readonly ServerRecord[], name: string, timeMs: number): boolean {
+  const lostAt = servers.findLast((server) => server.name === name)?.lostAt;
+  return lostAt !== undefined && lostAt < timeMs;
 }

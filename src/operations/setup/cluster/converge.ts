@@ -95,8 +95,8 @@ export function memberStep(
 }
 
 export function putServer({ client }: ClusterAccess, record: ServerRecord): Promise<unknown> {
-  const { id, name, address, publicAddress, isRemoved, isLost } = record;
-  const text = JSON.stringify({ id, name, address, publicAddress, isRemoved, isLost });
+  const { id, name, address, publicAddress, isRemoved, lostAt } = record;
+  const text = JSON.stringify({ id, name, address, publicAddress, isRemoved, lostAt });
   // `converge` repeats failed steps. Records are never deleted, so a compare-and-swap defeats the late
   // copy, which could otherwise bring back a removed server.
   return client.update(serverKeys.records + id, () => text);

@@ -30,7 +30,7 @@ export async function fenceServers(
   const reason = "its server was lost";
   const drain: DrainRecord = { since: clock.wallNow(), by: login.name, reason, isGone: true };
   for (const server of lost) {
-    await putServer(access, { ...server, isRemoved: true, isLost: true });
+    await putServer(access, { ...server, isRemoved: true, lostAt: drain.since });
     await client.put(keys.drain(server.name), JSON.stringify(drain));
   }
   // The planner's candidates and the lost agents would otherwise count as alive for one more TTL.
@@ -56,13 +56,13 @@ export async function isFenced(
   { servers, removed }: Roster,
   id: string,
 ): Promise<boolean> {
-  const skipped = [...servers, ...removed.filter(({ isLost }) => isLost)].map((it) => it.address);
+  const skipped = [...servers, ...removed.filter(({ lostAt }) => lostAt)].map((it) => it.address);
   const addresses = new Set(removed.map(({ address }) => address));
   const ask = async (address: string) => {
     if (skipped.includes(address) || !(await probe(address, peerPort))) return false;
     await using other = client.at([urlOf(address, storePort)]);
     const records = await readServers(new ClientStore(other)).catch(() => []);
-    return records.some((record) => record.id === id && record.isLost);
+    return records.some((record) => record.id === id && record.lostAt);
   };
   return (await Promise.all([...addresses].map(ask))).includes(true);
 }

@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Portal } from "../../../portal.ts";
 import { keys, serverKeys } from "../../../scheduler/model/keys.ts";
+import { readServers, wasLostBy } from "../../../scheduler/store/server-records.ts";
 import {
   planServerRestore,
   type ServerRestoreDependencies,
@@ -48,6 +49,10 @@ test("the survivor continues alone, names the apps to restore, and accepts new s
   expect((await cluster.root.get(keys.drain("one")))?.text).toContain('"isGone":true');
   expect(cluster.roles).toBe("three");
 
+  const wasLost = async (name: string, timeMs: number) =>
+    wasLostBy(await readServers(cluster.store), name, timeMs);
+  expect([await wasLost("one", 0), await wasLost("one", Infinity)]).toEqual([false, true]);
+
   const before = stateOf(three);
   expect(await cluster.recover(three, { confirm })).toMatchObject({
     keptFolder: undefined,
@@ -64,6 +69,7 @@ test("the survivor continues alone, names the apps to restore, and accepts new s
   await cluster.setUp(one, { join });
   await three.reboot();
   expect(cluster.roles).toBe("three four one");
+  expect(await wasLost("one", Infinity)).toBe(false);
   expect(await cluster.root.get(keys.drain("one"))).toBeUndefined();
 });
 
@@ -179,7 +185,7 @@ test("a lost server stops even if its old cluster has removed the survivor", asy
   const record = { ...JSON.parse((await cluster.root.get(key))?.text ?? ""), isRemoved: true };
   await survivor.client.put(key, JSON.stringify(record));
   expect(await sync()).toBe(true);
-  await survivor.client.put(key, JSON.stringify({ ...record, isLost: true }));
+  await survivor.client.put(key, JSON.stringify({ ...record, lostAt: 1 }));
   expect(await sync()).toBe(false);
   expect([...two.running.keys(), ...two.enabled]).toEqual([]);
 });

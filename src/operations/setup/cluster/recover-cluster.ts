@@ -95,7 +95,7 @@ async function describeEarlierRecovery(context: RecoveryContext): Promise<Recove
   const { members, removed } = recovery.roster;
   const ownId = context.files.member.get("SERVER_ID");
   const isSurvivor = members.every(({ isLearner, server }) => isLearner || server?.id === ownId);
-  if (isSurvivor && removed.some(({ isLost }) => isLost)) return recovery;
+  if (isSurvivor && removed.some(({ lostAt }) => lostAt)) return recovery;
   throw refusal(
     "the store has a quorum",
     "`sudo portal servers list` shows the servers. Replace a dead one with `portal setup --join - --replace NAME` on a new server, or run `sudo portal servers remove NAME`",
