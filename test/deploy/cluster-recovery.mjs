@@ -137,7 +137,9 @@ function checkReturn(test) {
         on(name, 'test -z "$(ps -eo user:32= | grep portal-app)"');
       }
     });
-    on("two", `test -e ${note}`);
+    // The agent rescues the files of an app that was restored elsewhere, if it runs long enough.
+    const found = "find /var/lib/portal-agent/kept /var/lib/portal-agent/rescued -name first";
+    assert.equal(on("two", `${found} -exec cat {} + 2>/dev/null || true`), "kept");
     assert.equal(on("one", "systemctl show -p MainPID portal"), member);
     assert.equal(on("one", "portal servers sync; portal get stale; portal get unseen"), "");
     await test.expectMembers("one", { one: "voter" });
