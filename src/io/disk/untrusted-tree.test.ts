@@ -7,12 +7,13 @@ import {
   rmSync,
   symlinkSync,
 } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { writeTree } from "../archive/testing/archives.ts";
-import { removeTree } from "./untrusted-tree.ts";
+import { removeTree, withEntry } from "./untrusted-tree.ts";
 
 test.runIf(existsSync("/proc/self/fd"))(
   "a removal ignores a link that replaces a directory",
@@ -58,3 +59,11 @@ test.runIf(existsSync("/proc/self/fd") && process.getuid?.() !== 0)(
     expect(existsSync(root)).toBe(false);
   },
 );
+
+test("an error names the real path of an entry", async () => {
+  const root = mkdtempSync(join(tmpdir(), "portal-tree-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  await expect(withEntry(root, "a/b", (entry) => readFile(entry))).rejects.toThrow(
+    `'${join(root, "a/b")}'`,
+  );
+});

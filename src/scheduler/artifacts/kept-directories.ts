@@ -110,6 +110,11 @@ export class KeptDirectories {
     if (problem) throw new Error(problem);
   }
 
+  /** Returns the workers to whose data a release has been linked. */
+  listOwners(): Promise<string[]> {
+    return listLedgers(this.#disk, this.#options.dataFolder);
+  }
+
   /** Returns the worker's kept paths that are on disk. */
   async list(worker: string): Promise<string[]> {
     const { paths } = await this.#exclusively(worker, () => this.#inspect(worker));
@@ -329,7 +334,8 @@ export class KeptDirectories {
   ): Promise<DataRecord> {
     const { dataFolder, agent } = this.#options;
     const inventory = await inspectKeptData(this.#disk, dataFolder, worker, record, keep);
-    const problem = record.isDeleting ? undefined : describeMissingPaths(worker, agent, inventory);
+    const problem = describeMissingPaths(worker, agent, inventory);
+    if (problem && record.isDeleting) return record;
     if (problem) return { ...record, problem, directory: inventory.folder && record.directory };
     const earlier = isThorough ? undefined : record;
     const contract = await describeContract(this.#disk, dataFolder, worker, inventory, earlier);

@@ -127,6 +127,24 @@ export class ReleaseData {
       await settlesWithin(clock, maxReportWaitMs, kept.report(owner, keep, true));
   }
 
+  /**
+   * Takes over the replacements that a job or an earlier generation has left in its release, so that
+   * the running processes do not go on with the previous data. Never rejects.
+   */
+  async collect(): Promise<void> {
+    const { kept, users, changes, log } = this.#dependencies;
+    const isLeft = (path: string) => ![...this.#uses].some((it) => it.path === path);
+    const owners = await kept.listOwners().catch(() => []);
+    for (const owner of owners) {
+      const [use] = this.#sharing(owner);
+      const found = use && (await kept.check(owner, use.path, []).catch(() => undefined));
+      if (!found?.replaced.some(isLeft)) continue;
+      await changes
+        .run(() => users.withPause(owner, (pause) => this.#takeOver(owner, pause, false)))
+        .catch((error) => log.warn(`${owner}: ${errorText(error)}`));
+    }
+  }
+
   /** Moves any replacement out of an unused release. The caller must be running in `changes`. */
   async vacate(worker: string, path: string): Promise<void> {
     const { kept, users } = this.#dependencies;

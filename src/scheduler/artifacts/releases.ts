@@ -187,6 +187,7 @@ export class Releases {
       .run(async () => {
         this.#isPassQueued = false;
         await this.#syncData();
+        if (!this.#isClosed) await this.#data.collect();
         await this.#removeUnused();
         await this.#public.prune(() => this.#users.orders);
       })

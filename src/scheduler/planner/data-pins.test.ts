@@ -3,6 +3,7 @@ import { changeData } from "../control/change-data.ts";
 import { drainAgent } from "../control/drain-agent.ts";
 import { rebalance } from "../control/rebalance.ts";
 import { keepSchema } from "../model/kept-data.ts";
+import { keys, prefixes } from "../model/keys.ts";
 import { PlanWorld } from "./testing/plan-world.ts";
 
 let world: PlanWorld;
@@ -77,4 +78,18 @@ test("kept paths are inside the code", () => {
   expect(keepSchema.parse(["./uploads/", "a\\b", "a.db"])).toEqual(["uploads", "a/b", "a.db"]);
   const bad = ["", ".", "/srv", "../a", "a/../..", "C:\\a", "a+b"];
   expect(bad.filter((path) => keepSchema.safeParse([path]).success)).toEqual([]);
+});
+
+test("missing data causes one alert, and another if it goes missing again", () => {
+  const world = new PlanWorld();
+  world.alertsSince = 1;
+  const alertsAfter = (problem: string | undefined) => {
+    world.put(keys.data("shop"), { agent: "one", identity: "one", problem });
+    for (const _ of [1, 2]) {
+      world.wallMs += 1_000;
+      world.settle();
+    }
+    return world.store.read([prefixes.alerts]).entries.length;
+  };
+  expect(["is missing", undefined, "is missing"].map(alertsAfter)).toEqual([1, 1, 2]);
 });
