@@ -49,7 +49,7 @@ async function openWorld() {
       await client.put("edited", "yes");
     });
   };
-  return { urls, start, recover };
+  return { folder, urls, start, recover };
 }
 
 async function keysOf(client: Client): Promise<string[]> {
@@ -107,4 +107,13 @@ test("a learner continues without its only voter, which exits when it returns", 
   expect(await voter.failure).toBeInstanceOf(MemberRemovedError);
   await survivor.client.put("after", "1");
   expect(await keysOf(survivor.client)).toEqual(["before", "edited", "after"]);
+});
+
+test("a survivor that loses its database does not replay its log to the old revisions", async () => {
+  const { folder, start, recover } = await openWorld();
+  await (await start(0, [0], "new")).stop();
+  await recover(0);
+  for (const name of ["db", "tables"])
+    await rm(join(folder, "copy/member", name), { recursive: true });
+  await expect(start(0, [0], "new", "copy")).rejects.toThrow("the log relies on a database");
 });

@@ -1,8 +1,7 @@
 // Raises the revision of a stopped member that is alone in its cluster. Its ids and its term stay.
 //
-// The change bypasses the log, so a member that replayed the log from its start would not reach the
-// same revision. The log is therefore cut at the database's position, and every later member starts
-// from a snapshot.
+// The change bypasses the log, so a replay from its start, as after the loss of the database, would
+// return to the old revisions. The log is therefore cut at the database's position.
 
 import { join } from "node:path";
 import { assert } from "../../../base/assert.ts";
