@@ -8,6 +8,13 @@ import { parseArgs } from "node:util";
 import type { Violation } from "./checkers/history.ts";
 import { runClientSeed } from "./client/client-world.ts";
 import { runClusterSeed } from "./cluster.ts";
+import {
+  describeCase,
+  listSweepCases,
+  runDataSeed,
+  runSweepCase,
+  type SweepCase,
+} from "./data/data-runs.ts";
 import type { EventLog } from "./event-log.ts";
 import { runRaftSeed } from "./raft/raft-world.ts";
 import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
@@ -18,9 +25,9 @@ const usage = `Usage:
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
-  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers, 150 client runs
-  npm run sim -- --release              run 5,000 Raft groups, 700 clusters, 600 schedulers and 500 client runs
-  npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters, 2,000 schedulers and 3,000 client runs
+  npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers, 150 client runs, 200 apps
+  npm run sim -- --release              run 5,000 Raft groups, 700 clusters, 600 schedulers, 500 client runs and 2,000 apps
+  npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters, 2,000 schedulers, 3,000 client runs, 10,000 apps and the sweep
   npm run sim -- --member N             run seed N of the single-member power failure simulation
   npm run sim -- --model [--help]       explore every state of small clusters with the model checker
 
@@ -28,12 +35,33 @@ const usage = `Usage:
   --repair    also damage the files of up to all members, or their logs with --raft
   --scheduler simulate the scheduler's agents and planners on an in-memory store
   --client    run the Node client, its recipes and the adapters against simulated members
+  --data      simulate an app with kept data, its deploys and its restores on a failing disk
+  --sweep     inject each fault before each system call of the scripted --data scenarios. A seed
+              is the number of one such case, and without seeds all cases run
   --rest      with --ci, --release or --long, omit the first seeds, which npm run test:all runs
   --jobs J    number of parallel processes (default: one per core)`;
 
 const lastSeeds = {
-  ci: { raft: 2000, raftRepair: 1000, cluster: 150, repair: 80, scheduler: 150, client: 150 },
-  release: { raft: 3000, raftRepair: 2000, cluster: 400, repair: 300, scheduler: 600, client: 500 },
+  ci: {
+    raft: 2000,
+    raftRepair: 1000,
+    cluster: 150,
+    repair: 80,
+    scheduler: 150,
+    client: 150,
+    data: 200,
+    sweep: 0,
+  },
+  release: {
+    raft: 3000,
+    raftRepair: 2000,
+    cluster: 400,
+    repair: 300,
+    scheduler: 600,
+    client: 500,
+    data: 2000,
+    sweep: 0,
+  },
   long: {
     raft: 6000,
     raftRepair: 6000,
@@ -41,11 +69,12 @@ const lastSeeds = {
     repair: 2000,
     scheduler: 2000,
     client: 3000,
+    data: 10_000,
+    sweep: Number.MAX_SAFE_INTEGER,
   },
 } as const;
 
 interface SeedResult {
-  readonly seed: number;
   readonly violation: Violation | undefined;
   readonly eventLog: EventLog;
   readonly counts: object;
@@ -59,6 +88,8 @@ const kindFlags = {
   repair: " --repair",
   scheduler: " --scheduler",
   client: " --client",
+  data: " --data",
+  sweep: " --sweep",
 } as const;
 
 type Kind = keyof typeof kindFlags;
@@ -98,9 +129,24 @@ async function runSeed(kind: Kind, seed: number, recordsEvents: boolean): Promis
       return await runSchedulerSeed(seed, { recordsEvents });
     case "client":
       return await runClientSeed(seed, { recordsEvents });
+    case "data":
+      return await runDataSeed(seed, { recordsEvents });
+    case "sweep":
+      return await runNumberedCase(seed, recordsEvents);
     case "cluster":
       return await runClusterSeed(seed, { recordsEvents });
   }
+}
+
+const sweep: { cases?: Promise<SweepCase[]> } = {};
+const sweepCases = () => (sweep.cases ??= listSweepCases());
+
+async function runNumberedCase(number: number, recordsEvents: boolean): Promise<SeedResult> {
+  const chosen = (await sweepCases())[number - 1];
+  if (!chosen) throw new Error(`the sweep has ${(await sweepCases()).length} cases`);
+  const { violation, ...result } = await runSweepCase(chosen, { recordsEvents });
+  const text = `${violation?.text} (${describeCase(chosen)})`;
+  return { ...result, violation: violation && { ...violation, text } };
 }
 
 async function replaySeed(kind: Kind, seed: number, isFull: boolean): Promise<boolean> {
@@ -164,7 +210,8 @@ async function doJob(text: string): Promise<void> {
     thrown ??= `exception: ${(error as Error).stack ?? error}`;
   };
   process.on("unhandledRejection", onThrown);
-  for (let seed = from + job; seed <= to && Date.now() < endsAtMs; seed += jobs) {
+  const last = kind === "sweep" ? Math.min(to, (await sweepCases()).length) : to;
+  for (let seed = from + job; seed <= last && Date.now() < endsAtMs; seed += jobs) {
     const { violation, counts = {} } = (await runSeed(kind, seed, false).catch(onThrown)) ?? {};
     const failure = violation ? `${violation.property}: ${violation.text.slice(0, 1000)}` : thrown;
     thrown = undefined;
@@ -185,6 +232,8 @@ function readOptions() {
       raft: { type: "boolean", default: false },
       scheduler: { type: "boolean", default: false },
       client: { type: "boolean", default: false },
+      data: { type: "boolean", default: false },
+      sweep: { type: "boolean", default: false },
       repair: { type: "boolean", default: false },
       full: { type: "boolean", default: false },
       ci: { type: "boolean", default: false },
@@ -236,7 +285,10 @@ async function main(): Promise<number> {
   return failed === 0 && passed > 0 ? 0 : 1;
 }
 
-function kindOf({ raft, repair, scheduler, client }: ReturnType<typeof readOptions>): Kind {
+function kindOf(values: ReturnType<typeof readOptions>): Kind {
+  const { raft, repair, scheduler, client, data, sweep } = values;
+  if (sweep) return "sweep";
+  if (data) return "data";
   if (raft) return repair ? "raftRepair" : "raft";
   if (client) return "client";
   if (scheduler) return "scheduler";
@@ -253,12 +305,14 @@ function plan(kind: Kind, values: ReturnType<typeof readOptions>): Work[] {
       to: lastSeeds[preset][kind],
       maxDurationMs: endless,
     });
-    return (Object.keys(kindFlags) as Kind[]).map(workOf);
+    return (Object.keys(kindFlags) as Kind[]).map(workOf).filter(({ from, to }) => from <= to);
   }
   const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds ?? "");
   if (range) {
     return [{ kind, from: Number(range[1]), to: Number(range[2]), maxDurationMs: endless }];
   }
+  if (kind === "sweep" && values.seeds === undefined && values.hours === undefined)
+    return [{ kind, from: 1, to: endless, maxDurationMs: endless }];
   const hours = Number(values.hours);
   if (!(hours > 0)) return [];
   return [{ kind, from: Number(values.from), to: endless, maxDurationMs: hours * 3_600_000 }];

@@ -9,4 +9,6 @@ export const lastTestedSeed = {
   repair: 20,
   scheduler: 12,
   client: 16,
+  data: 30,
+  sweep: 0,
 } as const;

@@ -52,6 +52,11 @@ export class MemoryFileSystem {
   /** The root of each mounted volume, by the directory that it covers. */
   readonly #mounts = new Map<Inode, Inode>();
   readonly #descriptors = new Map<number, Inode>();
+  /** Caches the resolved paths of one version, because a simulation reads far more than it writes. */
+  #places = {
+    version: -1,
+    byFollows: [new Map<string, Place>(), new Map<string, Place>()] as const,
+  };
   #inodes = 0;
   #lastMs = 0;
 
@@ -86,6 +91,16 @@ export class MemoryFileSystem {
 
   /** Throws ENOENT, ENOTDIR or ELOOP. With `follows`, it also resolves a link in the last name. */
   resolve(path: string, follows: boolean): Place {
+    if (path.startsWith("/proc/")) return this.#lookUp(path, follows);
+    if (this.#places.version !== this.version)
+      this.#places = { version: this.version, byFollows: [new Map(), new Map()] };
+    const known = this.#places.byFollows[follows ? 1 : 0];
+    const place = known.get(path) ?? this.#lookUp(path, follows);
+    known.set(path, place);
+    return place;
+  }
+
+  #lookUp(path: string, follows: boolean): Place {
     const descriptor = descriptorPath.exec(path);
     const start = descriptor ? this.#descriptors.get(Number(descriptor[1])) : this.root;
     if (!start) throw fileError("ENOENT", path);

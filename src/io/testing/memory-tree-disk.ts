@@ -246,7 +246,13 @@ const typeBits = { file: 0o100000, directory: 0o040000, link: 0o120000 };
 
 function statsOf({ ino, kind, volume, text, uid, gid, mode, ctimeMs, mtimeMs }: Inode): Stats {
   const stats: Partial<Stats> = {
-    ...{ ino, dev: volume.dev, size: text.length, uid, gid, ctimeMs, mtimeMs },
+    ino,
+    uid,
+    gid,
+    ctimeMs,
+    mtimeMs,
+    dev: volume.dev,
+    size: text.length,
     mode: typeBits[kind] | mode,
     isFile: () => kind === "file",
     isDirectory: () => kind === "directory",

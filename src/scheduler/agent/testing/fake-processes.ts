@@ -1,7 +1,9 @@
 // A fake process table for one machine. The processes outlive their agent, and the next agent
 // adopts them.
 
+import { AutoResetEvent } from "../../../base/async/wakeup.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
+import { awaitPermission } from "../../instance/await-permission.ts";
 import type { RunRecord } from "../../instance/run-record.ts";
 import type {
   CreateInstance,
@@ -149,6 +151,8 @@ class FakeInstance implements Instance {
   readonly #whenGone: (() => void)[] = [];
   #settleEnded!: (outcome: InstanceOutcome) => void;
   #killTimer: Timer | undefined;
+  /** Exists while the instance waits for the permission to start. */
+  #interrupt: AutoResetEvent | undefined;
   #isLeft = false;
   #isStopped = false;
   readonly #onLeft = () => this.leave();
@@ -167,7 +171,23 @@ class FakeInstance implements Instance {
     });
   }
 
+  /** Only a process with a release has data to wait for. Any other starts in the same turn. */
   start(): void {
+    if (!this.#options.spec.artifact) return this.#begin();
+    if (this.#interrupt) return;
+    const interrupt = new AutoResetEvent(this.#world.clock, this.#host.detached);
+    this.#interrupt = interrupt;
+    const isWanted = () => !this.#isLeft && !this.#isStopped;
+    const report = (facts: Partial<InstanceFacts>) => this.#set({ phase: "starting", ...facts });
+    awaitPermission(this.#options.spec.kind, { host: this.#host, interrupt, isWanted, report })
+      .finally(() => (this.#interrupt = undefined))
+      .then(
+        () => isWanted() && this.#begin(),
+        () => isWanted() && this.noteExit(1),
+      );
+  }
+
+  #begin(): void {
     if (!this.#host.mayBegin()) return this.noteKilled();
     const { pid, ports } = this.#world.processes.begin(this.#options);
     this.#set({ phase: "running", ready: true, pid, ...(ports && { ports }) });
@@ -201,6 +221,7 @@ class FakeInstance implements Instance {
 
   async stop(graceMs = this.#options.spec.stop.timeoutMs): Promise<void> {
     this.#isStopped = true;
+    this.#interrupt?.set();
     const process = this.#world.processes.at(this.#options.folder);
     if (process === undefined) return this.noteGone();
     this.#set({ ...this.facts, phase: "stopping", ready: false });
