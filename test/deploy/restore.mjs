@@ -9,7 +9,7 @@ import { download as downloadSeaweedFs } from "./s3.mjs";
 
 const { acme, curl, privateAddress, publicAddress } = centre;
 const location = "'s3://backups/site 1'";
-const credentials =
+export const credentials =
   "AWS_ENDPOINT_URL=http://pebble:8333 AWS_ACCESS_KEY_ID=TESTKEY AWS_SECRET_ACCESS_KEY=test/secret";
 const restoreWith = (key) =>
   `${credentials} RESTIC_PASSWORD=${key} portal setup --restore ${location}`;
@@ -55,7 +55,7 @@ export async function run({ checks, folder }) {
   }
 }
 
-async function startS3({ sh }) {
+export async function startS3({ sh }) {
   const keys = { accessKey: "TESTKEY", secretKey: "test/secret" };
   const identities = [{ name: "test", credentials: [keys], actions: ["Admin"] }];
   sh(`mkdir /srv/weed; echo '${JSON.stringify({ identities })}' > /srv/s3.json
@@ -166,7 +166,7 @@ async function checkLostServer(test, key) {
     sh(`${restore} & until test -e /etc/portal/setup/agent.env; do kill -0 $!; sleep 0.01; done
       kill -KILL $!; wait`);
     assert.throws(() => sh("portal setup"), /A restore was interrupted/);
-    assert.match(sh(restore), /This server is ready.*portal token list.*--loaded shop/s);
+    assert.match(sh(restore), /This server is ready.*portal token list.*--resume shop/s);
     assert.deepEqual([await visit("shop"), await visit("blog")], ["first third", "first second"]);
     assert.equal(certificate(), before);
     await checkDatabase(test);

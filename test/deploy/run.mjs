@@ -16,6 +16,7 @@ await runParts("deploy", {
   cluster: () => import("./cluster.mjs"),
   "cluster-growth": () => import("./cluster-growth.mjs"),
   "cluster-recovery": () => import("./cluster-recovery.mjs"),
+  django: () => import("./django.mjs"),
   released: () => import("./released.mjs"),
   traffic: () => import("./traffic.mjs"),
   "outages-2.6": async () => (await import("./outages.mjs")).withCaddy(),

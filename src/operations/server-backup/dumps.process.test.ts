@@ -1,6 +1,5 @@
 // Saves and loads dumps with the real restic and a real agent. test/deploy/django.mjs covers a cluster.
 
-import { spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,15 +21,15 @@ import { type Dump, listDumps } from "./dumps-catalog.ts";
 import { loadDump } from "./dumps-load.ts";
 import { type DumpDependencies, forgetOldDumps, saveDumps } from "./dumps-save.ts";
 import { Repository } from "./repository.ts";
+import { createTestRepository, hasBackupPrograms } from "./testing/test-repository.ts";
 
 ignoreStalls();
 
-const hasPrograms = ["restic", "setpriv"].every((name) => !spawnSync(name, ["--help"]).error);
 const digest = (bytes: Buffer) => createHash("sha256").update(bytes).digest("hex");
 const failed = ["the dump of shop failed"];
 
-// Each test builds on the repository of the earlier ones, because every call of restic derives a key.
-describe.skipIf(!hasPrograms)("an app's dumps", { timeout: 180_000 }, () => {
+// The first test saves the only good dump, and the later ones must leave it as it is.
+describe.skipIf(!hasBackupPrograms)("an app's dumps", { timeout: 180_000 }, () => {
   const contents = randomBytes(12_000_000);
   let folder: string;
   let portal: Portal;
@@ -78,10 +77,7 @@ describe.skipIf(!hasPrograms)("an app's dumps", { timeout: 180_000 }, () => {
     const dump = `dumpCommand=cd ${folder}; . ./script`;
     await command("worker", "create", "shop", "--", "sleep", "600");
     await command("worker", "set", "shop", dump);
-    const variables = { RESTIC_REPOSITORY: path("repository") };
-    const cacheFolder = path("cache");
-    repository = new Repository({ location: "there", variables, key: "key", cacheFolder });
-    await repository.open(true);
+    repository = new Repository(createTestRepository(folder));
   }, 120_000);
 
   beforeEach(() => {

@@ -96,6 +96,30 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     });
   });
 
+  test("leaves the database of a streamed dump alone, and explains that to an app without files", async () => {
+    const { world, backUp, restoreOn, idOf } = await startSite();
+    await backUp();
+    world.worker({ name: "shop", keep: ["data"], dumpCommand: "pg_dump" });
+    const { steps } = await restoreOn("one");
+    expect(steps).toEqual([
+      expect.stringContaining("has not changed the database of shop. Only if"),
+    ]);
+    world.worker({ name: "shop", dumpCommand: "pg_dump" });
+    await expect(restoreOn("one")).rejects.toThrow(
+      "shop has no kept data, and its backups are dumps",
+    );
+    await expect(restoreOn("one", { to: await idOf(0) })).resolves.toBeDefined();
+  });
+
+  test("never advises loading the file of a backup command", async () => {
+    const { world, backUp, restore } = await startSite("pg_dump");
+    await backUp().catch(() => {});
+    world.loseAgent("one");
+    const steps = (await restore()).join();
+    expect(steps).toContain("portal data backup --resume shop");
+    expect(steps).not.toMatch(/load/i);
+  });
+
   test("does not trust a stop that the server's agent was not there to carry out", async () => {
     const { world, setStopped, backUp, restore } = await startSite();
     await setStopped(["shop"], true);

@@ -21,6 +21,7 @@ import type { Author, Changed } from "../../scheduler/control/worker-changes.ts"
 import { appOf } from "../../scheduler/model/names.ts";
 import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { type Server, stoppedTag } from "./back-up-server.ts";
+import { describeStreamedDumps, refuseDumpOnlyWorker } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import {
   chooseSnapshot,
@@ -122,6 +123,7 @@ async function planRestore(
   const { files, worker, to } = options;
   const all = await repository.list();
   const cluster = await readClusterState(author.store);
+  refuseDumpOnlyWorker(cluster, all, options);
   const holder = `id=${cluster.data.get(worker)?.identity}`;
   const isTrusted = ({ tags = [] }: Snapshot) =>
     !tags.includes("unverified") || tags.includes(holder) || isSnapshotId(to ?? "");
@@ -172,6 +174,7 @@ async function describeFailure(
 
 function describeNextSteps(cluster: ClusterState, worker: string, started: readonly Changed[]) {
   const steps = dumpsOf(cluster, worker).length > 0 ? [describeRestoredDump(worker)] : [];
+  steps.push(...describeStreamedDumps(cluster, [worker]));
   if (!cluster.workers.get(worker)?.written)
     return [`${worker} is not deployed. \`portal deploy --reuse-data\` starts it with this data`];
   if (started.length > 0) return steps;

@@ -21,6 +21,7 @@ import { checkUnits } from "../setup/preflight.ts";
 import { SettingsFile } from "../setup/settings-file.ts";
 import { canLogIn } from "../setup/store-users.ts";
 import { installSteps, memberFolder, readUnit } from "../setup/units.ts";
+import { describeStreamedDumps } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
 import { chooseSnapshot, type Repository, type Snapshot, workersIn } from "./repository.ts";
 import { placeAllData, resetDataRecords } from "./restore-all-data.ts";
@@ -190,7 +191,7 @@ export async function finishRestore(client: Client, identity: string, files: Ser
     else if (isHeld && dumpsOf(cluster, worker).length > 0)
       steps.push(describeRestoredDump(worker));
   }
-  return steps;
+  return [...steps, ...describeStreamedDumps(cluster, cluster.workers.keys())];
 }
 
 /** A second store would run every app and schedule twice. A login succeeds only with a quorum. */

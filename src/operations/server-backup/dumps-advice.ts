@@ -1,0 +1,35 @@
+// What a restore says about an app whose database streams into the backups. That database is usually
+// on another machine and has survived, so these texts never present a load as the next step.
+
+import { OperationError } from "../../base/operation-error.ts";
+import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { listDumps } from "./dumps-catalog.ts";
+import { type Snapshot, workersIn } from "./repository.ts";
+
+const ifLost = "Only if the database has lost its data, read `portal data load --help`";
+
+/**
+ * Throws if the worker has only dumps. The backups from a time when it kept files would pin it to a
+ * server again, so the user must select one of those with `to`.
+ */
+export function refuseDumpOnlyWorker(
+  cluster: ClusterState,
+  snapshots: readonly Snapshot[],
+  { worker, to }: { readonly worker: string; readonly to?: string | undefined },
+): void {
+  const spec = cluster.workers.get(worker)?.written?.value.spec;
+  const hasDumps = spec ? spec.dumpCommand : listDumps(snapshots, worker).length > 0;
+  const hasFiles = snapshots.some((it) => workersIn(it).data.includes(worker));
+  if (!hasDumps || spec?.keep?.length || (hasFiles && (to !== undefined || !spec))) return;
+  throw new OperationError(
+    `There is nothing to restore: ${worker} has no kept data, and its backups are dumps of its database`,
+    `it runs on any server without a restore. ${ifLost}`,
+  );
+}
+
+/** Returns a note for each of the workers that has a dump command. */
+export function describeStreamedDumps(cluster: ClusterState, workers: Iterable<string>): string[] {
+  return [...workers]
+    .filter((name) => cluster.workers.get(name)?.written?.value.spec.dumpCommand)
+    .map((name) => `The restore has not changed the database of ${name}. ${ifLost}`);
+}

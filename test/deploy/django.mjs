@@ -1,0 +1,192 @@
+// Runs Django on three servers under real systemd, with PostgreSQL and the backups' S3 server outside
+// them. A server is lost while orders arrive. Later the database is lost, and its dump is loaded.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { downloadPackages, needPackages } from "../../tools/debian-packages.mjs";
+import { root } from "../../tools/support.mjs";
+import { curl, DataCentre, publicAddress } from "./cluster/data-centre.mjs";
+import { domain, shopTest, url } from "./cluster/shop.mjs";
+import { credentials, download as downloadForRestores, startS3 } from "./restore.mjs";
+
+const fixtures = join(import.meta.dirname, "django");
+const servers = ["one", "two", "three"];
+const psql = "psql -At -v ON_ERROR_STOP=1 -h /tmp -U postgres";
+const load = `portal data load shop 'psql -q -v ON_ERROR_STOP=1 --single-transaction "$DATABASE_URL"'`;
+
+/** Returns a directory with the Python packages, and the package of PostgreSQL's server. */
+export function download() {
+  downloadForRestores();
+  needPackages({
+    "postgresql-client": "/usr/bin/pg_dump",
+    "python3-pip": "/usr/bin/pip3",
+    // The server is only unpacked, so that none starts on the real machine. It needs this library.
+    libxml2: "/usr/share/doc/libxml2",
+  });
+  const major = /\) (\d+)/.exec(execFileSync("/usr/bin/pg_dump", ["--version"]))[1];
+  const requirements = join(fixtures, "requirements.txt");
+  const hash = createHash("sha256").update(major).update(readFileSync(requirements)).digest("hex");
+  const cache = join(root, `node_modules/.cache/portal/django-${hash.slice(0, 12)}`);
+  if (existsSync(cache)) return cache;
+  const partial = `${cache}.partial`;
+  rmSync(partial, { recursive: true, force: true });
+  mkdirSync(partial, { recursive: true });
+  const install = ["install", "--target", join(partial, "python"), "-r", requirements];
+  execFileSync("/usr/bin/pip3", install, { stdio: "pipe" });
+  downloadPackages([`postgresql-${major}`], partial);
+  renameSync(partial, cache);
+  return cache;
+}
+
+export async function run({ checks, folder }) {
+  const shared = join(folder, "shared");
+  cpSync(download(), shared, { recursive: true });
+  cpSync(join(fixtures, "shop"), join(shared, "shop"), { recursive: true });
+  cpSync(join(downloadForRestores(), "weed"), join(shared, "weed"), { dereference: true });
+  const centre = new DataCentre();
+  try {
+    await centre.open(folder);
+    await startS3(centre.machines.outside);
+    await startPostgres(centre.machines.outside);
+    const shop = shopTest(centre, checks, "django");
+    const dumps = (name) => JSON.parse(shop.on(name, "portal data list shop -w json")).dumps;
+    const orders = () =>
+      shop.on("outside", `${curl} --resolve ${domain}:443:${publicAddress("two")} ${url}/orders`);
+    const test = { ...shop, dumps, orders: () => orders().split("\n").sort() };
+    const steps = [checkSetup, checkLostServer, checkNextDump, checkKilledBackup, checkLoad];
+    for (const step of steps) if (!(await step(test))) return;
+  } finally {
+    await centre.close();
+  }
+}
+
+async function startPostgres({ sh, until }) {
+  sh(`dpkg --extract /shared/postgresql-*.deb /srv/postgres; install -d -o nobody /srv/database
+    bin=$(echo /srv/postgres/usr/lib/postgresql/*/bin)
+    systemd-run --wait --pipe --uid nobody $bin/initdb --no-locale -E UTF8 -U postgres /srv/database
+    echo 'host shop shop samenet scram-sha-256' >> /srv/database/pg_hba.conf
+    systemd-run --uid nobody $bin/postgres -D /srv/database -k /tmp -h '*' -c jit=off`);
+  await until(`${psql} -c "CREATE USER shop PASSWORD 'secret'"`);
+  sh(`${psql} -c 'CREATE DATABASE shop OWNER shop'`);
+}
+
+function checkSetup(test) {
+  const { centre, on, check, dumps } = test;
+  return check("the app runs on three servers, whose hourly backups make one dump", async () => {
+    for (const name of servers) await centre.addServer(name);
+    centre.pointDomain(domain, servers.toReversed());
+    test.setUp("one");
+    for (const name of ["two", "three"]) test.join(name, test.joinToken("one"));
+    await centre.followMembers(servers);
+    // The test starts the timer's service itself.
+    for (const name of servers) on(name, "systemctl stop portal-data-backup.timer");
+    centre.laptop(`portal login ${on("one", "portal token create shop 2>/dev/null")}
+      cp -r /shared/shop .; cd shop
+      portal secrets set DATABASE_URL=postgres://shop:secret@pebble/shop; portal deploy`);
+    for (const name of servers) await test.expectSite(name);
+    const instances = on("one", "portal worker show shop | grep '^ *shop/'");
+    for (const name of servers) assert.match(instances, new RegExp(`\\b${name}\\b`));
+    on("one", `${credentials} portal setup --backup s3://backups/shop`);
+    for (const name of servers)
+      on(name, "systemctl stop portal-data-backup.timer; systemctl start portal-data-backup");
+    assert.equal(dumps("three").length, 1);
+    assert.match(on("two", "portal data list"), /dump of shop/);
+  });
+}
+
+function checkLostServer({ centre, on, check, orders, expectInstancesAwayFrom }) {
+  const { sh, until } = centre.machines.outside;
+  const acknowledged = () => sh("cat /srv/orders").split("\n");
+  const expectMoreOrders = () =>
+    until(`test $(wc -l < /srv/orders) -gt ${acknowledged().length + 200}`);
+  return check(
+    "the loss of the server that made it needs no command, and loses no order",
+    async () => {
+      // A customer on each server's address notes the orders that the app has acknowledged.
+      for (const name of servers)
+        sh(`touch /srv/orders; systemd-run --unit customer-${name} sh -c 'for n in $(seq 100000); do
+        ${curl} -m 5 -X POST --resolve ${domain}:443:${publicAddress(name)} ${url}/orders/${name}-$n >> /srv/orders; done'`);
+      await expectMoreOrders();
+      await centre.cutPower("one");
+      await expectInstancesAwayFrom("one", "two");
+      await expectMoreOrders();
+      sh("systemctl stop 'customer-*'");
+      const stored = new Set(orders());
+      const lost = acknowledged().filter((name) => !stored.has(name));
+      assert.deepEqual(lost, []);
+      for (const name of servers) assert(acknowledged().some((it) => it.startsWith(name)));
+      console.log(`        ${acknowledged().length} orders were acknowledged`);
+      assert.doesNotMatch(centre.laptop("cd shop; portal status"), /load|data restore/);
+      assert.throws(() => on("two", "portal data restore shop --yes"), /shop has no kept data/);
+    },
+  );
+}
+
+function checkNextDump({ on, check, dumps }) {
+  return check("a surviving server makes the next hourly dump, and the other skips it", () => {
+    // Without the first dump, the next one is due as it would be after an hour.
+    const key = /restored:\s+(\w+)/.exec(
+      on("two", `${credentials} portal setup --backup s3://backups/shop`),
+    )[1];
+    const restic = `${credentials} RESTIC_PASSWORD=${key} restic --no-cache -r s3:http://pebble:8333/backups/shop`;
+    on(
+      "two",
+      `${restic} forget ${dumps("two")
+        .map(({ id }) => id)
+        .join(" ")}`,
+    );
+    assert.equal(dumps("two").length, 0);
+    for (const name of ["three", "two"])
+      on(name, "systemctl stop portal-data-backup.timer; systemctl start portal-data-backup");
+    assert.equal(dumps("two").length, 1);
+  });
+}
+
+function checkKilledBackup({ centre, on, check, dumps }) {
+  const survivors = ["two", "three"];
+  const sleeping = () => survivors.filter((name) => on(name, "pgrep -fx 'sleep 599' || true"));
+  return check(
+    "a backup that is killed during its dump leaves no dump and no command",
+    async () => {
+      const before = dumps("two");
+      for (const name of survivors) on(name, "touch /srv/hang");
+      on("two", "systemd-run --unit killed portal data backup");
+      const expectSleeping = async (count) => {
+        for (let turn = 0; sleeping().length !== count; turn++) {
+          assert(turn < 300, `the dump command runs on ${sleeping().length} servers`);
+          await centre.machines.two.until("sleep 0.5");
+        }
+      };
+      await expectSleeping(1);
+      on("two", "systemctl kill --kill-whom=main --signal=KILL killed");
+      await expectSleeping(0);
+      for (const name of survivors) on(name, "rm /srv/hang");
+      assert.deepEqual(dumps("two"), before);
+    },
+  );
+}
+
+function checkLoad({ centre, on, check, dumps, orders }) {
+  return check("the dump restores every order after the database is lost", () => {
+    const [before, [{ id }]] = [orders(), dumps("two")];
+    on(
+      "outside",
+      `${psql} -c 'DROP DATABASE shop WITH (FORCE)' -c 'CREATE DATABASE shop OWNER shop'`,
+    );
+    on("two", "portal data backup");
+    assert.equal(dumps("two").length, 2);
+    assert.throws(
+      () => on("three", `${load} --yes`),
+      new RegExp(`empty database.*--to ${id}`, "s"),
+    );
+    assert.throws(() => on("three", `${load} --to ${id}`), /ago.*pass --yes/s);
+    const failing = `portal data load shop 'psql postgres://shop:wrong@pebble/shop' --to ${id} --yes`;
+    assert.throws(() => on("three", failing), /authentication failed.*exited with code 2/s);
+    assert.throws(orders, /500/);
+    assert.match(on("three", `${load} --to ${id} --yes`), new RegExp(`Loaded the dump ${id}`));
+    assert.deepEqual(orders(), before);
+    centre.laptop("cd shop; echo >> settings.py; portal deploy");
+  });
+}
