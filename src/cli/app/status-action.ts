@@ -50,15 +50,25 @@ export async function status(run: CommandRun, words: string[], flags: StatusFlag
 }
 
 function appTable(apps: readonly AppView[], screen: Screen): string {
-  const rows = apps.map(({ name, status, processes, release, deployment, domains, note }) => [
-    name,
-    colorStatus(status, screen.colors) + (processes[0]?.isInMaintenance ? ", maintenance" : ""),
-    String(processes.length),
-    note ? "mixed" : (release?.id ?? ""),
-    deployment ? `${deployment.state} ${age(deployment.progressAt, screen.now)} ago` : "",
-    domains.map(({ url }) => url).join(" "),
-  ]);
-  return plainTable(["APP", "STATUS", "PROCESSES", "RELEASE", "DEPLOY", "DOMAINS"], rows, screen);
+  const hasBackups = apps.some((app) => app.backedUpAt ?? app.restoreTestedAt);
+  const ago = (at: number | undefined) => (at ? `${age(at, screen.now)} ago` : "never");
+  const rows = apps.map(
+    ({ name, status, processes, release, deployment, domains, note, ...app }) => [
+      name,
+      colorStatus(status, screen.colors) + (processes[0]?.isInMaintenance ? ", maintenance" : ""),
+      String(processes.length),
+      note ? "mixed" : (release?.id ?? ""),
+      deployment ? `${deployment.state} ${age(deployment.progressAt, screen.now)} ago` : "",
+      ...(hasBackups ? [ago(app.restoreTestedAt)] : []),
+      domains.map(({ url }) => url).join(" "),
+    ],
+  );
+  const titles = ["APP", "STATUS", "PROCESSES", "RELEASE", "DEPLOY"];
+  return plainTable(
+    [...titles, ...(hasBackups ? ["RESTORE TESTED"] : []), "DOMAINS"],
+    rows,
+    screen,
+  );
 }
 
 export function appText(app: AppView, screen: Screen): string {
@@ -72,6 +82,7 @@ export function appText(app: AppView, screen: Screen): string {
     ["visitors", processes[0]?.isInMaintenance ? "get the maintenance page" : undefined],
     ["data", data ? dataText(data) : keep?.join(", ")],
     ["backup", app.backedUpAt ? `${age(app.backedUpAt, now)} ago` : undefined],
+    ["restore", restoreText(app, now)],
     ["secrets", secrets.join(", ") || undefined],
     ["build", buildCommand && `output in \`portal logs --app ${name} --build\``],
     ["on release", releaseCommand && `output in \`portal logs --app ${name} --release\``],
@@ -95,6 +106,15 @@ export function appText(app: AppView, screen: Screen): string {
     ...[...problems, ...(note ? [note] : [])].map((text) => `${colors.yellow("!")} ${text}\n`),
     ...new Set(processes.map(({ lastWords }) => lastOutputText(lastWords))),
   ].join("");
+}
+
+function restoreText(
+  { data, backedUpAt, restoreTestedAt }: AppView,
+  now: number,
+): string | undefined {
+  const subject = data ? "last trial" : "last trial of the code and settings";
+  if (restoreTestedAt) return `${subject} succeeded ${age(restoreTestedAt, now)} ago`;
+  return backedUpAt ? "no trial yet" : undefined;
 }
 
 function releaseText({ id, commit, at, by }: NonNullable<AppView["release"]>, now: number): string {

@@ -17,6 +17,7 @@ import {
 } from "../../operations/server-backup/backup-settings.ts";
 import { isDumpSnapshot } from "../../operations/server-backup/dumps-catalog.ts";
 import {
+  isDamaged,
   Repository,
   type Snapshot,
   timeOf,
@@ -42,7 +43,7 @@ const backupsOff = () =>
 export async function backUp(
   run: CommandRun,
   words: string[],
-  flags: { ifEnabled?: boolean; loaded?: string; resume?: string },
+  flags: { ifEnabled?: boolean; loaded?: string; resume?: string; forgetDamaged?: boolean },
 ) {
   rejectArguments(words, "`portal setup --backup LOCATION` chooses where backups go");
   const machine = await readServer();
@@ -54,7 +55,7 @@ export async function backUp(
   }
   const server = { ...machine, cluster: settings.cluster };
   const common = {
-    repository: new Repository(settings),
+    repository: new Repository({ ...settings, server }),
     settingsPaths: await listSettingsPaths(),
     warn: (text: string) => run.cli.note(`Warning: ${text}`),
   };
@@ -70,6 +71,7 @@ export async function backUp(
   await withOperator(run, async ({ store }) =>
     backUpServer(server, {
       ...{ ...common, store, loaded: flags.resume ?? flags.loaded, isHourly: flags.ifEnabled },
+      forgetsDamaged: flags.forgetDamaged,
       saveStore: (await host.read(settingsPath("member"))) ? saveStore : undefined,
       runInWorker: (worker, command) => runProgram([...exec, worker, "--", ...command]),
     }),
@@ -84,7 +86,13 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
   const { dumps, dumpRows } = dumpListing(all, app);
   const backups = all
     .filter((it) => !isDumpSnapshot(it))
-    .map((it) => ({ id: it.short_id, time: timeOf(it), server: it.hostname, ...workersIn(it) }))
+    .map((it) => ({
+      id: it.short_id,
+      time: timeOf(it),
+      server: it.hostname,
+      ...workersIn(it),
+      ...(isDamaged(it) && { isDamaged: true }),
+    }))
     .filter(({ data }) => app === undefined || data.includes(app));
   if (run.isJson) return run.printJson({ backups, dumps });
   if (backups.length + dumps.length === 0)
@@ -93,9 +101,12 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
     const names = data.map((name) => (partial.includes(name) ? `${name} (incomplete)` : name));
     return [id, time, server, names.join(", ")];
   });
-  await run.cli.print(
-    plainTable(["ID", "TIME", "SERVER", "DATA"], [...rows, ...dumpRows], run.screen),
-  );
+  const damaged = new Set(all.filter(isDamaged).map((it) => it.short_id));
+  const marked = [...rows, ...dumpRows].map(([id = "", ...rest]) => [
+    damaged.has(id) ? `${id} (damaged)` : id,
+    ...rest,
+  ]);
+  await run.cli.print(plainTable(["ID", "TIME", "SERVER", "DATA"], marked, run.screen));
 }
 
 /** Returns a phrase for the backup, and warns of the apps whose data in it is doubtful. */

@@ -1,6 +1,6 @@
 // Backs up and restores with the real restic and sqlite3. test/deploy/restore.mjs covers whole servers.
 
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   mkdirSync,
@@ -13,7 +13,7 @@ import {
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import { hostname, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { runProgram } from "../../io/process/run-program.ts";
@@ -28,15 +28,13 @@ import { type Destination, destinationOf, enableBackups } from "./backup-setting
 import { Repository, type Snapshot, workersIn } from "./repository.ts";
 import { restoreData } from "./restore-data.ts";
 import { serverFiles } from "./server-files.ts";
+import { createTestRepository, hasBackupPrograms } from "./testing/test-repository.ts";
 
-const hasPrograms = ["restic", "sqlite3", "setpriv"].every(
-  (name) => !spawnSync(name, ["--help"]).error,
-);
 const databases = { "wal [1]*.db": "WAL", "deep/$plain": "DELETE" };
 const sql = (path: string, text: string) => String(execFileSync("sqlite3", [path, text])).trim();
 
-// Each test builds on the repository of the earlier ones, because every call of restic derives a key.
-describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => {
+// Each test builds on the repository of the earlier ones.
+describe.skipIf(!hasBackupPrograms)("a server's backups", { timeout: 180_000 }, () => {
   const world = new PlanWorld(systemClock);
   const store = world.store.client();
   const author = { store, by: "test", now: Date.now, events: { write: async () => {} } };
@@ -76,8 +74,9 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "portal-server-backup-"));
     destination = await destinationOf(join(folder, "repository"), {}, async () => "");
-    const cacheFolder = join(folder, "cache");
-    const key = await enableBackups(store, destination, cacheFolder);
+    const { key, cacheFolder } = createTestRepository(folder);
+    await store.commit([], [{ put: "secrets/.backup/key", value: key }]);
+    await enableBackups(store, destination, cacheFolder);
     repository = new Repository({ ...destination, key, cacheFolder });
     for (const name of ["one", "two"]) world.agent(name);
     world.worker({ name: "shop", keep: ["data"], backupCommand: "true" });
@@ -113,7 +112,8 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     expect(record()).toEqual({
       startedAt: record()?.succeededAt,
       succeededAt: expect.any(Number),
-      host: hostname(),
+      checked: { part: 1, parts: 1 },
+      trial: { at: record()?.startedAt, workers: ["shop"], hasStore: false },
     });
   });
 
@@ -159,13 +159,19 @@ describe.skipIf(!hasPrograms)("a server's backups", { timeout: 180_000 }, () => 
     world.put(keys.backup("one"), { startedAt: 0, error: "earlier", isReported: true });
     await backUp();
     expect(workersIn((await repository.list()).at(-1) as Snapshot).data).toEqual([]);
-    expect(Object.keys(record() ?? {})).toEqual(["startedAt", "succeededAt", "host"]);
+    expect(Object.keys(record() ?? {})).toEqual(["startedAt", "succeededAt", "checked", "trial"]);
   });
 
   test("save the files without the store, and report a second cluster", async () => {
     await backUpWithoutStore(server("one", "old"), { repository, ...none });
     const { tags } = (await repository.list()).at(-1) as Snapshot;
-    expect(tags?.toSorted()).toEqual(["cluster=old", "data=shop", "id=one", "unverified"]);
+    expect(tags?.toSorted()).toEqual([
+      "cluster=old",
+      "data=shop",
+      "id=one",
+      "manifest",
+      "unverified",
+    ]);
     await expect(backUp()).rejects.toThrow("a server one of another cluster writes to the same");
   });
 

@@ -53,3 +53,13 @@ test.each([undefined, "c"])("cluster %s does not guess between two that both wri
     expect.objectContaining({ hint: expect.stringMatching(/--to 00000002 .* or --to 00000003/) }),
   );
 });
+
+test("a damaged backup is chosen only by its id, and the refusal names the last intact one", () => {
+  const all = writtenBy("aaa").map((it, at) =>
+    at === 0 ? it : { ...it, tags: ["cluster=a", "damaged"] },
+  );
+  expect(() => chooseSnapshot(all, "shop")).toThrow(
+    expect.objectContaining({ hint: expect.stringMatching(/^--to 00000000 .* --to 00000002 /) }),
+  );
+  expect(chooseSnapshot(all, "shop", "00000002")).toBe(all[2]);
+});

@@ -20,7 +20,7 @@ import { join } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { walkTree } from "../../io/disk/untrusted-tree.ts";
-import { runProgram } from "../../io/process/run-program.ts";
+import { type ProgramResult, runProgram } from "../../io/process/run-program.ts";
 import { runLocked } from "./repository-locks.ts";
 import {
   causeOf,
@@ -153,20 +153,23 @@ export class Repository {
       const problem = `Cannot download the backup: this server's disk is full: ${causeOf(result)}`;
       throw new OperationError(problem, "free space, and repeat the command");
     }
-    const { message } = this.restic.failure("read from", result);
-    const hint = "check the location. If the backup is damaged, choose an earlier one with --to";
-    throw new OperationError(message, hint);
+    throw this.#readFailure(result);
   }
 
   async readFile(snapshot: Snapshot, path: string): Promise<string> {
     const result = await this.#readData(["dump", snapshot.short_id, path, "--no-lock"]);
-    if (result.exitCode !== 0) throw this.restic.failure("read from", result);
+    if (result.exitCode !== 0) throw this.#readFailure(result);
     return result.output;
   }
 
   async #readData(words: readonly string[]) {
     this.#isIntact ??= this.checkStructure(impatient).then(({ exitCode }) => exitCode === 0);
     return this.restic.run(words, (await this.#isIntact) ? {} : impatient);
+  }
+
+  #readFailure(result: ProgramResult): OperationError {
+    const hint = "check the location. If the backup is damaged, choose an earlier one with --to";
+    return new OperationError(this.restic.failure("read from", result).message, hint);
   }
 }
 

@@ -28,7 +28,7 @@ export interface RepositoryOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export type ResticOptions = Pick<ProgramOptions, "timeout" | "idleMs" | "cwd"> & {
+export type ResticOptions = Pick<ProgramOptions, "timeout" | "idleMs"> & {
   /** Replaces `runProgram`, for example to connect a stream. */
   readonly run?: typeof runProgram;
 };

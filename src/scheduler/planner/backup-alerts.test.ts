@@ -3,6 +3,7 @@ import { alertRecordSchema } from "../model/alerts.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { recordsUnder } from "../store/record.ts";
 import { backupProblems } from "../view/agent-view.ts";
+import { appViews } from "../view/app-view.ts";
 import { PlanWorld } from "./testing/plan-world.ts";
 
 const hourMs = 3_600_000;
@@ -59,4 +60,28 @@ test("a server that has left is not reported", () => {
   succeed("gone");
   expect(alertsAfter(24)).toEqual([]);
   expect(backupProblems(world.cluster, world.wallMs)).toEqual([]);
+});
+
+test("damage to earlier backups is reported once, and does not hide a later failure", () => {
+  const record = () => world.json<object>(keys.backup("one"));
+  succeed("one");
+  world.put(keys.backup("one"), { ...record(), damaged: 2 });
+  expect(alertsAfter(0)).toEqual(["backup-failed one"]);
+  expect(alertsAfter(1)).toHaveLength(1);
+  expect(backupProblems(world.cluster, world.wallMs).join()).toContain("2 earlier backups have");
+  world.put(keys.backup("one"), { ...record(), error: "Access Denied" });
+  expect(alertsAfter(0)).toHaveLength(2);
+});
+
+test("an app shows the last trial restore only if that covered its data, or else the store", () => {
+  for (const name of ["blog", "shop"]) {
+    world.worker({ name, keep: ["data"] });
+    world.put(keys.data(name), { agent: "one", identity: "one" });
+  }
+  world.worker({ name: "site" });
+  const trial = { at: 7, workers: ["shop"], hasStore: true };
+  world.put(keys.backup("one"), { startedAt: world.wallMs, trial });
+  world.settle();
+  const times = appViews(world.cluster, world.wallMs).map((it) => [it.name, it.restoreTestedAt]);
+  expect(Object.fromEntries(times)).toEqual({ blog: undefined, shop: 7, site: 7 });
 });

@@ -1,10 +1,11 @@
 // Reports a server whose backups fail or are overdue, once until its next success. The planner
-// decides this, because a backup that hangs or never starts cannot report itself.
+// decides this, because a backup that hangs or never starts cannot report itself. Damage to earlier
+// backups is reported separately, because it can last for months while new backups succeed.
 //
 // A lost agent has an alert of its own. The limit is hours long, so it needs no timer and tolerates
 // the difference between two machines' clocks.
 
-import { describeBackupProblem } from "../model/backups.ts";
+import { describeBackupProblem, describeDamage } from "../model/backups.ts";
 import { keys } from "../model/keys.ts";
 import { putJson, unchangedEntry } from "../store/store.ts";
 import { jsonOf } from "./cluster-state.ts";
@@ -23,10 +24,14 @@ export function alertBackupProblems(builder: PlanBuilder): void {
       const conditions = [{ missing: key }, unchangedEntry(any.entry)];
       builder.addAction({ conditions, changes: [putJson(key, { startedAt: now.wallMs })] });
     }
-    const message = found && describeBackupProblem(agent, found.value, now.wallMs);
-    if (!message || found.value.isReported) continue;
-    const kind = found.value.error === undefined ? "backup-overdue" : "backup-failed";
-    const marked = putJson(key, { ...jsonOf(found.entry), isReported: true });
+    if (!found) continue;
+    const { error, isReported, isDamageReported } = found.value;
+    const problem = isReported ? undefined : describeBackupProblem(agent, found.value, now.wallMs);
+    const message = problem ?? (isDamageReported ? undefined : describeDamage(found.value));
+    if (!message) continue;
+    const kind = problem && error === undefined ? "backup-overdue" : "backup-failed";
+    const flag = problem ? "isReported" : "isDamageReported";
+    const marked = putJson(key, { ...jsonOf(found.entry), [flag]: true });
     builder.addAction({
       conditions: [unchangedEntry(found.entry)],
       changes: [marked, ...builder.alert({ kind, agent, message })],

@@ -410,7 +410,9 @@ export const agentViewSchema = agentRecordSchema
     advice: z.string().optional(),
     /** The start of its server's last complete backup. */
     backedUpAt: z.number().optional(),
-    /** Present if that server's last backup has failed, or the next one is overdue. */
+    /** When a trial restore of that server's backup last succeeded. */
+    restoreTestedAt: z.number().optional(),
+    /** Present if that server's last backup has failed, the next is overdue or some are damaged. */
     backupProblem: z.string().optional(),
     instances: z.array(instanceViewSchema),
     /** Total CPU that the agent's instances have reserved, in cores. */

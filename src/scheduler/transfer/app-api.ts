@@ -27,6 +27,8 @@ export const appViewSchema = z
     ...workerViewSchema.pick({ status: true, deployment: true, data: true }).shape,
     /** The start of the last complete backup of the server that has the kept data. */
     backedUpAt: z.number().optional(),
+    /** When a trial restore of the kept data last succeeded, or of the store if there is no such data. */
+    restoreTestedAt: z.number().optional(),
     /** The code that runs or is being rolled out. A list of apps has only its `id`. */
     release: z
       .object({

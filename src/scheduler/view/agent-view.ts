@@ -1,6 +1,6 @@
 // Builds the API view of an agent: its capacity, usage, instances and drain state.
 
-import { describeBackupProblem } from "../model/backups.ts";
+import { describeBackupProblem, describeDamage } from "../model/backups.ts";
 import { agentOf, type ClusterState } from "../planner/cluster-state.ts";
 import type { AgentView } from "../transfer/api.ts";
 import { adviceForLost, bySlot, instanceView } from "./instance-view.ts";
@@ -40,7 +40,8 @@ export function agentViews(cluster: ClusterState, now = Date.now()): AgentView[]
         ...(advice && { advice }),
         ...(backup && {
           backedUpAt: backup.succeededAt,
-          backupProblem: describeBackupProblem(name, backup, now),
+          restoreTestedAt: backup.trial?.at,
+          backupProblem: describeBackupProblem(name, backup, now) ?? describeDamage(backup),
         }),
         ...part,
       };
@@ -49,7 +50,8 @@ export function agentViews(cluster: ClusterState, now = Date.now()): AgentView[]
 
 /** Lists the servers' failed and overdue backups. They concern every app, because of the store. */
 export function backupProblems(cluster: ClusterState, now: number): string[] {
-  return agentViews(cluster, now).flatMap(({ backupProblem }) => backupProblem ?? []);
+  // All servers report the same damage.
+  return [...new Set(agentViews(cluster, now).flatMap(({ backupProblem }) => backupProblem ?? []))];
 }
 
 export function agentView(cluster: ClusterState, name: string): AgentView | undefined {

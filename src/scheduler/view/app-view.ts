@@ -37,8 +37,20 @@ export async function readApp(store: Store, name: string, now: number): Promise<
   main.problems.unshift(...(await readSpaceProblems(store, cluster, [main, ...others])));
   main.problems.push(...backupProblems(cluster, now), ...singleMachineProblems(main));
   const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
-  const backedUpAt = main.data && cluster.backups.get(main.data.agent)?.value.succeededAt;
-  return { ...appView([main, ...others], revisions), backedUpAt };
+  return { ...appView([main, ...others], revisions), ...backupTimes(cluster, main) };
+}
+
+/** The store has all that an app without kept data needs, so any server's trial of it counts. */
+function backupTimes(cluster: ClusterState, { name, spec, data }: WorkerView) {
+  if (data) {
+    const { succeededAt, trial } = cluster.backups.get(data.agent)?.value ?? {};
+    const isCovered = trial?.workers.includes(spec.dataOf ?? name);
+    return { backedUpAt: succeededAt, restoreTestedAt: isCovered ? trial?.at : undefined };
+  }
+  const times = [...cluster.backups.values()].flatMap(({ value: { trial } }) =>
+    trial?.hasStore ? trial.at : [],
+  );
+  return { restoreTestedAt: times.length > 0 ? Math.max(...times) : undefined };
 }
 
 export function appViews(cluster: ClusterState, now: number): AppView[] {
@@ -47,7 +59,10 @@ export function appViews(cluster: ClusterState, now: number): AppView[] {
     const app = appOf(view.name);
     if (!apps.get(app)?.push(view)) apps.set(app, [view]);
   }
-  return [...apps.values()].map((processes) => appView(processes));
+  return [...apps.values()].map((processes) => ({
+    ...appView(processes),
+    ...backupTimes(cluster, processes[0]),
+  }));
 }
 
 /** Lists the names of the app's workers, without its temporary jobs. */

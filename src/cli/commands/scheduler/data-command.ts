@@ -21,6 +21,10 @@ export function dataCommand(cli: Cli, program: Command): Command {
       "--if-enabled",
       "as the timer does, succeed if backups are off, and skip dumps that are recent",
     )
+    .option(
+      "--forget-damaged",
+      "delete the backups of any server that have lost data, and free their space",
+    )
     .option("--resume <app>", "resume the app's `backup` command, which a restore has paused")
     .option("--loaded <app>", "the same as --resume");
   clientCommand(cli, group, {

@@ -48,6 +48,8 @@ export function AgentPage({ name }: { readonly name: string }) {
             <Pill tone={agentTone(agent.state)}>{agent.state}</Pill> {agent.host}
             {agent.platform && ` · ${agent.platform}`}
             {agent.reportedAt !== undefined && ` · last report ${formatAgo(agent.reportedAt)} `}
+            {agent.restoreTestedAt !== undefined &&
+              `· trial restore succeeded ${formatAgo(agent.restoreTestedAt)} `}
             <Labels labels={agent.labels ?? {}} />
           </>
         }

@@ -31,7 +31,8 @@ export function SchedulerNotice({ state, connection }: SchedulerNoticeProps) {
   }
   if (!state) return <Loading />;
   if (state.storeProblem === undefined) {
-    const text = [...state.agents.values()].flatMap((agent) => agent.backupProblem ?? []).join(" ");
+    const problems = [...state.agents.values()].flatMap((agent) => agent.backupProblem ?? []);
+    const text = [...new Set(problems)].join(" ");
     return text === "" ? null : (
       <Notice tone="warn">
         <Sentence text={text} />

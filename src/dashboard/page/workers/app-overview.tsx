@@ -37,6 +37,9 @@ export function AppOverview({ worker: { name, spec } }: { readonly worker: Worke
     Domains: domains.length > 0 && domains.map((it) => <Domain key={it.url} domain={it} />),
     "Kept data": data?.paths?.length && `${data.paths.join(", ")} on ${data.agent}`,
     "Last backup": app.backedUpAt && formatAgo(app.backedUpAt),
+    "Last trial restore": app.restoreTestedAt
+      ? `succeeded ${formatAgo(app.restoreTestedAt)}`
+      : app.backedUpAt && "none yet",
     Secrets: secrets.join(", "),
     Output: (
       <>

@@ -283,12 +283,13 @@ export class S3Bucket {
 
   /** Resolves to a connection that has credentials, and to the strings that must never be shown. */
   async #connect(): Promise<S3Connection & { readonly secrets: readonly string[] }> {
-    const { stallTimeoutMs = defaultStallTimeoutMs, addressingStyle } = this.#options;
+    const { stallTimeoutMs = defaultStallTimeoutMs, addressingStyle, access } = this.#options;
     const credentialsTimeoutMs = (stallTimeoutMs * maxAttempts) / attemptsPerStall;
     const known = { region: this.#region, clockOffsetMs: this.#clockOffsetMs };
     this.#connection ??= connectS3({
       ...known,
       addressingStyle,
+      access,
       stallTimeoutMs,
       credentialsTimeoutMs,
     });

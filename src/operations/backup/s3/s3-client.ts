@@ -26,6 +26,14 @@ export interface S3Connection {
 
 /** The settings for which AWS defines no variable. */
 export interface S3Settings {
+  /** Takes the place of the variables and files. Without an endpoint, the server is Amazon's. */
+  readonly access?:
+    | {
+        readonly endpoint: URL | undefined;
+        readonly region: string;
+        readonly credentials: { readonly accessKeyId: string; readonly secretAccessKey: string };
+      }
+    | undefined;
   readonly addressingStyle?: string | undefined;
   readonly encryption?: Pick<PutObjectRequest, "ServerSideEncryption" | "SSEKMSKeyId">;
 }
@@ -47,11 +55,16 @@ const maxXmlMebibytes = 16;
 
 /** Rejects with an OperationError if the configuration is invalid. It sends no request. */
 export async function connectS3(options: S3ClientOptions): Promise<S3Connection> {
-  const credentials = keysInEnvironment();
+  const { access } = options;
+  const credentials = access?.credentials ?? keysInEnvironment();
   const { profile, services } = await readProfile(credentials !== undefined);
-  const endpoint = endpointOf(profile, services);
+  const endpoint = access ? access.endpoint : endpointOf(profile, services);
   const ownRegion =
-    variable("AWS_REGION") ?? variable("AWS_DEFAULT_REGION") ?? profile.region ?? "us-east-1";
+    access?.region ??
+    variable("AWS_REGION") ??
+    variable("AWS_DEFAULT_REGION") ??
+    profile.region ??
+    "us-east-1";
   const region = options.region ?? ownRegion;
   const style = options.addressingStyle ?? profile["s3.addressing_style"];
   // An instance's role is valid only at AWS, and asking for it elsewhere delays the error about
@@ -64,6 +77,7 @@ export async function connectS3(options: S3ClientOptions): Promise<S3Connection>
   externalDataInterceptor.interceptToken("exec", execWithTimeout(options.credentialsTimeoutMs));
   const client = new S3Client({
     region,
+    ...(access && { ignoreConfiguredEndpointUrls: true }),
     ...(credentials && { credentials }),
     // STS stays in the configured region, which may be the only one that the network reaches.
     ...(region !== ownRegion && { clientConfig: { region: ownRegion } }),

@@ -1,0 +1,84 @@
+import { chownSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import * as space from "../../io/disk/no-space.ts";
+import { Portal } from "../../portal.ts";
+import { keys } from "../../scheduler/model/keys.ts";
+import { fetchSnapshot } from "../backup/fetch-snapshot.ts";
+import { sql, startBackupSite } from "./testing/backup-site.ts";
+import { hasBackupPrograms } from "./testing/test-repository.ts";
+
+/** Returns a site whose app has a database of several pages, and a user of its own under root. */
+async function startSite() {
+  const site = startBackupSite();
+  await site.keep("shop", { "var+shop.db+/shop.db": "" });
+  const holder = join(site.files.kept, "shop/var+shop.db+");
+  const database = join(holder, "shop.db");
+  sql(database, "CREATE TABLE t AS SELECT randomblob(1000) AS a FROM generate_series(1, 100)");
+  if (process.getuid?.() === 0)
+    for (const path of [holder, database]) chownSync(path, 60123, 60123);
+  return { ...site, database };
+}
+
+describe.skipIf(!hasBackupPrograms)("a trial restore", { timeout: 120_000 }, () => {
+  test("runs with the first backup, the first of an app and the first of a day", async () => {
+    const site = await startSite();
+    const hasTrial = async () => {
+      await site.backUp();
+      return site.record().trial?.at === site.record().startedAt;
+    };
+    // A day must not end during the test.
+    vi.useFakeTimers({ toFake: ["Date"], now: new Date().setUTCHours(0), shouldAdvanceTime: true });
+    onTestFinished(() => void vi.useRealTimers());
+    expect([await hasTrial(), await hasTrial()]).toEqual([true, false]);
+    await site.keep("blog", { "posts/a": "" });
+    expect(await hasTrial()).toBe(true);
+    const { trial } = site.record();
+    site.world.put(keys.backup("one"), { ...site.record(), trial: { ...trial, at: 1 } });
+    expect(await hasTrial()).toBe(true);
+    expect(existsSync(join(site.files.work, "trial"))).toBe(false);
+  });
+
+  test("opens the store, and fails the backup if that is corrupt", async () => {
+    const site = startBackupSite();
+    const flags = { "unsafe-no-fsync": "true" };
+    await using member = await Portal.start({ dataDir: join(site.folder, "member"), flags });
+    const save = (path: string) => fetchSnapshot(member.client, path, { archive: true }, () => {});
+    const saveCorrupt = async (path: string) => {
+      await save(path);
+      writeFileSync(path, readFileSync(path).fill(1, 100, 200));
+    };
+    await expect(site.backUp({ saveStore: saveCorrupt })).rejects.toThrow("restore of the store");
+    expect(site.record().trial).toBeUndefined();
+    await site.backUp({ saveStore: save });
+    expect(site.record().trial?.hasStore).toBe(true);
+  });
+
+  test("reports a corrupt database, and names its file only to root", async () => {
+    const site = await startSite();
+    writeFileSync(site.database, readFileSync(site.database).fill(255, 3 * 4096, 3 * 4096 + 200));
+    await expect(site.backUp()).rejects.toThrow(/: the trial restore of shop has failed$/);
+    expect(site.warnings.join()).toContain("its database var/shop.db is corrupt");
+    expect(Object.keys(site.record())).toEqual(["startedAt", "checked", "error"]);
+  });
+
+  test("accepts a database with a collation that only the app defines", async () => {
+    const site = await startSite();
+    const schema = "CREATE INDEX i ON t(a COLLATE own)";
+    sql(site.database, "CREATE INDEX i ON t(a)");
+    // The shell of newer versions is defensive by default.
+    const edit = `PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = '${schema}' WHERE name = 'i'`;
+    sql(site.database, ".dbconfig defensive off", edit);
+    await site.backUp();
+    expect(site.record().trial?.workers).toEqual(["shop"]);
+  });
+
+  test("downloads no database for which the disk has no room", async () => {
+    const site = await startSite();
+    const freeBytesIn = vi.spyOn(space, "freeBytesIn");
+    onTestFinished(() => freeBytesIn.mockRestore());
+    freeBytesIn.mockImplementation(async (folder) => (folder.endsWith("trial") ? 1000 : 1e12));
+    await expect(site.backUp()).rejects.toThrow("the trial restore of shop has failed");
+    expect(site.warnings.join()).toContain("the disk has no room");
+  });
+});
