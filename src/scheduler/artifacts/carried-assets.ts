@@ -6,15 +6,24 @@
 // like data that the worker has written.
 
 import type { Stats } from "node:fs";
-import { join, posix } from "node:path";
+import { dirname, join, posix } from "node:path";
+import { syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { type InstalledRelease, isWithin, isWritten } from "./written-files.ts";
+import { type CarriedAsset, type InstalledRelease, isWithin, isWritten } from "./written-files.ts";
 
 export interface AssetDirectory {
   readonly path: string;
   /** Restricts the files by name. */
   readonly only?: RegExp;
+}
+
+interface CarryOptions {
+  readonly assets: readonly AssetDirectory[];
+  readonly staged: string;
+  readonly now: number;
+  /** Durably saves the list of carried assets. */
+  readonly save: () => Promise<void>;
 }
 
 const lifetimeMs = 86_400_000;
@@ -42,7 +51,7 @@ export async function carryAssets(
   disk: TreeDisk,
   from: InstalledRelease,
   to: InstalledRelease,
-  { assets, staged, now }: { assets: readonly AssetDirectory[]; staged: string; now: number },
+  { assets, staged, now, save }: CarryOptions,
 ): Promise<void> {
   const found: { name: string; stats: Stats; expiresAt: number }[] = [];
   await disk.walkTree(from.path, (name, stats) => {
@@ -56,18 +65,29 @@ export async function carryAssets(
   });
   const owner = await disk.statEntry(to.path);
   let bytes = [...to.carried.values()].reduce((sum, file) => sum + file.bytes, 0);
+  const copies: { name: string; copy: string; asset: CarriedAsset }[] = [];
   for (const { name, stats, expiresAt } of found.sort((a, b) => b.expiresAt - a.expiresAt)) {
     const known = to.carried.get(name);
     if (known) known.expiresAt = Math.max(known.expiresAt, expiresAt);
-    if (known || !owner || to.carried.size >= maxFiles || bytes + stats.size > maxBytes) continue;
+    const hasRoom = to.carried.size < maxFiles && bytes + stats.size <= maxBytes;
+    if (!owner || (known ? known.copiedAt > 0 : !hasRoom)) continue;
+    if (await disk.withEntry(to.path, name, (target) => disk.statEntry(target))) continue;
+    const copy = join(staged, `asset-${copies.length}`);
+    await disk.withEntry(from.path, name, (source) => disk.copyEntry(source, stats, copy, owner));
+    const modifiedAt = (await disk.statEntry(copy))?.mtimeMs;
+    const asset = { expiresAt, copiedAt: 0, modifiedAt, bytes: stats.size };
+    to.carried.set(name, asset);
+    copies.push({ name, copy, asset });
+    bytes += stats.size - (known?.bytes ?? 0);
+  }
+  // After a crash, a copy that is not listed would pass for data that the worker has written.
+  if (copies.length > 0) await save();
+  for (const { name, copy, asset } of copies) {
     await disk.withEntry(to.path, name, async (target) => {
-      if (await disk.statEntry(target)) return;
-      const copy = join(staged, "asset");
-      await disk.withEntry(from.path, name, (source) => disk.copyEntry(source, stats, copy, owner));
+      if (await disk.statEntry(target)) return void to.carried.delete(name);
       await disk.rename(copy, target);
       const copiedAt = (await disk.statEntry(target))?.ctimeMs ?? 0;
-      to.carried.set(name, { expiresAt, copiedAt, bytes: stats.size });
-      bytes += stats.size;
+      to.carried.set(name, { ...asset, copiedAt, modifiedAt: undefined });
     });
   }
 }
@@ -78,11 +98,15 @@ export async function expireAssets(
   release: InstalledRelease,
   now: number,
 ): Promise<void> {
-  for (const [name, { expiresAt, copiedAt }] of release.carried) {
+  for (const [name, { expiresAt, copiedAt, modifiedAt }] of release.carried) {
     if (expiresAt > now) continue;
-    release.carried.delete(name);
-    await disk.withEntry(release.path, name, async (entry) => {
-      if ((await disk.statEntry(entry))?.ctimeMs === copiedAt) await disk.removeTree(entry);
-    });
+    await disk
+      .withEntry(release.path, name, async (entry) => {
+        const stats = await disk.statEntry(entry);
+        if (!stats || (stats.ctimeMs !== copiedAt && stats.mtimeMs !== modifiedAt)) return;
+        await disk.removeTree(entry);
+        await syncFolderIfPossible(disk, dirname(entry));
+      })
+      .finally(() => release.carried.delete(name));
   }
 }

@@ -13,7 +13,7 @@ import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
 import { silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
-import { makeDurableFolder, syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
+import { syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
 import {
   type DataRecord,
@@ -38,7 +38,7 @@ import {
 import { keptFolder } from "./kept-layout.ts";
 import { KeptLinker, linkTarget } from "./kept-linker.ts";
 import { KeptNotices, type KeptNoticesDependencies } from "./kept-notices.ts";
-import { listLedgers, readLedger, writeLedger } from "./link-ledger.ts";
+import { ledgersFolder, listLedgers, readLedger, writeLedger } from "./link-ledger.ts";
 import { hasPlacement } from "./place-restored-data.ts";
 import type { ReleaseSystem } from "./release-system.ts";
 import { pruneRescued, rescueDays } from "./rescue-folders.ts";
@@ -156,7 +156,8 @@ export class KeptDirectories {
       const inventory = await this.#require(worker, keep);
       const added = findNew(keep, inventory.paths);
       const folder = keptFolder(this.#options.dataFolder, worker);
-      if (added.length > 0) await makeDurableFolder(this.#disk, folder, this.#options.dataFolder);
+      if (added.length > 0) await this.#disk.makeFolder(folder);
+      await this.#syncLayout(worker);
       await this.#disk.allowTraversal(dirname(folder));
       await this.#dependencies.admitOnly(folder, options.users);
       const linker = this.#createLinker(worker, inventory, options);
@@ -182,6 +183,7 @@ export class KeptDirectories {
       await options.pause();
       // The processes may have saved again while they stopped.
       const inventory = await inspect();
+      await this.#syncLayout(worker);
       const linker = this.#createLinker(worker, inventory, options);
       for (const kept of inventory.paths) await linker.takeOver(kept);
     });
@@ -273,9 +275,10 @@ export class KeptDirectories {
   /**
    * Reads all records, carries out requested deletions, sets aside data that a restore elsewhere has
    * replaced, and reports the rest. `removeReleases` removes the releases that link to the data, and
-   * returns false if one is still in use.
+   * returns false if one is still in use. Resolves to false if a deletion or a move has failed.
    */
-  async sync(removeReleases: (worker: string) => Promise<boolean>, keepOf?: KeepOf): Promise<void> {
+  async sync(removeReleases: (worker: string) => Promise<boolean>, keepOf?: KeepOf) {
+    let isDone = true;
     const known = new Map(this.#entries);
     const { entries } = await this.#dependencies.store.read([prefixes.data]);
     const found = new Map(entries.map((it) => [it.key.slice(prefixes.data.length), it]));
@@ -287,9 +290,13 @@ export class KeptDirectories {
     }
     for (const [worker, entry] of found) {
       if (!isName(worker)) continue;
-      await this.#clear(worker, entry, removeReleases).catch((error) => this.#log(worker, error));
+      await this.#clear(worker, entry, removeReleases).catch((error) => {
+        isDone = false;
+        this.#log(worker, error);
+      });
     }
     await this.reportAll(keepOf);
+    return isDone;
   }
 
   /** Calls `report` for each worker whose data is here. */
@@ -315,6 +322,7 @@ export class KeptDirectories {
         return (await this.#isBeingRestored(worker)) ? record : described;
       });
       if (isDeepStrictEqual(JSON.parse(JSON.stringify(next)), record)) return;
+      if (!isDeepStrictEqual(next.paths, record.paths)) await this.#syncLayout(worker);
       const { committed } = await store.commit([unchangedEntry(entry)], [putJson(entry.key, next)]);
       await this.refresh(worker);
       if (!committed || next.problem === record.problem) return;
@@ -374,6 +382,14 @@ export class KeptDirectories {
     const change = isDeleting ? { delete: entry.key } : next;
     await this.#dependencies.store.commit([unchangedEntry(entry)], [change]);
     await this.refresh(worker);
+  }
+
+  /** A killed agent may have left entries and a ledger that look durable, and are not. */
+  async #syncLayout(worker: string): Promise<void> {
+    const { dataFolder } = this.#options;
+    const folder = keptFolder(dataFolder, worker);
+    for (const path of [folder, dirname(folder), ledgersFolder(dataFolder), dataFolder])
+      if (await this.#disk.exists(path)) await syncFolderIfPossible(this.#disk, path);
   }
 
   /** Returns the inventory, or rejects if no process may use the data. */

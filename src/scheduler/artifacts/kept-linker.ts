@@ -37,7 +37,13 @@ import { findEntry, type KeptInventory, type KeptPath, statBelow } from "./kept-
 import { entryName, keptFolder, listContents } from "./kept-layout.ts";
 import type { KeptNotices } from "./kept-notices.ts";
 import { type LinkLedger, writeLedger } from "./link-ledger.ts";
-import { cloneContents, cloneEntry, moveEntries, moveEntry } from "./move-entries.ts";
+import {
+  cloneContents,
+  cloneEntry,
+  moveEntries,
+  moveEntry,
+  withDurableParents,
+} from "./move-entries.ts";
 import {
   findWritten,
   type InstalledRelease,
@@ -179,7 +185,9 @@ export class KeptLinker {
       const isLinked = outer !== undefined || this.#ledger.releases[key]?.includes(path) === true;
       await naming(path, async () => {
         await this.#disk.makePrivate(kept.directory);
-        await this.#disk.withEntry(root, inner, (it) => this.#linkAt(it, kept, release, isLinked));
+        await withDurableParents(this.#disk, root, inner, (it) =>
+          this.#linkAt(it, kept, release, isLinked),
+        );
       });
       if (!outer) linked.push(path);
     }
@@ -385,7 +393,7 @@ async function findExample(disk: TreeDisk, entry: string, path: string) {
 function addMissing(disk: TreeDisk, release: InstalledRelease, below: string, target: string) {
   return disk.walkTree(release.path, (name, _, entry) => {
     if (!name.startsWith(`${below}/`)) return isWithin(below, name);
-    return disk.withEntry(target, name.slice(below.length + 1), async (to) => {
+    return withDurableParents(disk, target, name.slice(below.length + 1), async (to) => {
       const present = await disk.statEntry(to);
       if (!present) await moveEntry(disk, entry, to);
       return present?.isDirectory() === true;

@@ -61,10 +61,14 @@ export async function writeLedger(
 
 /** Returns the workers that have a ledger. */
 export async function listLedgers(disk: TreeDisk, dataFolder: string): Promise<string[]> {
-  const names = (await disk.list(join(dataFolder, "links"))).filter((it) => it.endsWith(".json"));
+  const names = (await disk.list(ledgersFolder(dataFolder))).filter((it) => it.endsWith(".json"));
   return names.map((name) => withoutCaseTag(name.slice(0, -".json".length)));
 }
 
+export function ledgersFolder(dataFolder: string): string {
+  return join(dataFolder, "links");
+}
+
 function fileOf(dataFolder: string, worker: string): string {
-  return join(dataFolder, "links", `${withCaseTag(worker)}.json`);
+  return join(ledgersFolder(dataFolder), `${withCaseTag(worker)}.json`);
 }

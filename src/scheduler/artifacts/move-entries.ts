@@ -72,6 +72,20 @@ export async function moveEntry(disk: TreeDisk, from: string, to: string): Promi
   await disk.removeTree(from);
 }
 
+/** Like `withEntry`, but the parents are durable, even if a killed process has created them. */
+export async function withDurableParents<Result>(
+  disk: TreeDisk,
+  root: string,
+  relative: string,
+  use: (path: string) => Promise<Result>,
+): Promise<Result> {
+  return disk.withEntry(root, relative, async (entry) => {
+    for (let parent = dirname(relative); parent !== "."; parent = dirname(parent))
+      await disk.withEntry(root, parent, (it) => syncFolderIfPossible(disk, dirname(it)));
+    return use(entry);
+  });
+}
+
 /** Sockets and pipes hold no data, and are left out. */
 async function cloneOne(disk: TreeDisk, from: string, stats: Stats, to: string): Promise<void> {
   if (stats.isDirectory()) return disk.makeFolder(to);

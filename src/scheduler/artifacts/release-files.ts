@@ -62,16 +62,18 @@ export class ReleaseFiles {
     return this.#disk.exists(this.#fileOf("carried", path));
   }
 
-  /** Saves the changes that `change` makes to `carried`, even if it rejects. */
+  /** Saves the changes that `change` makes to `carried`, even if it rejects. It can also save earlier. */
   async changeCarried(
     { path, carried }: InstalledRelease,
-    change: () => Promise<void>,
+    change: (save: () => Promise<void>) => Promise<void>,
   ): Promise<void> {
     const format = () => JSON.stringify(Object.fromEntries(carried));
-    const before = format();
-    await change().finally(async () => {
-      if (format() !== before) await this.#write(this.#fileOf("carried", path), format());
-    });
+    let saved = format();
+    const save = async () => {
+      if (format() !== saved) await this.#write(this.#fileOf("carried", path), format());
+      saved = format();
+    };
+    await change(save).finally(save);
   }
 
   /** Moves a release into `staged`, unless `prepare` returns false or has moved it elsewhere. */

@@ -77,6 +77,8 @@ interface Use {
 /** Number of unused releases to keep of each worker, so that a rollback needs no download. */
 const maxUnused = 2;
 const pruneIntervalMs = 600_000;
+/** A worker cannot start until the deletion of its data has succeeded. */
+const clearRetryMs = 30_000;
 const storeRetryMs = 1_000;
 /** Interval at which the kept data is compared with its records, so that a loss is reported soon. */
 const reportIntervalMs = 5_000;
@@ -177,9 +179,8 @@ export class Releases {
    */
   prune(): Promise<void> {
     if (this.#isClosed || this.#isPassQueued) return this.#passes.whenIdle();
-    const { clock, log, kept } = this.#dependencies;
-    this.#timer?.cancel();
-    this.#timer = clock.setTimer(pruneIntervalMs, () => void this.prune(), { unref: true });
+    const { log, kept } = this.#dependencies;
+    this.#schedulePrune(pruneIntervalMs);
     this.#dataWatch ??= kept.watch(() => void this.prune());
     if (!this.#reportTimer) this.#scheduleReport();
     this.#isPassQueued = true;
@@ -294,7 +295,9 @@ export class Releases {
     const share = async (staged: string) => {
       const options = { assets, staged, now: clock.wallNow() };
       const carry = (from: InstalledRelease, to: InstalledRelease) =>
-        this.#files.changeCarried(to, () => carryAssets(this.#disk, from, to, options));
+        this.#files.changeCarried(to, (save) =>
+          carryAssets(this.#disk, from, to, { ...options, save }),
+        );
       const inUse = (await this.#releasesOf(worker)).filter(({ isInUse }) => isInUse);
       const own = inUse.find((release) => release.path === path);
       for (const other of inUse) {
@@ -318,6 +321,13 @@ export class Releases {
     }
   }
 
+  #schedulePrune(delayMs: number): void {
+    this.#timer?.cancel();
+    if (this.#isClosed) return;
+    const { clock } = this.#dependencies;
+    this.#timer = clock.setTimer(delayMs, () => void this.prune(), { unref: true });
+  }
+
   #syncData(): Promise<void> {
     const { kept, log } = this.#dependencies;
     const removeReleases = async (worker: string) => {
@@ -326,6 +336,7 @@ export class Releases {
     };
     return kept
       .sync(removeReleases, this.#data.keepOf)
+      .then((isDone) => void (isDone || this.#schedulePrune(clearRetryMs)))
       .catch((error) =>
         log[error?.syscall ? "warn" : "debug"]("cannot update kept data", { error }),
       );

@@ -6,7 +6,7 @@ import type { Stats } from "node:fs";
 import { dirname, join } from "node:path";
 import { syncFolderIfPossible } from "../../io/disk/durable-folder.ts";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
-import { moveEntry } from "./move-entries.ts";
+import { moveEntry, withDurableParents } from "./move-entries.ts";
 
 export interface InstalledRelease {
   readonly path: string;
@@ -22,8 +22,10 @@ export interface InstalledRelease {
 }
 
 export interface CarriedAsset {
-  /** The change time of the copy's inode. */
+  /** The change time of the copy's inode, or 0 if the copy may not have arrived. */
   readonly copiedAt: number;
+  /** The copy's modification time, which identifies it while `copiedAt` is 0. */
+  readonly modifiedAt?: number | undefined;
   readonly bytes: number;
   expiresAt: number;
 }
@@ -103,7 +105,7 @@ export async function mergeWritten(
     disk.walkTree(release.path, async (name, stats, entry) => {
       if (!name.startsWith(`${below}/`)) return isWithin(below, name);
       if (!isWritten(release, name, stats)) return true;
-      await disk.withEntry(target, name.slice(below.length + 1), (to) => act(entry, to));
+      await withDurableParents(disk, target, name.slice(below.length + 1), (to) => act(entry, to));
       return false;
     });
   let hasCollision = false;
@@ -115,7 +117,9 @@ export async function mergeWritten(
 }
 
 export function isWritten(release: InstalledRelease, name: string, stats: Stats): boolean {
-  const since = release.carried.get(name)?.copiedAt ?? release.installedAt;
+  const carried = release.carried.get(name);
+  if (carried?.modifiedAt === stats.mtimeMs) return false;
+  const since = carried?.copiedAt ?? release.installedAt;
   return stats.isFile() && (release.isCopied ? stats.mtimeMs : stats.ctimeMs) > since;
 }
 
