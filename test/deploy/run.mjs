@@ -13,6 +13,7 @@ await runParts("deploy", {
   debian: () => import("./debian.mjs"),
   site: () => import("./site.mjs"),
   restore: () => import("./restore.mjs"),
+  "backup-programs": () => import("./backup-programs.mjs"),
   cluster: () => import("./cluster.mjs"),
   "cluster-growth": () => import("./cluster-growth.mjs"),
   "cluster-recovery": () => import("./cluster-recovery.mjs"),

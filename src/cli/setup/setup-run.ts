@@ -10,12 +10,14 @@ import { decodeTextFile } from "../../base/text/decode-text-file.ts";
 import { takeFlock } from "../../io/lock/flock.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
 import { externalHost } from "../../micro/transport/calls/address.ts";
+import { checkJoinedServer } from "../../operations/server-backup/backup-settings.ts";
 import { deployPort, frontDoorSocket } from "../../operations/setup/layout.ts";
 import type { MachineSettings } from "../../operations/setup/machine-settings.ts";
 import { planSetup } from "../../operations/setup/plan-setup.ts";
 import { findProgram } from "../../operations/setup/units.ts";
 import { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
 import { nameSchema } from "../../scheduler/model/names.ts";
+import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { askPassword } from "../ask-password.ts";
 import { readAll } from "../cli-io.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
@@ -97,6 +99,8 @@ export async function runSetup(run: CommandRun, words: string[], flags: SetupFla
     throw restore.error;
   }
   if (join === undefined) return cli.print(nextSteps(plan.settings) + (result || backupAdvice));
+  const warning = await checkJoinedServer(new ClientStore(client));
+  if (warning) cli.note(`Warning: ${warning}`);
   await cli.print(joined);
   await list(run);
   await cli.print(result);

@@ -1,6 +1,7 @@
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { OperationError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
@@ -8,6 +9,7 @@ import { TokenScope } from "../../scheduler/tokens/token-scope.ts";
 import { MemoryHost } from "../setup/testing/memory-host.ts";
 import {
   checkDirectory,
+  checkJoinedServer,
   destinationKey,
   destinationOf,
   disableBackups,
@@ -78,4 +80,17 @@ test("the last settings take the place of a store that fails", async () => {
 
 test("even a token for all apps cannot read the settings", () => {
   expect(new TokenScope(null).mayRead(destinationKey)).toBe(false);
+});
+
+test("a server that joins without the programs is warned only while backups are on", async () => {
+  const world = new PlanWorld(systemClock);
+  const store = world.store.client();
+  const lacking = () => Promise.reject(new OperationError("restic is missing", "install it"));
+  expect(await checkJoinedServer(store, lacking)).toBeUndefined();
+  world.put("secrets/.backup/key", "key");
+  world.put(destinationKey, { location: "/mnt/backups", variables: {} });
+  expect(await checkJoinedServer(store, lacking)).toMatch(/restic is missing.*install it/);
+  expect(await checkJoinedServer(store, async () => {})).toBeUndefined();
+  await disableBackups(store);
+  expect(await checkJoinedServer(store, lacking)).toBeUndefined();
 });

@@ -5,13 +5,14 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { UsageError } from "../../base/operation-error.ts";
+import { type OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Host } from "../../io/process/system-host.ts";
 import { prefixes } from "../../scheduler/model/keys.ts";
 import { textOf } from "../../scheduler/store/record.ts";
 import { putJson, type Store } from "../../scheduler/store/store.ts";
 import { isS3Url, parseS3Url } from "../backup/s3/s3-url.ts";
 import { setupFolder } from "../setup/layout.ts";
+import { checkBackupPrograms } from "./backup-programs.ts";
 import { Repository, type RepositoryOptions } from "./repository.ts";
 
 export type Destination = Pick<RepositoryOptions, "location" | "variables">;
@@ -72,6 +73,17 @@ export function checkDirectory({ location }: Destination, agentFolder: string): 
 export async function readSettings(store: Store): Promise<BackupSettings | undefined> {
   const [destination, key] = [await read(store, destinationKey), await read(store, encryptionKey)];
   return destination && key ? { ...JSON.parse(destination), key } : undefined;
+}
+
+/** Returns a warning if the cluster has backups on, and this server lacks the programs for them. */
+export async function checkJoinedServer(store: Store, checkPrograms = checkBackupPrograms) {
+  const settings = await readSettings(store);
+  if (!settings || settings.isOff) return undefined;
+  return checkPrograms().then(
+    () => undefined,
+    ({ message, hint }: OperationError) =>
+      `this server's backups will fail. ${message}. To fix that, ${hint}.`,
+  );
 }
 
 /**
