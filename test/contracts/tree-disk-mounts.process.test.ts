@@ -93,6 +93,15 @@ describe.runIf(mayMount).each([
     expect(names).toEqual(["file"]);
   });
 
+  test("an entry stays in place if a full volume has no room for the link to it", async () => {
+    const { disk, at, fill } = await open();
+    fill();
+    // A tmpfs stores a short target in the inode.
+    const [path, moved] = [at("outer/volume/file"), at(`outer/volume/${"m".repeat(200)}`)];
+    expect(() => disk.replaceWithLink(path, moved, moved)).toThrow("ENOSPC");
+    expect(await disk.readEntry(path, 9)).toBe("text");
+  });
+
   test("a full volume refuses data, and leaves other volumes alone", async () => {
     const { disk, at, fill } = await open();
     fill();

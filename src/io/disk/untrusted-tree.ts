@@ -183,7 +183,14 @@ export async function isLinkTo(path: string, target: string): Promise<boolean> {
  */
 export function replaceWithLink(path: string, target: string, moveTo?: string): void {
   if (moveTo !== undefined) renameSync(path, moveTo);
-  symlinkSync(target, path, "junction");
+  try {
+    symlinkSync(target, path, "junction");
+  } catch (error) {
+    // A long link needs a block, which a full disk lacks. The program must not lose the entry then.
+    if (moveTo !== undefined && (error as NodeJS.ErrnoException).code !== "EEXIST")
+      renameSync(moveTo, path);
+    throw error;
+  }
 }
 
 async function enter<Result>(

@@ -57,6 +57,8 @@ export class MemoryFileSystem {
     version: -1,
     byFollows: [new Map<string, Place>(), new Map<string, Place>()] as const,
   };
+  /** The source of the last rename, which has room for a name even on a full volume. */
+  #vacated: Inode | undefined;
   #inodes = 0;
   #lastMs = 0;
 
@@ -221,7 +223,9 @@ export class MemoryFileSystem {
       throw fail(isDirectory ? "ENOTDIR" : "EISDIR");
     if (isMountPoint(source) || isMountPoint(target)) throw fail("EBUSY");
     if (replaced?.entries.size) throw fail("ENOTEMPTY");
-    if (!replaced && moved.volume.lacks === "names") throw fail("ENOSPC");
+    const hasSlot = replaced !== undefined || target.directory === this.#vacated;
+    if (!hasSlot && moved.volume.lacks === "names") throw fail("ENOSPC");
+    this.#vacated = source.directory;
     this.#unsynced.apply(
       [
         { directory: source.directory, name: source.name, entry: undefined },

@@ -75,7 +75,14 @@ class SystemCalls {
     const inode = await this.read(() => this.files.get(path, false));
     if (inode.kind !== "directory") throw new Error("the path leads through a link or a file");
     const directory = this.files.openDirectory(inode);
-    return use(directory.path, inode).finally(directory.close);
+    try {
+      return await use(directory.path, inode);
+    } catch (error) {
+      if (error instanceof Error) error.message = error.message.replaceAll(directory.path, path);
+      throw error;
+    } finally {
+      directory.close();
+    }
   }
 
   async removeTree(path: string): Promise<void> {
@@ -184,7 +191,12 @@ function entryOperations(calls: SystemCalls) {
         files.rename(path, moveTo);
       }
       hooks.beforeChange("symlink", [path, target]);
-      files.create(path, "link", 0o777, undefined, target);
+      try {
+        files.create(path, "link", 0o777, undefined, target);
+      } catch (error) {
+        if (moveTo !== undefined) files.rename(moveTo, path);
+        throw error;
+      }
     },
     copyAttributes: (stats, to) => calls.chown(to, stats),
     async copyEntry(from, stats, to, owner) {

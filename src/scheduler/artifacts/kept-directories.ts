@@ -35,7 +35,7 @@ import {
   type KeptInventory,
   statBelow,
 } from "./kept-inventory.ts";
-import { keptFolder } from "./kept-layout.ts";
+import { entryName, keptFolder } from "./kept-layout.ts";
 import { KeptLinker, linkTarget } from "./kept-linker.ts";
 import { KeptNotices, type KeptNoticesDependencies } from "./kept-notices.ts";
 import { ledgersFolder, listLedgers, readLedger, writeLedger } from "./link-ledger.ts";
@@ -322,7 +322,7 @@ export class KeptDirectories {
         return (await this.#isBeingRestored(worker)) ? record : described;
       });
       if (isDeepStrictEqual(JSON.parse(JSON.stringify(next)), record)) return;
-      if (!isDeepStrictEqual(next.paths, record.paths)) await this.#syncLayout(worker);
+      await this.#syncLayout(worker, next.filled);
       const { committed } = await store.commit([unchangedEntry(entry)], [putJson(entry.key, next)]);
       await this.refresh(worker);
       if (!committed || next.problem === record.problem) return;
@@ -384,11 +384,15 @@ export class KeptDirectories {
     await this.refresh(worker);
   }
 
-  /** A killed agent may have left entries and a ledger that look durable, and are not. */
-  async #syncLayout(worker: string): Promise<void> {
+  /**
+   * A killed agent may have left entries and a ledger that look durable, and are not. Nor need the
+   * program have synced a file that the record is about to promise.
+   */
+  async #syncLayout(worker: string, filled: DataRecord["filled"] = []): Promise<void> {
     const { dataFolder } = this.#options;
     const folder = keptFolder(dataFolder, worker);
-    for (const path of [folder, dirname(folder), ledgersFolder(dataFolder), dataFolder])
+    const holders = filled.map(({ path }) => join(folder, entryName(path, true)));
+    for (const path of [...holders, folder, dirname(folder), ledgersFolder(dataFolder), dataFolder])
       if (await this.#disk.exists(path)) await syncFolderIfPossible(this.#disk, path);
   }
 
