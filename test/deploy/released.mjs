@@ -123,13 +123,13 @@ async function checkBlog({ check, blogPage }, server) {
 
 async function checkRestore({ check, page, blogPage }, boot, key) {
   const server = await boot();
-  const { sh, until, laptop } = server;
+  const { sh, laptop } = server;
   try {
     await check("this version restores the recorded backup on an empty server", async () => {
       await installPackages(server, "/shared/portal_*.deb");
       const restore = `RESTIC_PASSWORD=${key} portal setup --restore ${backupLocation}`;
       assert.match(sh(`${unpackBackup}; ${restore}`), /This server is ready/);
-      assert.deepEqual([await until(visit), await until(visitBlog)], [page, blogPage]);
+      assert.deepEqual([sh(visit), sh(visitBlog)], [page, blogPage]);
     });
 
     await check("the restored server accepts the recorded token, and backups continue", () => {

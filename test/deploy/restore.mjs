@@ -1,5 +1,6 @@
 // Follows docs/apps/data.md under real systemd, with SeaweedFS as the S3 server. A server is
 // destroyed and restored, and an app leaves a server that is cut off and later returns.
+// restore-failures.mjs covers volumes, and restores that fail.
 import assert from "node:assert/strict";
 import { cpSync, realpathSync } from "node:fs";
 import { join } from "node:path";
@@ -167,6 +168,8 @@ async function checkLostServer(test, key) {
       kill -KILL $!; wait`);
     assert.throws(() => sh("portal setup"), /A restore was interrupted/);
     assert.match(sh(restore), /This server is ready.*portal token list.*--resume shop/s);
+    // The sites answer as soon as the command has succeeded.
+    sh("curl -sSfk -m 5 --resolve shop.example.com:443:127.0.0.1 https://shop.example.com");
     assert.deepEqual([await visit("shop"), await visit("blog")], ["first third", "first second"]);
     assert.equal(certificate(), before);
     await checkDatabase(test);
@@ -178,6 +181,7 @@ async function checkLostServer(test, key) {
       await upload("shop", "fourth");
       world.laptop("cd shop; echo // changed >> server.cjs; portal deploy");
       assert.match(sh(restore), /restored already/);
+      assert.throws(() => sh(`${restore} --to 2020-01-01`), /Cannot apply --to/);
       assert.equal(await visit("shop"), "first fourth third");
       sh("portal data backup --loaded shop; systemctl is-active portal-data-backup.timer");
     },

@@ -14,6 +14,7 @@ await runParts("deploy", {
   site: () => import("./site.mjs"),
   restore: () => import("./restore.mjs"),
   "backup-programs": () => import("./backup-programs.mjs"),
+  "restore-failures": () => import("./restore-failures.mjs"),
   cluster: () => import("./cluster.mjs"),
   "cluster-growth": () => import("./cluster-growth.mjs"),
   "cluster-recovery": () => import("./cluster-recovery.mjs"),
