@@ -38,6 +38,7 @@ export interface BackupFlags {
   readonly backup?: string;
   readonly restore?: string;
   readonly join?: string;
+  readonly replace?: string;
   readonly allowDamaged?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -53,6 +54,8 @@ export async function restoreFirst(run: CommandRun, flags: BackupFlags, addresse
   const state = await readRestoreState(host);
   if (flags.restore === undefined ? flags.to : flags.join)
     throw new UsageError("--to requires --restore, which cannot be combined with --join");
+  if (flags.restore !== undefined && flags.replace !== undefined)
+    throw new UsageError("--replace requires --join, which cannot be combined with --restore");
   if (flags.restore === undefined && flags.allowDamaged)
     throw new UsageError("--allow-damaged requires --restore");
   if (flags.restore === undefined && state === "started")

@@ -34,7 +34,6 @@ import { clusterDependencies, lockSettings } from "./this-machine.ts";
 interface SetupFlags extends BackupFlags {
   readonly publicAddress?: string;
   readonly privateAddress?: string;
-  readonly replace?: string;
   readonly acmeEmail?: string;
   readonly acmeDirectory?: string;
   readonly acmeCaFile?: string;

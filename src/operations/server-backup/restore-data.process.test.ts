@@ -11,7 +11,7 @@ import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { writeLedger } from "../../scheduler/artifacts/link-ledger.ts";
 import { stopWorker } from "../../scheduler/control/worker-changes.ts";
-import { keys } from "../../scheduler/model/keys.ts";
+import { keys, serverKeys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
 import { MemoryHost } from "../setup/testing/memory-host.ts";
 import { backUpServer, backUpWithoutStore } from "./back-up-server.ts";
@@ -144,6 +144,17 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     expect(seen.restored).toBe(await idOf(3));
   });
 
+  test("passes over the backups that a server wrote after a recovery gave it up", async () => {
+    const { world, seen, backUp, restore, idOf } = await startSite();
+    await backUp();
+    const server = { id: "1", name: "one", address: "", publicAddress: "", lostAt: Date.now() };
+    await backUp();
+    world.put(`${serverKeys.records}1`, server);
+    world.put(keys.data("shop"), { agent: "two", identity: "two" });
+    await restore();
+    expect(seen.restored).toBe(await idOf(0));
+  });
+
   test("of a destroyed app says how to deploy it", async () => {
     const { world, backUp, restore } = await startSite();
     await backUp();
@@ -187,13 +198,16 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     expect(read("data/a")).toBe("saved");
   });
 
-  test("does not stop the app for a backup that has lost a file", async () => {
+  test("does not stop the app for a backup whose contents are damaged", async () => {
     const { root, kept, seen, backUp, restoreOn } = await startSite();
     fs.writeFileSync(join(kept, "data/photo"), randomBytes(100_000));
     await backUp();
-    execFileSync("sh", ["-c", 'rm "$(ls -S data/*/* | head -n 1)"'], {
-      cwd: join(root, "repository"),
-    });
+    const packs = fs
+      .readdirSync(join(root, "repository/data"), { recursive: true })
+      .map((name) => join(root, "repository/data", String(name)));
+    const pack = packs.find((path) => fs.statSync(path).size > 100_000) ?? "";
+    fs.chmodSync(pack, 0o600);
+    fs.writeFileSync(pack, fs.readFileSync(pack).fill(0, 50_000, 50_010));
     await expect(restoreOn("one")).rejects.toThrow(/has failed.*data of shop is unchanged$/s);
     expect([seen.stops, fs.readdirSync(kept)]).toEqual([0, ["data"]]);
   });
@@ -204,7 +218,7 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     execFileSync("sqlite3", [path, "CREATE TABLE t AS SELECT 1"]);
     const damaged = fs.readFileSync(path).fill(255, 4096);
     fs.writeFileSync(path, damaged);
-    await backUp().catch((error) => expect(error.message).toContain("db"));
+    await expect(backUp()).rejects.toThrow("the trial restore of shop has failed");
     fs.writeFileSync(path, "newer");
     await expect(restoreOn("one")).rejects.toMatchObject({
       message: expect.stringContaining("is damaged: data/db ("),

@@ -20,6 +20,7 @@ import { settleRestore } from "../../scheduler/control/settle-restore.ts";
 import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
 import { appOf } from "../../scheduler/model/names.ts";
 import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { readServers, wasLostBy } from "../../scheduler/store/server-records.ts";
 import { type Server, stoppedTag } from "./back-up-server.ts";
 import { describeStreamedDumps, refuseDumpOnlyWorker } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
@@ -125,8 +126,12 @@ async function planRestore(
   const cluster = await readClusterState(author.store);
   refuseDumpOnlyWorker(cluster, all, options);
   const holder = `id=${cluster.data.get(worker)?.identity}`;
-  const isTrusted = ({ tags = [] }: Snapshot) =>
-    !tags.includes("unverified") || tags.includes(holder) || isSnapshotId(to ?? "");
+  const servers = await readServers(author.store);
+  // Servers that a recovery has given up can return together, and write with their old store.
+  const mayBeStale = ({ tags, hostname, time }: Snapshot) =>
+    tags?.includes("unverified") || wasLostBy(servers, hostname, Date.parse(time));
+  const isTrusted = (it: Snapshot) =>
+    !mayBeStale(it) || it.tags?.includes(holder) || isSnapshotId(to ?? "");
   const own = all.filter((it) => workersIn(it).data.includes(worker) && isTrusted(it));
   const snapshot = chooseSnapshot(own, `the data of ${worker}`, to, options.cluster);
   const other = findOtherHolder(cluster, snapshot, options);

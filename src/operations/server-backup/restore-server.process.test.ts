@@ -19,6 +19,7 @@ import { backUpServer } from "./back-up-server.ts";
 import { Repository } from "./repository.ts";
 import { finishRestore, planServerRestore, restoreStore } from "./restore-server.ts";
 import { serverFiles } from "./server-files.ts";
+import { createTestRepository } from "./testing/test-repository.ts";
 
 // The command line runs in this process, which needs no installed `portal`.
 vi.mock(import("../../io/process/run-program.ts"), async (load) => {
@@ -58,14 +59,7 @@ test.skipIf(!hasPrograms)(
     const folder = mkdtempSync(join(tmpdir(), "portal-restore-server-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const files = serverFiles(join(folder, "agent"));
-    const variables = { RESTIC_REPOSITORY: join(folder, "repository") };
-    const repository = new Repository({
-      location: "",
-      variables,
-      key: "k",
-      cacheFolder: files.cache,
-    });
-    await repository.open(true);
+    const repository = new Repository(createTestRepository(folder));
     const members = await startThree(folder);
     const old = (members[0] as Portal).client;
     const before = await old.cluster.memberList();
