@@ -20,6 +20,7 @@ import {
   dataRecordSchema,
   describeMissingData,
   missingDataEventKind,
+  otherDirectoryState,
 } from "../model/kept-data.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isName } from "../model/names.ts";
@@ -439,7 +440,7 @@ export class KeptDirectories {
     const entry = this.#entries.get(worker);
     const record = entry && recordOf(dataRecordSchema, entry);
     if (!record || record.identity === this.#options.identity) return undefined;
-    return describeMissingData(worker, record, "had another data directory");
+    return describeMissingData(worker, record, otherDirectoryState);
   }
 
   async #readKeep(worker: string): Promise<readonly string[] | undefined> {

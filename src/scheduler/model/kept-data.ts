@@ -77,6 +77,10 @@ export const unkeptEventKind = "unkept-files";
 /** The kind of the events that report that kept data is missing, and that it is back. */
 export const missingDataEventKind = "missing-data";
 
+/** The `state` of an agent whose identity has changed, with the one remedy that loses nothing. */
+export const otherDirectoryState =
+  "now has another data directory (if the earlier one is on a volume, stop the agent, mount that and start the agent again)";
+
 /** Explains why a worker cannot run on an agent other than that of its record. */
 export function describeMissingData(worker: string, { agent }: DataRecord, state: string): string {
   return `its data is on agent ${agent}, which ${state}; if that machine is lost, \`sudo portal data restore ${worker}\` on another starts it from its last backup, or \`portal worker data move ${worker} AGENT\` lets it run with a copy or without the data`;

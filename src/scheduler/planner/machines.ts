@@ -1,7 +1,7 @@
 // Tracks each agent's capacity and reservations, and selects the agent for a new instance.
 // Reservations last for one plan. The next plan rebuilds them from the committed orders.
 
-import { type DataRecord, describeMissingData } from "../model/kept-data.ts";
+import { type DataRecord, describeMissingData, otherDirectoryState } from "../model/kept-data.ts";
 import { appOf } from "../model/names.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { AgentState, Allocation } from "./cluster-state.ts";
@@ -185,11 +185,7 @@ export class Machines {
     const home = data && this.#machines.get(data.agent);
     if (data?.isDeleting) return `its data is being deleted on agent ${data.agent}`;
     if (data && !home?.holds(data)) {
-      return describeMissingData(
-        owner,
-        data,
-        home ? "now has another data directory" : "is offline",
-      );
+      return describeMissingData(owner, data, home ? otherDirectoryState : "is offline");
     }
     if (this.#machines.size === 0) return "no agent is registered";
     const counts = { drained: 0, labels: 0, features: 0, antiAffinity: 0, full: 0, capacity: 0 };
