@@ -108,3 +108,13 @@ describe.skipIf(!hasBackupPrograms)("a download", () => {
     await expect(repository.download(snapshot, folder)).rejects.toThrow("disk is full");
   });
 });
+
+test.skipIf(!hasBackupPrograms)("a save names the files that restic could not read", async () => {
+  const repository = new Repository(createTestRepository(folder));
+  writeFileSync(join(folder, "file"), "");
+  // Reading the start of this file fails even for root.
+  const path = `/proc/${process.pid}/mem`;
+  const { id, unread } = await repository.save([join(folder, "file"), path], writer("id=one"));
+  expect(unread.map((it) => it.path)).toEqual([path]);
+  expect((await repository.list()).map((it) => it.short_id)).toEqual([id]);
+});
