@@ -5,9 +5,10 @@ import { chown, mkdir, rename, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
-import { startsWith, walkTree } from "../../io/disk/untrusted-tree.ts";
+import { walkTree } from "../../io/disk/untrusted-tree.ts";
 import { isWithin, journalSuffixes } from "../../scheduler/artifacts/written-files.ts";
 import { copyDatabase, copyName } from "./copy-database.ts";
+import { isDatabase } from "./is-database.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
 import { whileSuspended } from "./suspend-app.ts";
 
@@ -29,8 +30,6 @@ export interface DatabaseCopies {
   readonly notices: string[];
 }
 
-/** This is SQLITE_NOTADB. A damaged upload is saved like any other file. */
-const notDatabaseCode = 26;
 /** Each database adds arguments to restic's command line, whose size is limited. */
 const maxDatabases = 500;
 
@@ -44,9 +43,7 @@ export async function copyDatabases(
   let count = 0;
   await walkTree(directory, async (relative, stats, entry) => {
     if (only !== undefined && !isWithin(relative, only)) return isWithin(only, relative);
-    // A database consists of whole pages, which spares most uploads from being opened.
-    const isCandidate = stats.isFile() && stats.size % 512 === 0;
-    if (!isCandidate || !(await startsWith(entry, "SQLite format 3\0"))) return true;
+    if (!(await isDatabase(entry, stats))) return true;
     if (++count > maxDatabases) throw new Error(`it has more than ${maxDatabases} databases`);
     const source = join(directory, relative);
     await using _ = await temporaryFolder(scratch);
@@ -65,8 +62,7 @@ export async function copyDatabases(
       await mkdir(dirname(join(target, relative)), { recursive: true });
       await rename(join(scratch, copyName), join(target, relative));
       copies.replaced.push(...["", ...journalSuffixes].map((suffix) => source + suffix));
-    } else if (exitCode !== notDatabaseCode)
-      copies.failures.push(`${source}: ${errors.slice(0, 500)}`);
+    } else copies.failures.push(`${source}: ${errors.slice(0, 500)}`);
     return false;
   }).catch((error) => copies.failures.push(errorText(error)));
   return copies;

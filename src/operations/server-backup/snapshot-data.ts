@@ -12,14 +12,9 @@ import { mkdir, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { OperationError } from "../../base/operation-error.ts";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
-import {
-  removeTree,
-  startsWith,
-  statEntry,
-  walkTree,
-  withEntry,
-} from "../../io/disk/untrusted-tree.ts";
+import { removeTree, statEntry, walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
 import { isWithin } from "../../scheduler/artifacts/written-files.ts";
+import { isDatabase } from "./is-database.ts";
 import { type Repository, type Snapshot, timeOf } from "./repository.ts";
 import type { ServerFiles } from "./server-files.ts";
 
@@ -86,8 +81,7 @@ export async function downloadKeptData(
       });
       await walkTree(join(download, copies, name), async (relative, stats, copy) => {
         if (!stats.isFile()) return true;
-        const isDatabase = stats.size % 512 === 0 && (await startsWith(copy, "SQLite format 3\0"));
-        if (isDatabase) databases.push(join(name, relative));
+        if (await isDatabase(copy, stats)) databases.push(join(name, relative));
         await withEntry(target, relative, (entry) => rename(copy, entry));
         return false;
       });
