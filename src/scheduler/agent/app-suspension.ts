@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { Logger } from "../../base/log/logger.ts";
+import { restrictToOwner } from "../../io/disk/directory-access.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import {
   type Connection,
@@ -77,6 +78,7 @@ export async function serveSuspensions(
     .remove(path)
     .then(() => network.listen(options, accept))
     .catch((error) => void log.debug(`cannot listen on ${path}`, { error }));
+  await restrictToOwner(path);
   return {
     async close() {
       await listener?.close();
