@@ -1,4 +1,4 @@
-// What a server knows about its cluster without a quorum, and what the commands then advise.
+// Reads the state of a cluster from local files, which needs no quorum, and words the advice for its loss.
 
 import { OperationError } from "../../../base/operation-error.ts";
 import { hostOf, splitScheme } from "../../../base/text/address.ts";
