@@ -65,7 +65,7 @@ export async function run({ checks, folder }) {
 async function startPostgres({ sh, until }) {
   sh(`dpkg --extract /shared/postgresql-*.deb /srv/postgres; install -d -o nobody /srv/database
     bin=$(echo /srv/postgres/usr/lib/postgresql/*/bin)
-    systemd-run --wait --pipe --uid nobody $bin/initdb --no-locale -E UTF8 -U postgres /srv/database
+    setpriv --reuid nobody --regid nogroup --clear-groups $bin/initdb --no-locale -E UTF8 -U postgres /srv/database
     echo 'host shop shop samenet scram-sha-256' >> /srv/database/pg_hba.conf
     systemd-run --uid nobody $bin/postgres -D /srv/database -k /tmp -h '*' -c jit=off`);
   await until(`${psql} -c "CREATE USER shop PASSWORD 'secret'"`);
@@ -88,7 +88,8 @@ function checkSetup(test) {
     for (const name of servers) await test.expectSite(name);
     const instances = on("one", "portal worker show shop | grep '^ *shop/'");
     for (const name of servers) assert.match(instances, new RegExp(`\\b${name}\\b`));
-    on("one", `${credentials} portal setup --backup s3://backups/shop`);
+    const printed = on("one", `${credentials} portal setup --backup s3://backups/shop`);
+    test.key = /restored:\s+(\w+)/.exec(printed)[1];
     for (const name of servers)
       on(name, "systemctl stop portal-data-backup.timer; systemctl start portal-data-backup");
     assert.equal(dumps("three").length, 1);
@@ -118,18 +119,18 @@ function checkLostServer({ centre, on, check, orders, expectInstancesAwayFrom })
       assert.deepEqual(lost, []);
       for (const name of servers) assert(acknowledged().some((it) => it.startsWith(name)));
       console.log(`        ${acknowledged().length} orders were acknowledged`);
-      assert.doesNotMatch(centre.laptop("cd shop; portal status"), /load|data restore/);
+      assert.doesNotMatch(
+        centre.laptop("cd shop; portal status"),
+        /data load|data restore|--resume/,
+      );
       assert.throws(() => on("two", "portal data restore shop --yes"), /shop has no kept data/);
     },
   );
 }
 
-function checkNextDump({ on, check, dumps }) {
+function checkNextDump({ on, check, dumps, key }) {
   return check("a surviving server makes the next hourly dump, and the other skips it", () => {
     // Without the first dump, the next one is due as it would be after an hour.
-    const key = /restored:\s+(\w+)/.exec(
-      on("two", `${credentials} portal setup --backup s3://backups/shop`),
-    )[1];
     const restic = `${credentials} RESTIC_PASSWORD=${key} restic --no-cache -r s3:http://pebble:8333/backups/shop`;
     on(
       "two",
@@ -160,7 +161,7 @@ function checkKilledBackup({ centre, on, check, dumps }) {
         }
       };
       await expectSleeping(1);
-      on("two", "systemctl kill --kill-whom=main --signal=KILL killed");
+      on("two", "kill -KILL $(systemctl show --value --property MainPID killed)");
       await expectSleeping(0);
       for (const name of survivors) on(name, "rm /srv/hang");
       assert.deepEqual(dumps("two"), before);

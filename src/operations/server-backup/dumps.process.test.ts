@@ -1,7 +1,15 @@
 // Saves and loads dumps with the real restic and a real agent. test/deploy/django.mjs covers a cluster.
 
 import { createHash, randomBytes } from "node:crypto";
-import { existsSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
@@ -183,5 +191,18 @@ describe.skipIf(!hasBackupPrograms)("an app's dumps", { timeout: 180_000 }, () =
     expect(await save("cat contents")).toEqual([]);
     expect(warnings.at(-1)).toBe("shop is stopped, so it makes no dump");
     expect(await dumps()).toHaveLength(1);
+  });
+
+  test("a dump whose data is damaged at the location is not fed to the command", async () => {
+    const packs = readdirSync(path("repository/data"), { recursive: true, withFileTypes: true });
+    for (const pack of packs.filter((it) => it.isFile())) {
+      const file = join(pack.parentPath, pack.name);
+      const bytes = readFileSync(file);
+      if (bytes.length < 1_000_000) continue;
+      rmSync(file);
+      writeFileSync(file, bytes.fill(0, 900_000, 900_100));
+    }
+    await expect(load("touch ran")).rejects.toThrow("so nothing was loaded: cannot read from");
+    expect(existsSync(path("ran"))).toBe(false);
   });
 });
