@@ -15,13 +15,15 @@ import {
   stopWorker,
 } from "../../src/scheduler/control/worker-changes.ts";
 import type { DataRecord } from "../../src/scheduler/model/kept-data.ts";
+import { keys } from "../../src/scheduler/model/keys.ts";
+import { putJson } from "../../src/scheduler/store/store.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { CreateRequest } from "../../src/scheduler/transfer/api.ts";
 import { outcomeOf } from "../../src/scheduler/view/change-outcome.ts";
 import { ClusterWatch } from "../../src/scheduler/view/cluster-watch.ts";
 import type { EventLog } from "../event-log.ts";
 import type { AppCode } from "./app-code.ts";
-import { appName } from "./app-files.ts";
+import { appName, dataFolder } from "./app-files.ts";
 import type { DataMachine } from "./data-machine.ts";
 import { leaveStrays, moveToVolume } from "./owner-files.ts";
 import { users } from "./release-system.ts";
@@ -114,6 +116,10 @@ export class AppOwner {
           await changeData(this.#author, appName, { action: "delete" });
           await this.until(() => this.#world.record === undefined);
         });
+      case "acceptData":
+        return this.#whileStopped(async () => {
+          await changeData(this.#author, appName, { action: "move", agent: machine.name });
+        });
       case "backUp":
         this.#backup = app.model.snapshot();
         return;
@@ -130,9 +136,12 @@ export class AppOwner {
       case "killApp":
         machine.agent.processes.killWhere(({ worker }) => worker === appName);
         return this.#sleep(3_000);
-      case "idle":
-        // The agent prunes every ten minutes.
-        return this.#sleep(610_000);
+      case "skipDay":
+        // Carried assets expire, and the agent prunes when it starts.
+        machine.agent.time.wallOffsetMs += 25 * 3_600_000;
+        return this.#perform({ do: "killAgent" });
+      case "upgrade":
+        return this.#upgrade();
     }
   }
 
@@ -209,6 +218,16 @@ export class AppOwner {
     if (meanwhile) await this.perform(meanwhile);
     for (const [point, top] of machine.volumes) machine.files.mount(point, top);
     this.#world.eventLog.note("owner", () => "mounts the volumes");
+  }
+
+  async #upgrade(): Promise<void> {
+    const { machine, store, record } = this.#world;
+    const { agent, identity, directory, paths } = record ?? {};
+    machine.killAgent();
+    machine.files.remove(`${dataFolder}/links/${appName}.json`);
+    machine.files.syncVolume();
+    store.commit([], [putJson(keys.data(appName), { agent, identity, directory, paths })]);
+    await this.#sleep(3_000);
   }
 
   async #restore(machine: DataMachine): Promise<void> {

@@ -27,7 +27,7 @@ export interface DataMachineWorld {
   readonly eventLog: EventLog;
   onBegin(machine: DataMachine, options: InstanceOptions): void;
   /** Called before each system call that changes or syncs a file. `kill` kills the caller. */
-  beforeChange(machine: DataMachine, kill: () => void): void;
+  beforeChange(machine: DataMachine, kill: () => void, text: string): void;
 }
 
 const bootMs = 1_000;
@@ -86,7 +86,7 @@ export class DataMachine {
         return new Promise((done) => queue.schedule(random.below(2), () => life.deliver(done)));
       },
       beforeChange: (call, paths) => {
-        if (!life.isOver) this.#world.beforeChange(this, kill);
+        if (!life.isOver) this.#world.beforeChange(this, kill, [call, ...paths].join(" "));
         if (life.isOver) throw new Error("the process has died");
         const show = (path: string) => files.withoutDescriptor(path).replace(`${dataFolder}/`, "");
         eventLog.note("disk", () => `${call} ${paths.map(show).join(" ")}`);

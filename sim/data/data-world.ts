@@ -136,9 +136,9 @@ class DataWorld {
     this.app.begin(...started);
   }
 
-  beforeChange(machine: DataMachine, kill: () => void): void {
+  beforeChange(machine: DataMachine, kill: () => void, text: string): void {
     if (this.#phase !== "faults") return;
-    const fault = this.#options.faults(++this.counts.calls);
+    const fault = this.#options.faults(++this.counts.calls, text);
     if (!fault) return;
     this.counts.faults++;
     this.eventLog.note("fault", () => `${fault} before call ${this.counts.calls}`);

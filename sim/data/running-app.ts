@@ -178,6 +178,10 @@ export class RunningApp {
       () => `generation ${options.generation}: ${verb} ${file} ${text}${outcome}`,
     );
     const after = readContents(machine.files, path, join(program.release, path));
+    // An open database that has been moved accepts commits that no new connection finds.
+    const isAdded = !outcome && !["delete", "link", "checkpoint"].includes(verb);
+    if (isAdded && !after.get(file)?.endsWith(text))
+      this.#world.report("a running app sees its data", `${file} lacks the write ${text}`);
     this.model.noteChange(path, before, after, verb !== "buffer" && !outcome);
   }
 

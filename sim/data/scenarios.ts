@@ -76,6 +76,16 @@ export const scenarios: readonly Scenario[] = [
     ],
   },
   {
+    name: "saved-earlier",
+    setup: [deploy(["state.json"]), ...write("save", "state.json"), { do: "restart" }],
+    steps: [deploy(["state.json"], { overlaps: true })],
+  },
+  {
+    name: "never-saved",
+    setup: [deploy(["state.json"])],
+    steps: [deploy(["state.json"], { overlaps: true, migrates: true })],
+  },
+  {
     name: "recreated-directory",
     setup: [deploy(both), ...write("recreate", "uploads")],
     steps: [deploy(both)],
@@ -107,6 +117,12 @@ export const scenarios: readonly Scenario[] = [
     setup: [deploy(both), move("kept", "copy"), { do: "leaveStrays" }],
     steps: [{ do: "forgetVolumes", meanwhile: deploy(all) }],
   },
+  {
+    name: "upgrade",
+    setup: [deploy(all), { do: "leaveStrays" }, ...write("save", "db.sqlite3", "state.json")],
+    steps: [{ do: "upgrade" }, deploy(all)],
+  },
+  { name: "expired-assets", setup: [deploy(both), deploy(both)], steps: [{ do: "skipDay" }] },
   { name: "delete-data", setup: [deploy(both)], steps: [{ do: "deleteData" }] },
   { name: "restore", setup: backedUp, steps: [{ do: "restore" }] },
   {
@@ -121,6 +137,12 @@ export const scenarios: readonly Scenario[] = [
   },
   { name: "restore-elsewhere", setup: backedUp, steps: [{ do: "restoreElsewhere" }] },
 ];
+
+export function scenarioNamed(name: string): Scenario {
+  const found = scenarios.find((it) => it.name === name);
+  if (!found) throw new Error(`there is no scenario ${name}`);
+  return found;
+}
 
 /** Few enough steps that the limit of ten rescued directories does not remove any. */
 export function drawScenario(random: Random): Scenario {
@@ -151,9 +173,17 @@ export function drawScenario(random: Random): Scenario {
         do: "forgetVolumes",
         meanwhile: random.pick([drawDeploy(), { do: "restore" }, { do: "backUp" }]),
       }),
-      () => ({ do: random.pick(["backUp", "restore", "restore"]) }),
+      () => ({ do: random.pick(["backUp", "restore", "restore", "restoreElsewhere"]) }),
       () => ({
-        do: random.pick(["rollBack", "rollBack", "restart", "stop", "start", "deleteData"]),
+        do: random.pick([
+          "rollBack",
+          "rollBack",
+          "restart",
+          "stop",
+          "start",
+          "deleteData",
+          "acceptData",
+        ]),
       }),
       () => ({ do: random.pick(["reboot", "killAgent", "killApp", "leaveStrays", "backUp"]) }),
     ])();

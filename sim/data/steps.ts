@@ -36,9 +36,11 @@ export type Step =
   | ({ readonly do: "moveToVolume" } & VolumeMove)
   /** The machine reboots without its volumes, and the owner mounts them only after `meanwhile`. */
   | { readonly do: "forgetVolumes"; readonly meanwhile?: Step }
-  | { readonly do: "rollBack" | "stop" | "start" | "restart" | "deleteData" }
+  | { readonly do: "rollBack" | "stop" | "start" | "restart" | "deleteData" | "acceptData" }
   | { readonly do: "backUp" | "restore" | "restoreElsewhere" | "leaveStrays" }
-  | { readonly do: "reboot" | "killAgent" | "killApp" | "idle" };
+  | { readonly do: "reboot" | "killAgent" | "killApp" | "skipDay" }
+  /** The agent restarts on the files and the record that release 0.4.0 would have left. */
+  | { readonly do: "upgrade" };
 
 export interface Scenario {
   readonly name: string;
@@ -63,5 +65,8 @@ export const faultKinds = [
 
 export type FaultKind = (typeof faultKinds)[number];
 
-/** Returns the fault, if any, for the call with this number. The first call after the setup is 1. */
-export type FaultPlan = (call: number) => FaultKind | undefined;
+/**
+ * Returns the fault, if any, for the call with this number. The first call after the setup is 1.
+ * `text` is the name and the paths of the call, such as "rename FROM TO".
+ */
+export type FaultPlan = (call: number, text: string) => FaultKind | undefined;

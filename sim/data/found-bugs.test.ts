@@ -1,0 +1,51 @@
+// Replays the bugs that the simulation has found. Each fault is tied to the text of a system call
+// instead of its number, so that a change to the code does not move it.
+
+import { expect, it } from "vitest";
+import { runScenario } from "./data-world.ts";
+import { scenarioNamed } from "./scenarios.ts";
+import type { FaultKind, Scenario } from "./steps.ts";
+
+/** The fault strikes before the first call that matches, or with "after" before the next one. */
+type Trigger = readonly [fault: FaultKind, when: "before" | "after", call: RegExp];
+
+async function expectSurvival(scenario: Scenario, ...triggers: Trigger[]): Promise<void> {
+  const waiting = [...triggers];
+  let previous = "";
+  const faults = (_: number, text: string) => {
+    const [, when, call] = waiting[0] ?? [];
+    const isDue = call?.test(when === "after" ? previous : text);
+    previous = text;
+    return isDue ? waiting.shift()?.[0] : undefined;
+  };
+  const { violation } = await runScenario(scenario, { seed: 1, faults });
+  expect(violation).toBeUndefined();
+  expect(waiting).toEqual([]);
+}
+
+const keeping = (...keep: ("uploads" | "public/media" | "db.sqlite3")[]): Scenario => ({
+  name: "keeping",
+  setup: [],
+  steps: [{ do: "deploy", keep }],
+});
+
+it("syncs a kept directory that a killed agent has created", () =>
+  expectSurvival(keeping("uploads"), ["kill", "after", /^mkdir .*kept\/shop\/uploads$/]));
+
+it("syncs the parent of a link, because the app may put its data there", () => {
+  const { steps } = keeping("public/media");
+  const recreate = { do: "write", verb: "recreate", path: "public/media" } as const;
+  return expectSurvival({ name: "nested", setup: steps, steps: [recreate] });
+});
+
+it("accepts a deploy after a crash that followed the copy of an asset", () =>
+  expectSurvival(scenarioNamed("update"), ["loseNone", "after", /^rename .*asset.* .*\.js$/]));
+
+it("repeats a deletion soon after it has failed on a full disk", () =>
+  expectSurvival(scenarioNamed("delete-data"), ["noNames", "before", /^mkdir .*staging/]));
+
+it("leaves a running app its directory if the disk has no room for the link", () =>
+  expectSurvival(scenarioNamed("keep-directory"), ["noBlocks", "before", /^symlink .*media/]));
+
+it("does not wait for a kept file that the app had not synced before a power cut", () =>
+  expectSurvival(keeping("db.sqlite3"), ["noBlocks", "before", /^create .*serving\.json/]));
