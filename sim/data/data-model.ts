@@ -7,6 +7,10 @@
 // Until then, the path belongs to the one release that writes to it. Its files become promised with
 // the path, unless a process has started in another release first. In that case they are merely
 // *owed*, like the files that a restore has replaced: they must remain somewhere on the disks.
+//
+// One case has no single right answer. If a release removes a link for the first time while another
+// release is running, the two have different files from then on, and the agent cannot have known. The
+// path is then *forked* until a process starts alone. Either side may win, and both sides are owed.
 
 import { allDataPaths, type Contents, type DataPath } from "./app-files.ts";
 
@@ -19,6 +23,7 @@ interface Expected {
 
 interface PathState {
   isPromised: boolean;
+  isForked?: boolean;
   /** The release that writes to a path which is not promised. */
   writer: string | undefined;
   files: Map<string, Expected>;
@@ -64,6 +69,20 @@ export class DataModel {
     this.#paths[path].writer ??= release;
   }
 
+  fork(path: DataPath): void {
+    this.#owe(this.#paths[path], true);
+    this.#paths[path].isForked = true;
+  }
+
+  /** Reports what a process sees that starts while no other is running. */
+  endFork(path: DataPath, seen: Contents): void {
+    const state = this.#paths[path];
+    if (!state.isForked) return;
+    state.isForked = false;
+    // The winner's latest writes may not have been synced.
+    for (const [file, written] of seen) state.files.set(file, { synced: "", written });
+  }
+
   /** Records the difference that one action of the app has made to what that process sees. */
   noteChange(path: DataPath, before: Contents, after: Contents, isSynced: boolean) {
     const { files } = this.#paths[path];
@@ -79,6 +98,7 @@ export class DataModel {
       else if (isSynced) files.set(file, { synced: written, written });
       else if (files.has(file)) files.set(file, { synced: files.get(file)?.synced ?? "", written });
     }
+    if (this.#paths[path].isForked) this.fork(path);
   }
 
   /** Returns the synced files of the promised paths, as a backup would hold them. */
@@ -96,6 +116,7 @@ export class DataModel {
       const names = [...state.files.keys(), ...contents.keys()];
       this.#owe(state, !state.isPromised);
       state.isPromised = true;
+      state.isForked = false;
       for (const file of names) {
         const text = contents.get(file) ?? "";
         state.files.set(file, { synced: text, written: text });
@@ -103,10 +124,23 @@ export class DataModel {
     }
   }
 
+  /** Reports that a restore leaves the machine. A path that the backup lacks then starts anew. */
+  noteMove(): void {
+    for (const state of Object.values(this.#paths)) {
+      this.#owe(state, !state.isPromised);
+      Object.assign(state, { isPromised: false, isForked: false, writer: undefined });
+    }
+  }
+
   /** Reports that the owner has asked for the deletion of all kept data. */
   noteDeletion(): void {
     for (const state of Object.values(this.#paths)) {
-      Object.assign(state, { isPromised: false, writer: undefined, files: new Map() });
+      Object.assign(state, {
+        isPromised: false,
+        isForked: false,
+        writer: undefined,
+        files: new Map(),
+      });
     }
     // The agent may have merged them into the kept data.
     this.#owed = this.#owed.filter(({ isLeftBehind }) => !isLeftBehind);

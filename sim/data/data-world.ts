@@ -150,17 +150,19 @@ class DataWorld {
     this.violation ??= { property, text };
   }
 
-  async #play({ setup, steps }: Scenario): Promise<void> {
+  async #play({ setup, steps, background }: Scenario): Promise<void> {
     const { owner, app } = this;
     for (const step of setup) {
       await owner.perform(step);
       if (owner.failure) this.report("the setup succeeds", owner.failure);
     }
     this.#phase = "faults";
+    app.background = background;
     for (const step of steps) await owner.perform(step);
     // The agent removes releases after a deploy has ended.
     await owner.until(() => false, 2_000);
     this.#phase = "healed";
+    app.background = undefined;
     this.eventLog.note("fault", () => "all faults are healed");
     for (const machine of this.#machines) machine.setLack(undefined);
     if (owner.expectsApp) await this.#requireServing("without a command");
@@ -221,6 +223,7 @@ class DataWorld {
     this.eventLog.note("store", () => `the data's record is ${JSON.stringify(record)}`);
     const { model } = this.app;
     if (record?.isDeleting) return model.noteDeletion();
+    if (record && before && record.agent !== before.agent) model.noteMove();
     if (record?.restoreId && record.restoreId !== before?.restoreId)
       model.noteRestore(this.#restored);
     model.promise(record?.paths ?? []);

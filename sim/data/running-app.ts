@@ -2,6 +2,7 @@
 
 import { join } from "node:path/posix";
 import type { Random } from "../../src/base/random.ts";
+import type { Inode } from "../../src/io/testing/memory-file-system.ts";
 import type { FakeProcess } from "../../src/scheduler/agent/testing/fake-processes.ts";
 import {
   describeMissingPaths,
@@ -22,10 +23,11 @@ import {
   readContents,
   textOf,
 } from "./app-files.ts";
-import { AppProcess, type AppVerb } from "./app-process.ts";
+import { AppProcess, type AppVerb, verbsOf } from "./app-process.ts";
 import type { DataMachine } from "./data-machine.ts";
 import { DataModel } from "./data-model.ts";
 import { ownerOf } from "./release-system.ts";
+import type { Scenario } from "./steps.ts";
 
 interface RunningAppWorld {
   readonly queue: EventQueue;
@@ -38,17 +40,25 @@ interface Run {
   readonly machine: DataMachine;
   readonly options: InstanceOptions;
   readonly program: AppProcess;
+  /** The promised paths that this process has removed, and not created again. */
+  readonly deleted: Set<DataPath>;
   /** Undefined during the turn in which the process starts. */
   process?: FakeProcess | undefined;
 }
 
 /** How long a release command runs, and how long a crashing process survives. */
 const shortRunMs = 100;
+/** The app is busy at these times after a start, when two releases may be running. */
+const busyDelaysMs = [30, 200, 450];
 
 export class RunningApp {
   readonly model = new DataModel();
   readonly counts = { starts: 0, writes: 0, inventories: 0 };
+  /** What the processes do besides the steps of the scenario. */
+  background: Scenario["background"];
   readonly #world: RunningAppWorld;
+  /** The directories of the releases in which the agent can have seen a replaced link. */
+  readonly #replacers = new Set<Inode>();
   #runs: Run[] = [];
 
   constructor(world: RunningAppWorld) {
@@ -72,12 +82,20 @@ export class RunningApp {
     const { worker, slot, spec, folder, generation } = options;
     const release = (spec.directory ?? "").replace(/\/$/, "");
     const program = new AppProcess(release, ownerOf(spec.user), machine.files);
-    const run: Run = { machine, options, program };
+    const run: Run = { machine, options, program, deleted: new Set() };
     eventLog.note("app", () => `${worker}/${slot} starts in ${release}, generation ${generation}`);
     this.counts.starts++;
     this.model.promise(spec.keep ?? []);
     this.model.noteStart(release);
-    for (const path of allDataPaths) this.#check(run, path, "an app starts on its data");
+    const others = this.#living();
+    for (const path of allDataPaths) {
+      if (others.length === 0)
+        this.model.endFork(path, readContents(machine.files, path, join(release, path)));
+      // The new process may or may not see a file whose link the old one has deleted.
+      else if (others.some((it) => it.deleted.has(path) && it.program.release !== release))
+        this.model.fork(path);
+      this.#check(run, path, "an app starts on its data");
+    }
     const { processes } = machine.agent;
     queueMicrotask(() => {
       run.process = processes.at(folder);
@@ -85,6 +103,7 @@ export class RunningApp {
     });
     const isAlive = () => this.#living().includes(run);
     queue.schedule(1, () => isAlive() && this.#actEverywhere(run, "append"));
+    for (const delayMs of busyDelaysMs) queue.schedule(delayMs, () => this.#actInBackground());
     for (const code of exitCodeOf(options))
       queue.schedule(shortRunMs, () => isAlive() && processes.exit(worker, slot, code));
   }
@@ -153,6 +172,14 @@ export class RunningApp {
     return this.#runs;
   }
 
+  #actInBackground(): void {
+    const { random } = this.#world;
+    if (this.background !== "anything")
+      return this.background && this.actEverywhere(this.background);
+    const path = random.pick(allDataPaths);
+    if (this.model.isPromised(path)) this.act(random.pick(verbsOf[dataPaths[path]]), path);
+  }
+
   #actEverywhere(run: Run, verb: AppVerb): void {
     for (const path of allDataPaths) if (this.model.isPromised(path)) this.#act(run, verb, path);
   }
@@ -167,6 +194,7 @@ export class RunningApp {
     const file =
       dataPaths[path] === "directory" ? join(path, random.pick(["a", "b", "sub/c"])) : path;
     const text = `<${++this.counts.writes}>`;
+    const wasLink = machine.files.find(join(program.release, path), false)?.kind === "link";
     let outcome = "";
     try {
       program.act({ verb, path, file, text });
@@ -178,11 +206,27 @@ export class RunningApp {
       () => `generation ${options.generation}: ${verb} ${file} ${text}${outcome}`,
     );
     const after = readContents(machine.files, path, join(program.release, path));
+    if (this.model.isPromised(path)) this.#noteEntry(run, path, wasLink);
     // An open database that has been moved accepts commits that no new connection finds.
     const isAdded = !outcome && !["delete", "link", "checkpoint"].includes(verb);
     if (isAdded && !after.get(file)?.endsWith(text))
       this.#world.report("a running app sees its data", `${file} lacks the write ${text}`);
     this.model.noteChange(path, before, after, verb !== "buffer" && !outcome);
+  }
+
+  /** Forks the path if the action has removed its link at a moment that the agent cannot foresee. */
+  #noteEntry(run: Run, path: DataPath, wasLink: boolean): void {
+    const [{ files }, { release }] = [run.machine, run.program];
+    const [entry, home] = [files.find(join(release, path), false), files.get(release)];
+    const rivals = this.#living().filter(({ program }) => program.release !== release);
+    const isOutgoing = rivals.some(({ options }) => options.generation > run.options.generation);
+    const isForeseeable = isOutgoing && this.#replacers.has(home);
+    if (wasLink && entry?.kind !== "link" && rivals.length > 0 && !isForeseeable)
+      this.model.fork(path);
+    if (entry) run.deleted.delete(path);
+    else run.deleted.add(path);
+    if (!entry) this.#replacers.delete(home);
+    else if (entry.kind !== "link" && rivals.length === 0) this.#replacers.add(home);
   }
 
   /** Returns what the process sees, or undefined if the model does not cover the path. */

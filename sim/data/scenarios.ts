@@ -22,6 +22,7 @@ export const scenarios: readonly Scenario[] = [
   { name: "first-deploy", setup: [], steps: [deploy(all, { hasSeeds: true })] },
   {
     name: "update",
+    background: "append",
     setup: [deploy(both), ...write("buffer", "uploads")],
     steps: [deploy(both, { overlaps: true, migrates: true, hasSeeds: true })],
   },
@@ -32,6 +33,7 @@ export const scenarios: readonly Scenario[] = [
   },
   {
     name: "keep-database",
+    background: "append",
     setup: [deploy([], { hasMailer: true }), ...write("append", "db.sqlite3")],
     steps: [deploy(["db.sqlite3"], { overlaps: true, hasMailer: true })],
   },
@@ -77,11 +79,13 @@ export const scenarios: readonly Scenario[] = [
   },
   {
     name: "saved-earlier",
+    background: "save",
     setup: [deploy(["state.json"]), ...write("save", "state.json"), { do: "restart" }],
     steps: [deploy(["state.json"], { overlaps: true })],
   },
   {
-    name: "never-saved",
+    name: "first-save-in-update",
+    background: "save",
     setup: [deploy(["state.json"])],
     steps: [deploy(["state.json"], { overlaps: true, migrates: true })],
   },
@@ -197,6 +201,7 @@ export function drawScenario(random: Random): Scenario {
   ]);
   return {
     name: "random",
+    background: random.pick([undefined, "append", "anything"] as const),
     setup: [],
     steps: [first, ...drawWrites(), { do: "backUp" }, ...later.flat()],
   };

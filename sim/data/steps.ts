@@ -47,6 +47,8 @@ export interface Scenario {
   /** These steps run without faults. */
   readonly setup: readonly Step[];
   readonly steps: readonly Step[];
+  /** During the steps, the processes also do this to the kept paths shortly after each start. */
+  readonly background?: "append" | "save" | "anything" | undefined;
 }
 
 /**

@@ -64,7 +64,6 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
   {
     name: "an update overlaps with an app that saves by renaming",
     scenario: "saved-earlier",
-    fault: "save",
     violates: whileRunning,
     plant: () => replaceMethod(ReleaseUsers, "hasService", () => () => false),
   },
