@@ -48,7 +48,6 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
   {
     name: "a database moves while it is open",
     scenario: "keep-database",
-    fault: "append",
     violates: whileRunning,
     plant: () => replaceMethod(ReleaseUsers, "withPause", () => (_, work) => work(doNothing)),
   },
