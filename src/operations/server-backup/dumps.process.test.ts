@@ -24,11 +24,14 @@ import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Portal } from "../../portal.ts";
 import type { Agent } from "../../scheduler/agent/agent.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
+import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { backUpServer } from "./back-up-server.ts";
 import { type Dump, listDumps } from "./dumps-catalog.ts";
 import { loadDump } from "./dumps-load.ts";
 import { type DumpDependencies, forgetOldDumps, saveDumps } from "./dumps-save.ts";
 import { Repository } from "./repository.ts";
+import { serverFiles } from "./server-files.ts";
 import { createTestRepository, hasBackupPrograms } from "./testing/test-repository.ts";
 
 ignoreStalls();
@@ -181,6 +184,21 @@ describe.skipIf(!hasBackupPrograms)("an app's dumps", { timeout: 180_000 }, () =
     );
     await expect(load("touch ran")).rejects.toThrow("nothing was loaded: the dump differs");
     expect(existsSync(path("ran"))).toBe(false);
+  });
+
+  test("a failed dump fails the backup, and the record from which the planner alerts", async () => {
+    writeFileSync(path("script"), "echo secret >&2; exit 1");
+    const server = {
+      agent: "one",
+      identity: "one",
+      cluster: "a",
+      files: serverFiles(path("agent")),
+    };
+    const none = { settingsPaths: [], saveStore: undefined, runInWorker: vi.fn() };
+    const backup = backUpServer(server, { store, repository, warn: writer.warn, ...none });
+    await expect(backup).rejects.toThrow("The backup has failed: the dump of shop failed");
+    const record = (await readClusterState(store)).backups.get("one")?.value;
+    expect([record?.error, record?.succeededAt]).toEqual([...failed, undefined]);
   });
 
   test("an unreachable repository fails the dump, and a stopped app makes none", async () => {
