@@ -1,5 +1,5 @@
-// What a restore says about an app whose database streams into the backups. That database is usually
-// on another machine and has survived, so these texts never present a load as the next step.
+// Words the messages of a restore about an app whose dumps stream into the backups. Its database is
+// usually on another machine and has survived, so they never present a load as the next step.
 
 import { OperationError } from "../../base/operation-error.ts";
 import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";

@@ -31,7 +31,7 @@ export const dumpPath = "/dump";
 
 const dayMs = 86_400_000;
 const dayOf = (ms: number) => Math.floor(ms / dayMs);
-/** As for a server, the last dump of each of this many periods stays. 1970 began on a Thursday. */
+/** Retention keeps the last dump of this many days, weeks and months. 1970 began on a Thursday. */
 const periods: readonly [count: number, periodOf: (ms: number) => number | string][] = [
   [14, dayOf],
   [8, (ms) => Math.floor((dayOf(ms) + 3) / 7)],
