@@ -47,5 +47,9 @@ it("repeats a deletion soon after it has failed on a full disk", () =>
 it("leaves a running app its directory if the disk has no room for the link", () =>
   expectSurvival(scenarioNamed("keep-directory"), ["noBlocks", "before", /^symlink .*media/]));
 
-it("does not wait for a kept file that the app had not synced before a power cut", () =>
-  expectSurvival(keeping("db.sqlite3"), ["noBlocks", "before", /^create .*serving\.json/]));
+it("does not wait for a kept file that the app had not synced before a power cut", () => {
+  // On the full disk, the app creates its database and fails before it syncs that.
+  const steps = [...keeping("db.sqlite3").steps, { do: "reboot" } as const];
+  const fault: Trigger = ["noBlocks", "before", /^create .*serving\.json/];
+  return expectSurvival({ name: "unsynced", setup: [], steps }, fault);
+});
