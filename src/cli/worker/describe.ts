@@ -83,8 +83,9 @@ export function factLines(
 }
 
 export function dataText(data: NonNullable<WorkerView["data"]>): string {
-  const { agent, directory, paths, problem } = data;
-  return `${paths?.join(", ") || "nothing yet"} on agent ${agent}${directory ? `, in ${directory}` : ""}${problem ? " (missing)" : ""}`;
+  const { agent, directory, paths, problem, replacements } = data;
+  const newer = replacements ? ` (newer until it stops: ${replacements.join(", ")})` : "";
+  return `${paths?.join(", ") || "nothing yet"} on agent ${agent}${directory ? `, in ${directory}` : ""}${problem ? " (missing)" : newer}`;
 }
 
 export function instanceTable(instances: readonly InstanceView[], screen: Screen): string {

@@ -354,7 +354,10 @@ export class KeptDirectories {
       contract.filled?.some((it) => it.path === path) ||
       inventory.paths.some((it) => it.path === path && it.replacement);
     const cleared = { problem: undefined, isReported: undefined, formerPaths: undefined };
-    return { ...record, ...contract, paths: contract.paths?.filter(isPromised), ...cleared };
+    const found = inventory.paths.flatMap((it) => it.replacement?.path ?? []);
+    const replacements = found.length > 0 ? found : undefined;
+    const paths = contract.paths?.filter(isPromised);
+    return { ...record, ...contract, paths, replacements, ...cleared };
   }
 
   async #clear(worker: string, entry: Entry, removeReleases: (it: string) => Promise<boolean>) {

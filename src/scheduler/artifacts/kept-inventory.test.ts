@@ -278,7 +278,7 @@ describe("a path from a failed deploy", () => {
     await link(one, ["uploads"]);
     write(`${one}/db.sqlite3`, database("rows"));
     volume.volume.lacks = "blocks";
-    await expect(link(two)).rejects.toThrow("ENOSPC");
+    await expect(link(two)).rejects.toThrow("the disk at /agent/kept is full");
     expect([read(`${one}/db.sqlite3`), await kept.list("shop")]).toEqual([
       database("rows"),
       ["uploads"],
@@ -294,6 +294,7 @@ describe("a replacement", () => {
     await link();
     const { paths } = await inspectKeptData(disk, "/agent", "shop", await record());
     expect(read(paths[0]?.replacement?.path ?? "")).toBe(database("imported"));
+    expect((await record())?.replacements).toEqual([`${one}/db.sqlite3`]);
   });
 
   test("that is the newest of two wins, and the other is rescued with its WAL", async () => {

@@ -146,6 +146,9 @@ export class KeptLinker {
         writers = await findWriters();
         copy = await findSource(writers);
       }
+      // Nothing shows yet whether these programs save the file by renaming.
+      if (isFile)
+        await this.#noteReplacing(running.map((it) => relative(this.#options.dataFolder, it.path)));
       const source = copy?.isFile === isFile ? copy.release : undefined;
       await this.#create(path, target, source, canRename);
       if (isFile) return;
@@ -258,7 +261,9 @@ export class KeptLinker {
       return;
     }
     try {
-      await makeDurableFolder(disk, target, this.#folder);
+      await makeDurableFolder(disk, target, this.#folder).catch((it) =>
+        this.#failIn(this.#folder, it),
+      );
       const kept = await this.#register(path);
       if (source) await this.#fill(kept, source.path);
     } catch (error) {
@@ -277,7 +282,11 @@ export class KeptLinker {
     if (names.length === 0) return;
     const isDatabase = await disk.startsWith(join(directory, basename(path)), "SQLite format 3\0");
     const kind = !kept.isFile ? "directory" : isDatabase ? "database" : "file";
-    const notice = `now keeps the ${kept.isFile ? "file" : kind} that replaced ${path}. The previous ${kind} stays`;
+    const remedy =
+      kind === "file"
+        ? " Updates stop it first, unless it saves into a kept directory instead."
+        : "";
+    const notice = `now keeps the ${kept.isFile ? "file" : kind} that replaced ${path}.${remedy} The previous ${kind} stays`;
     // A program may save a file by renaming all the time, which must not displace other rescues.
     const suffix = kind === "file" ? "@replaced" : "";
     const { notices } = this.#dependencies;
@@ -302,9 +311,22 @@ export class KeptLinker {
       } catch (error) {
         for (const it of await listContents(disk, directory))
           await disk.removeTree(join(directory, it));
-        throw error;
+        return this.#failIn(directory, error);
       }
       await this.#swap(entry, kept);
+    });
+  }
+
+  /** Rejects with the error of a write in `directory`. Two disks are involved, so it names a full one. */
+  async #failIn(directory: string, error: unknown): Promise<never> {
+    if ((error as NodeJS.ErrnoException).code !== "ENOSPC") throw error;
+    const full = await this.#disk.mountOf((await this.#disk.realPath(directory)) ?? directory);
+    throw new Error(`the disk at ${full} is full (ENOSPC). Free space on it`, { cause: error });
+  }
+
+  #noteReplacing(keys: readonly string[]): Promise<void> {
+    return this.#changeLedger((ledger) => {
+      ledger.replacing = [...new Set([...ledger.replacing, ...keys])];
     });
   }
 
@@ -334,7 +356,10 @@ export class KeptLinker {
       if (!(await this.#disk.exists(join(dataFolder, key)))) delete next.releases[key];
       else next.paths = [...new Set([...next.paths, ...linked])];
     }
-    next.replacing = next.replacing.filter((key) => key in next.releases);
+    for (const key of next.replacing) {
+      if (!(await this.#disk.exists(join(dataFolder, key))))
+        next.replacing = next.replacing.filter((it) => it !== key);
+    }
     await writeLedger(this.#disk, dataFolder, worker, next);
     this.#ledger = next;
   }

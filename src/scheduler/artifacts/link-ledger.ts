@@ -26,7 +26,7 @@ const ledgerSchema = z.object({
   paths: z.array(z.string()),
   /** The linked paths of each release, by its path relative to the agent's directory. */
   releases: z.record(z.string(), z.array(z.string())),
-  /** The releases in which the program has replaced a link, and so may do that again. */
+  /** The releases whose program may replace a link, because it has done so or is new to the link. */
   replacing: z.array(z.string()),
 });
 

@@ -46,3 +46,10 @@ test.runIf(process.platform === "linux")(
     expect([fs.readdirSync(join(from, "inner")).length, fs.existsSync(to)]).toEqual([2, false]);
   },
 );
+
+test("a target that vanishes during the copy leaves the source intact", async () => {
+  const [from, to] = makeTree();
+  const copyEntry = () => Promise.reject(Object.assign(new Error("ENOENT"), { code: "ENOENT" }));
+  await expect(moveEntry({ ...disk, copyEntry }, from, to)).rejects.toThrow("ENOENT");
+  expect(fs.readFileSync(join(from, "inner/tool"), "utf8")).toBe("text");
+});

@@ -24,7 +24,10 @@ export async function cloneContents(disk: TreeDisk, from: string, to: string): P
   const directories: [string, Stats][] = [];
   await requireTextNames(disk, from);
   await disk.walkTree(from, async (name, stats, entry) => {
-    await cloneOne(disk, entry, stats, join(to, name));
+    await cloneOne(disk, entry, stats, join(to, name)).catch((error) => {
+      // The walk would take this code for an entry that has vanished, and leave the rest out.
+      throw error.code === "ENOENT" ? new Error(error.message, { cause: error }) : error;
+    });
     if (!stats.isDirectory()) return false;
     await requireTextNames(disk, entry);
     directories.push([join(to, name), stats]);

@@ -112,17 +112,19 @@ describe.skipIf(process.platform === "win32")("kept data", () => {
     });
   });
 
-  test("loses no save of a program that renames, in an update and in a rollback", async () => {
+  test("loses no save of a program that renames, when it is first kept, updated and rolled back", async () => {
     const save = "{ cat orders.txt; echo $$; } > part; mv part orders.txt; echo $$ >> $1/saved";
     const loop = `trap exit TERM; while :; do (trap '' TERM; ${save}); sleep 0.01; done`;
     const update = { order: "start-first" as const, healthyMs: 300 };
     const settings = { discard: ["part"], update, restart: { attempts: 0 } };
-    await deploy(loop, settings);
+    await deploy(loop, { ...settings, keep: [] });
     await settled(1);
     await deploy(`${loop} # 2`, settings);
     await settled(2);
+    await deploy(`${loop} # 3`, settings);
+    await settled(3);
     await deploy(`${save}; exit 1`, settings);
-    await settled(4, "rolled-back");
+    await settled(5, "rolled-back");
     await agent.end("stop-workers");
     expect(new Set(read("saved").trim().split("\n")).size).toBeGreaterThanOrEqual(3);
     expect(read(orders)).toBe(read("saved"));

@@ -5,7 +5,8 @@
 // starts in another release cannot wait for that moment, so the others stop for the move.
 //
 // A program that has replaced a link may do so again, and an update that overlapped with it would
-// miss those saves. Such a release therefore runs no process while its successor is in use.
+// miss those saves. Such a release therefore runs no process while its successor is in use. The same
+// holds for a release that was running when a file was first kept, as its habits are unknown.
 
 import type { SerialQueue } from "../../base/async/serial-queue.ts";
 import { errorText } from "../../base/error-text.ts";
@@ -159,7 +160,7 @@ export class ReleaseData {
     const work = async (pause: () => Promise<void>) => {
       const own = await describe(path);
       if (!own?.isInUse) return;
-      const { replaced, replacing } = await kept.check(owner, path, keep);
+      const { replaced } = await kept.check(owner, path, keep);
       if (replaced.some((it) => it !== path)) await this.#takeOver(owner, pause, isInstalling);
       const sharers = this.#sharing(owner).map(({ runsAs }) => runsAs);
       const options = { sources: () => releasesOf(owner), users: sharers, pause };
@@ -169,6 +170,7 @@ export class ReleaseData {
       await kept.giveTo(owner, main?.path ?? path);
       if (!isInstalling || !user || !(isService(user) || user.order.slot === releaseSlot)) return;
       if (this.#successors.get(worker) === path) return;
+      const { replacing } = await kept.check(owner, path, keep);
       const rivals = this.#sharing(owner).filter((it) => it.worker === worker && it.path !== path);
       if (!rivals.some((it) => replacing.includes(it.path)) && !this.#successors.has(worker))
         return;
@@ -214,7 +216,7 @@ export class ReleaseData {
   #requireTurn({ worker, path }: DataUse): void {
     if ((this.#successors.get(worker) ?? path) === path) return;
     throw new Error(
-      `${worker} has replaced a link to its kept data, so this release stays stopped while the next one runs`,
+      `${worker} may replace a link to its kept data, so this release stays stopped while the next one runs`,
     );
   }
 

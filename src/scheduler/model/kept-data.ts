@@ -55,6 +55,8 @@ export const dataRecordSchema = z.object({
   filled: z.array(z.object({ path: z.string(), inode: z.number() })).optional(),
   /** The mount points of the volumes that hold the data, apart from that of the agent's directory. */
   volumes: z.array(z.string()).optional(),
+  /** The real paths of the files in releases that have replaced their links, and are the data. */
+  replacements: z.array(z.string()).optional(),
   /** Explains, with the remedies, why the data cannot be used. The agent sets and removes it. */
   problem: z.string().optional(),
   /** The planner sets this once it has queued the alert for `problem`. */
