@@ -53,3 +53,13 @@ it("does not wait for a kept file that the app had not synced before a power cut
   const fault: Trigger = ["noBlocks", "before", /^create .*serving\.json/];
   return expectSurvival({ name: "unsynced", setup: [], steps }, fault);
 });
+
+it("does not let a power cut bring back a replacement that a killed agent has moved", () =>
+  expectSurvival(scenarioNamed("recreated-directory"), [
+    "kill",
+    "after",
+    /^rename .*uploads .*staging/,
+  ]));
+
+it("accepts a deploy after a power cut has undone the removal of an expired asset", () =>
+  expectSurvival(scenarioNamed("expired-assets"), ["loseAll", "after", /^remove .*\.js$/]));

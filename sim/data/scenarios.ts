@@ -126,7 +126,12 @@ export const scenarios: readonly Scenario[] = [
     setup: [deploy(all), { do: "leaveStrays" }, ...write("save", "db.sqlite3", "state.json")],
     steps: [{ do: "upgrade" }, deploy(all)],
   },
-  { name: "expired-assets", setup: [deploy(both), deploy(both)], steps: [{ do: "skipDay" }] },
+  {
+    name: "expired-assets",
+    // The owner's sync also makes the carried assets durable.
+    setup: [deploy(both), deploy(both), { do: "leaveStrays" }],
+    steps: [{ do: "skipDay" }],
+  },
   { name: "delete-data", setup: [deploy(both)], steps: [{ do: "deleteData" }] },
   { name: "restore", setup: backedUp, steps: [{ do: "restore" }] },
   {

@@ -87,7 +87,7 @@ export async function carryAssets(
       if (await disk.statEntry(target)) return void to.carried.delete(name);
       await disk.rename(copy, target);
       const copiedAt = (await disk.statEntry(target))?.ctimeMs ?? 0;
-      to.carried.set(name, { ...asset, copiedAt, modifiedAt: undefined });
+      to.carried.set(name, { ...asset, copiedAt });
     });
   }
 }

@@ -36,13 +36,14 @@ import {
   type KeptInventory,
   statBelow,
 } from "./kept-inventory.ts";
-import { entryName, keptFolder } from "./kept-layout.ts";
+import { keptFolder } from "./kept-layout.ts";
 import { KeptLinker, linkTarget } from "./kept-linker.ts";
 import { KeptNotices, type KeptNoticesDependencies } from "./kept-notices.ts";
-import { ledgersFolder, listLedgers, readLedger, writeLedger } from "./link-ledger.ts";
+import { listLedgers, readLedger, writeLedger } from "./link-ledger.ts";
 import { hasPlacement } from "./place-restored-data.ts";
 import type { ReleaseSystem } from "./release-system.ts";
 import { pruneRescued, rescueDays } from "./rescue-folders.ts";
+import { syncKeptLayout } from "./sync-kept-layout.ts";
 import { type InstalledRelease, isWithin, saveWritten } from "./written-files.ts";
 
 export interface KeptDirectoriesOptions {
@@ -158,7 +159,7 @@ export class KeptDirectories {
       const added = findNew(keep, inventory.paths);
       const folder = keptFolder(this.#options.dataFolder, worker);
       if (added.length > 0) await this.#disk.makeFolder(folder);
-      await this.#syncLayout(worker);
+      await syncKeptLayout(this.#disk, this.#options.dataFolder, worker);
       await this.#disk.allowTraversal(dirname(folder));
       await this.#dependencies.admitOnly(folder, options.users);
       const linker = this.#createLinker(worker, inventory, options);
@@ -184,7 +185,7 @@ export class KeptDirectories {
       await options.pause();
       // The processes may have saved again while they stopped.
       const inventory = await inspect();
-      await this.#syncLayout(worker);
+      await syncKeptLayout(this.#disk, this.#options.dataFolder, worker);
       const linker = this.#createLinker(worker, inventory, options);
       for (const kept of inventory.paths) await linker.takeOver(kept);
     });
@@ -323,7 +324,7 @@ export class KeptDirectories {
         return (await this.#isBeingRestored(worker)) ? record : described;
       });
       if (isDeepStrictEqual(JSON.parse(JSON.stringify(next)), record)) return;
-      await this.#syncLayout(worker, next.filled);
+      await syncKeptLayout(this.#disk, this.#options.dataFolder, worker, next.filled);
       const { committed } = await store.commit([unchangedEntry(entry)], [putJson(entry.key, next)]);
       await this.refresh(worker);
       if (!committed || next.problem === record.problem) return;
@@ -386,18 +387,6 @@ export class KeptDirectories {
     const change = isDeleting ? { delete: entry.key } : next;
     await this.#dependencies.store.commit([unchangedEntry(entry)], [change]);
     await this.refresh(worker);
-  }
-
-  /**
-   * A killed agent may have left entries and a ledger that look durable, and are not. Nor need the
-   * program have synced a file that the record is about to promise.
-   */
-  async #syncLayout(worker: string, filled: DataRecord["filled"] = []): Promise<void> {
-    const { dataFolder } = this.#options;
-    const folder = keptFolder(dataFolder, worker);
-    const holders = filled.map(({ path }) => join(folder, entryName(path, true)));
-    for (const path of [...holders, folder, dirname(folder), ledgersFolder(dataFolder), dataFolder])
-      if (await this.#disk.exists(path)) await syncFolderIfPossible(this.#disk, path);
   }
 
   /** Returns the inventory, or rejects if no process may use the data. */

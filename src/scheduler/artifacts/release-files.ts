@@ -93,7 +93,7 @@ export class ReleaseFiles {
   async clearStaging(): Promise<void> {
     for (const name of await this.#disk.list(this.#staging)) {
       const path = join(this.#staging, name);
-      // A tree that cannot be removed must not keep the others on the this.#disk.
+      // A tree that cannot be removed must not keep the others on the disk.
       if (!this.#staged.has(path)) await this.#disk.removeTree(path).catch(() => undefined);
     }
   }

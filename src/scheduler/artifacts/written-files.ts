@@ -24,7 +24,7 @@ export interface InstalledRelease {
 export interface CarriedAsset {
   /** The change time of the copy's inode, or 0 if the copy may not have arrived. */
   readonly copiedAt: number;
-  /** The copy's modification time, which identifies it while `copiedAt` is 0. */
+  /** The copy's modification time, which still identifies it after an interrupted move or removal. */
   readonly modifiedAt?: number | undefined;
   readonly bytes: number;
   expiresAt: number;
