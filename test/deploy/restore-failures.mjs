@@ -36,8 +36,7 @@ export async function run({ checks, folder }) {
         console.log(world.logs());
         throw error;
       });
-    if (!(await checks.check(`restore-failures: ${name}`, explained, 600_000)))
-      throw new Error("the remaining checks depend on this one");
+    return checks.check(`restore-failures: ${name}`, explained, 600_000);
   };
   try {
     await world.open(folder);
@@ -46,6 +45,7 @@ export async function run({ checks, folder }) {
     await check("three apps run on a server with backups", async () => {
       key = await deployApps(world, one);
     });
+    if (!key) throw new Error("the remaining checks depend on the first one");
     await checkVolumes(check, one);
     await checkFailures(check, one);
     one.sh("portal data backup");
@@ -120,7 +120,7 @@ async function checkVolumes(check, { sh, until }) {
 async function checkFailures(check, { sh, until }) {
   const pids = "pgrep --uid portal-app-shop";
   const leftovers = `find ${kept}/shop/ /srv/database /var/lib/portal-agent/restores -name '.portal,restore' -o -name 'shop.*'`;
-  const whileStopping = (action) => `${restore} > /srv/log 2>&1 &
+  const whileStopping = (action) => `: > /srv/log; ${restore} > /srv/log 2>&1 &
     until grep -q stopping /srv/log; do kill -0 $!; sleep 0.01; done
     ${action}; wait $! && exit 1; cat /srv/log`;
   const expectOldData = async () => {
