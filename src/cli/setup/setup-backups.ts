@@ -119,7 +119,7 @@ export async function finishRestore(run: CommandRun, client: Client, addresses: 
   if (failures.length === 0) return { text };
   const error = new OperationError(
     ["The server has been restored, but not all of its apps answer.", ...failures].join("\n  "),
-    "fix the causes, or stop those apps. The agent keeps retrying. Repeat this command to check again, which leaves the data as it is",
+    "fix the causes and run `sudo portal restart --app APP`, or stop those apps. Repeat this command to check again, which leaves the data as it is",
   );
   return { text, error };
 }
