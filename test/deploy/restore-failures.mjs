@@ -131,7 +131,10 @@ async function checkFailures(check, { sh, until }) {
   await check("a volume without room fails the restore before the app stops", async () => {
     const before = sh(pids);
     sh("head -c 10M /dev/urandom > /srv/uploads/large; portal data backup");
-    assert.match(failure(sh, restore), /disk is full.*data of shop is unchanged/s);
+    assert.match(
+      failure(sh, restore),
+      /disk is full at \/srv\/shop-data\/uploads\n.*data of shop is unchanged/s,
+    );
     assert.deepEqual([sh(pids), sh(leftovers)], [before, ""]);
     sh(`rm /srv/uploads/large; portal data backup; ${page("unsaved", "-X POST")}`);
   });

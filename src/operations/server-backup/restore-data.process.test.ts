@@ -198,6 +198,21 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     expect(read("data/a")).toBe("saved");
   });
 
+  test("refuses a volume that is mounted inside a kept directory", async () => {
+    const { kept, host, seen, backUp, restoreOn } = await startSite();
+    await backUp();
+    const mountAt = (path: string) =>
+      host.files.set(
+        "/proc/self/mountinfo",
+        `36 35 98:0 / ${kept}/${path} rw - ext4 /dev/vdb rw\n`,
+      );
+    mountAt("data/large\\040files");
+    await expect(restoreOn("one")).rejects.toThrow(`mounted at ${kept}/data/large files, inside`);
+    expect(seen.stops).toBe(0);
+    mountAt("data");
+    await restoreOn("one");
+  });
+
   test("does not stop the app for a backup whose contents are damaged", async () => {
     const { root, kept, seen, backUp, restoreOn } = await startSite();
     fs.writeFileSync(join(kept, "data/photo"), randomBytes(100_000));

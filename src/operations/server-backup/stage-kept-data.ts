@@ -26,6 +26,9 @@ export interface StagedData {
   readonly damaged: readonly string[];
 }
 
+/** A disk with less room than this is taken for the cause of a failed download. */
+const minFreeBytes = 1024 * 1024;
+
 /** Stages the entries `names` durably. The caller must finish or undo the placement, even if this rejects. */
 export async function stageKeptData(
   source: SnapshotSource,
@@ -45,7 +48,7 @@ export async function stageKeptData(
       const downloaded = await downloadKeptData(source, worker, staged, own);
       await setOwner(files, worker, staged, [staging.folder, area.live, dirname(staged)]);
       return downloaded;
-    });
+    }).catch((error) => explainFullDisk(error, area.live));
     const failures = await checkDatabases(area.staged, databases);
     damaged.push(...failures.map(({ path, cause }) => `${keptPathOf(path)} (${cause})`));
     const { exitCode, errors } = await runProgram(["sync", "--file-system", area.live]);
@@ -64,6 +67,7 @@ export function damageError(worker: string, snapshot: Snapshot, damaged: readonl
 /**
  * Rejects if a volume for the worker's data is not mounted, because the restore would fill the disk
  * below it, and the volume would later hide the result. `known` has those that the agent has seen.
+ * Also rejects if a volume is mounted deeper than a restore can leave in place.
  */
 export async function requireVolumes(
   host: Host,
@@ -92,10 +96,36 @@ export async function requireVolumes(
         throw refusal(`${point} is in /etc/fstab, but is not mounted`, "remove that line");
     }
   }
+  await refuseInnerMounts(host, worker, entries);
   if (known[0] === undefined) return;
   throw refusal(
     `the volume at ${known[0]} is not mounted`,
     `mount another there, or run \`portal stop --app ${worker}\` and \`portal worker data move ${worker} AGENT\``,
+  );
+}
+
+/** A mount point moves with its parent, so the volume would end up among the rescued files. */
+async function refuseInnerMounts(host: Host, worker: string, entries: readonly string[]) {
+  const table = ((await host.read("/proc/self/mountinfo")) ?? "").split("\n");
+  const decode = (_: string, octal: string) => String.fromCharCode(Number.parseInt(octal, 8));
+  const points = table.map((line) => line.split(" ")[4]?.replace(/\\([0-7]{3})/g, decode));
+  for (const entry of entries) {
+    const real = await disk.realPath(entry);
+    const inner = real && points.find((point) => point?.startsWith(`${real}/`));
+    if (!inner) continue;
+    throw new OperationError(
+      `Cannot restore ${worker}: a volume is mounted at ${inner}, inside a kept directory`,
+      "stop the app, unmount the volume and repeat the command. Then move the restored files to the volume and mount it again. A volume for a whole kept path needs none of this",
+    );
+  }
+}
+
+/** restic's message names its temporary paths, and not the disk. */
+async function explainFullDisk(error: unknown, live: string): Promise<never> {
+  if (((await disk.freeBytes?.(live)) ?? Infinity) >= minFreeBytes) throw error;
+  throw new OperationError(
+    `the disk is full at ${await disk.mountOf(live)}`,
+    "free space there for the restored data beside the present data, and repeat the command",
   );
 }
 
