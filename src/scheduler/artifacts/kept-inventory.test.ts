@@ -327,3 +327,12 @@ describe("a replacement", () => {
     expect(read(`${one}/db.sqlite3`)).toBe(database("old"));
   });
 });
+
+test("a file that the owner puts beside the directory of a kept file is pointed out", async () => {
+  await fill();
+  write(`${folder}/db.sqlite3`, database("imported"));
+  await link();
+  expect(events).toEqual([expect.stringContaining(`is ${folder}/db.sqlite3+/db.sqlite3.`)]);
+  files.remove(`${folder}/db.sqlite3+/db.sqlite3`);
+  await expect(check()).rejects.toThrow("db.sqlite3 belongs in the directory db.sqlite3+");
+});

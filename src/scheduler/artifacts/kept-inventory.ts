@@ -14,7 +14,7 @@
 import type { Stats } from "node:fs";
 import { basename, dirname, join, sep } from "node:path";
 import type { TreeDisk } from "../../io/disk/tree-disk.ts";
-import type { DataRecord } from "../model/kept-data.ts";
+import { type DataRecord, isFileName } from "../model/kept-data.ts";
 import { inferLedger } from "./compat/infer-ledger.ts";
 import { entryName, keptFolder, listContents } from "./kept-layout.ts";
 import { type LinkLedger, readLedger } from "./link-ledger.ts";
@@ -107,7 +107,9 @@ export function describeMissingPaths(
     unmounted.length > 0
       ? `, because no volume is at ${unmounted.join(", ")}`
       : folder && ` in ${folder}`;
-  return `the kept data of ${worker}${what} is missing on agent ${agent}${where ?? ""}. Mount its volume or put the files back, and ${worker} starts automatically. If they are lost, run \`sudo portal data restore ${worker}\`. To continue with the data as it is now, stop ${worker}${unmounted.length > 0 ? ", remove any link to the volume," : ""} and run \`portal worker data move ${worker} ${agent}\``;
+  const file = missing.find(isFileName);
+  const place = file ? ` (${file} belongs in the directory ${entryName(file, true)})` : "";
+  return `the kept data of ${worker}${what} is missing on agent ${agent}${where ?? ""}. Mount its volume or put the files back${place}, and ${worker} starts automatically. If they are lost, run \`sudo portal data restore ${worker}\`. To continue with the data as it is now, stop ${worker}${unmounted.length > 0 ? ", remove any link to the volume," : ""} and run \`portal worker data move ${worker} ${agent}\``;
 }
 
 /**

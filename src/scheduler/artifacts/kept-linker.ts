@@ -184,6 +184,11 @@ export class KeptLinker {
         this.#dependencies.notices.warn(this.#options.worker, text);
         continue;
       }
+      const misplaced = join(this.#folder, entryName(path, false));
+      if (kept.isFile && (await this.#disk.statEntry(misplaced))?.isFile()) {
+        const text = `does not use ${misplaced}. Its ${path} is ${this.#targetOf(kept)}. To import a file, run \`portal run 'cat > new && mv new ${path}' < FILE\` and restart it`;
+        this.#dependencies.notices.warn(this.#options.worker, text);
+      }
       // A replacement inside another kept directory is kept as a part of that one.
       const isLinked = outer !== undefined || this.#ledger.releases[key]?.includes(path) === true;
       await naming(path, async () => {
