@@ -125,6 +125,8 @@ async function runSteps(server: Server, attempt: Attempt, dependencies: BackupDe
   const { records, tags } = await prepareData(server, attempt, dependencies);
   const options = { records, tags, position: record.checked };
   const saved = await saveFiles(server, options, { ...dependencies, writer }, problems);
+  const linking = [...saved.data].flatMap(([worker, it]) => (it.outsideLinks[0] ? worker : []));
+  if (linking.length > 0) record.withOutsideLinks = linking;
   record.checked = saved.position;
   record.damaged = saved.damaged || undefined;
   const snapshots = await repository.list();

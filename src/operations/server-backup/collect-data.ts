@@ -18,6 +18,7 @@ import { hasPlacement } from "../../scheduler/artifacts/place-restored-data.ts";
 import { journalSuffixes } from "../../scheduler/artifacts/written-files.ts";
 import type { DataRecord } from "../../scheduler/model/kept-data.ts";
 import { copyDatabases, type DatabaseCopies } from "./copy-databases.ts";
+import { findOutsideLinks } from "./outside-links.ts";
 import { literalPattern } from "./repository.ts";
 import type { Server } from "./server.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
@@ -31,9 +32,11 @@ export interface CollectedData {
   readonly required: string[];
   /** The copies, by their paths relative to kept/WORKER/. */
   readonly copies: { readonly path: string; readonly bytes: number }[];
-  /** The databases that are saved as they are, because they could not be copied. */
+  /** The databases that are damaged, or are saved as they are because they could not be copied. */
   readonly failures: string[];
   readonly notices: string[];
+  /** Some of the links whose targets are not saved. */
+  readonly outsideLinks: string[];
 }
 
 /** Returns the worker's kept paths, and the cause and remedies if its record promises more. */
@@ -58,7 +61,7 @@ export async function collectData(
 ): Promise<CollectedData> {
   const data: CollectedData = {
     ...{ entries: {}, excluded: [], required: [] },
-    ...{ copies: [], failures: [], notices: [] },
+    ...{ copies: [], failures: [], notices: [], outsideLinks: [] },
   };
   const copies = join(files.databases, withCaseTag(worker));
   const home = (await disk.realPath(files.agentFolder)) ?? files.agentFolder;
@@ -90,6 +93,11 @@ export async function collectData(
     return true;
   });
   data.required.push(...data.copies.map(({ path }) => join(copies, path)));
+  const directories = paths.flatMap(({ directory, replacement }) =>
+    replacement?.isFile ? [] : (replacement?.path ?? directory),
+  );
+  // The search for databases has already reported a tree that cannot be walked.
+  data.outsideLinks.push(...(await findOutsideLinks(directories, home).catch(() => [])));
   return data;
 }
 

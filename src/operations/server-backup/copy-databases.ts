@@ -7,6 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { walkTree } from "../../io/disk/untrusted-tree.ts";
 import { isWithin, journalSuffixes } from "../../scheduler/artifacts/written-files.ts";
+import { checkDatabases } from "./check-databases.ts";
 import { copyDatabase, copyName } from "./copy-database.ts";
 import { isDatabase } from "./is-database.ts";
 import { type ServerFiles, temporaryFolder } from "./server-files.ts";
@@ -24,7 +25,7 @@ export interface DatabaseSource {
 export interface DatabaseCopies {
   /** The files that the copies replace. */
   readonly replaced: string[];
-  /** The files of these databases are not replaced, because a doubtful backup is better than none. */
+  /** These databases are saved all the same, because a doubtful backup is better than none. */
   readonly failures: string[];
   /** Describes how the copies have disturbed the app. */
   readonly notices: string[];
@@ -59,6 +60,9 @@ export async function copyDatabases(
       },
     );
     if (exitCode === 0) {
+      // A restore refuses a damaged database, so the backup must not report success.
+      for (const { cause } of await checkDatabases(scratch, [copyName]))
+        copies.failures.push(`${source} is damaged: ${cause}`);
       await mkdir(dirname(join(target, relative)), { recursive: true });
       await rename(join(scratch, copyName), join(target, relative));
       copies.replaced.push(...["", ...journalSuffixes].map((suffix) => source + suffix));

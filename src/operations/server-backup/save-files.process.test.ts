@@ -8,6 +8,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -56,6 +57,33 @@ describe.skipIf(!hasBackupPrograms)("a backup", { timeout: 120_000 }, () => {
         "uploads/a": "photo",
       });
     }
+  });
+
+  test("reports a link whose target it does not save, until the link is gone", async () => {
+    const site = startBackupSite();
+    await site.keep("shop", { "uploads/videos/a": "video", "uploads/b": "photo" });
+    const uploads = join(site.files.kept, "shop/uploads");
+    symlinkSync("b", join(uploads, "inside"));
+    symlinkSync("/nowhere", join(uploads, "dangling"));
+    moveBehindLink(join(uploads, "videos"), join(site.folder, "volume"));
+    await site.backUp();
+    expect(site.warnings).toEqual([expect.stringContaining(`${uploads}/videos is saved, but not`)]);
+    expect(site.record()?.withOutsideLinks).toEqual(["shop"]);
+    rmSync(join(uploads, "videos"));
+    await site.backUp();
+    expect(site.record()?.withOutsideLinks).toBeUndefined();
+  });
+
+  test("fails for a database that has been damaged since the day's trial restore", async () => {
+    const site = startBackupSite();
+    await site.keep("shop", { "shop.db+/shop.db": "" });
+    const path = join(site.files.kept, "shop/shop.db+/shop.db");
+    createDatabase(path, "order");
+    await site.backUp();
+    writeFileSync(path, readFileSync(path).fill(255, 4096));
+    await expect(site.backUp()).rejects.toThrow("a database of shop is damaged");
+    expect(site.warnings.join()).toContain(`${path} is damaged`);
+    expect(workersIn(await site.latest()).partial).toEqual(["shop"]);
   });
 
   test("saves what the app has put in place of its links", async () => {

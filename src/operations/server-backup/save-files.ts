@@ -127,9 +127,15 @@ async function collectAll(
       data.set(worker, collected);
       if (!problem) offered.push(worker);
       for (const notice of collected.notices) writer.warn(notice);
+      for (const link of collected.outsideLinks)
+        writer.warn(
+          `the link ${link} is saved, but not the files that it leads to. To back them up, move them into a kept path, which may be on a volume`,
+        );
       if (collected.failures.length === 0) continue;
-      writer.warn(`a database of ${worker} was not copied:\n${collected.failures.join("\n")}`);
-      problems.push(`a database of ${worker} was not copied`);
+      writer.warn(
+        `a database of ${worker} is damaged or was not copied:\n${collected.failures.join("\n")}`,
+      );
+      problems.push(`a database of ${worker} is damaged or was not copied`);
       tags.push(`partial=${worker}`);
     } catch (error) {
       writer.warn(`the data of ${worker} was not saved: ${errorText(error)}`);

@@ -54,10 +54,18 @@ describe.skipIf(!hasBackupPrograms)("a trial restore", { timeout: 120_000 }, () 
     expect(site.record().trial?.hasStore).toBe(true);
   });
 
-  test("reports a corrupt database, and names its file only to root", async () => {
+  test("reports a database that was corrupted after its copy, and names its file only to root", async () => {
     const site = await startSite();
-    writeFileSync(site.database, readFileSync(site.database).fill(255, 3 * 4096, 3 * 4096 + 200));
-    await expect(site.backUp()).rejects.toThrow(/: the trial restore of shop has failed$/);
+    const repository = site.open();
+    const save = repository.save.bind(repository);
+    const copy = join(site.files.databases, "shop/var+shop.db+/shop.db");
+    repository.save = (...given) => {
+      writeFileSync(copy, readFileSync(copy).fill(255, 3 * 4096, 3 * 4096 + 200));
+      return save(...given);
+    };
+    await expect(site.backUp({ repository })).rejects.toThrow(
+      /: the trial restore of shop has failed$/,
+    );
     expect(site.warnings.join()).toContain("its database var/shop.db is corrupt");
     expect(Object.keys(site.record())).toEqual(["startedAt", "checked", "error"]);
   });

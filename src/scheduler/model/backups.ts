@@ -28,6 +28,8 @@ export const backupRecordSchema = z.object({
   trial: z
     .object({ at: z.number(), workers: z.array(z.string()), hasStore: z.boolean() })
     .optional(),
+  /** The workers whose kept data has links to files that the last backup has not saved. */
+  withOutsideLinks: z.array(z.string()).optional(),
   /** The number of snapshots, of any server, that have lost data. It is absent if there is none. */
   damaged: z.number().optional(),
   /** Set by the planner when it reports those, and removed when their number grows or is zero. */

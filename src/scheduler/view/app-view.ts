@@ -36,6 +36,10 @@ export async function readApp(store: Store, name: string, now: number): Promise<
   if (!main) throw noSuchApp(name);
   main.problems.unshift(...(await readSpaceProblems(store, cluster, [main, ...others])));
   main.problems.push(...backupProblems(cluster, now), ...singleMachineProblems(main));
+  if (cluster.backups.get(main.data?.agent ?? "")?.value.withOutsideLinks?.includes(name))
+    main.problems.push(
+      `The kept data of ${name} has links to files that are not backed up. \`sudo portal data backup\` on ${main.data?.agent} names them.`,
+    );
   const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
   return { ...appView([main, ...others], revisions), ...backupTimes(cluster, main) };
 }
