@@ -227,3 +227,20 @@ test("a service is awaited until its agent has opened the stable address", async
   world.put(keys.listener("web", "a"), { machine: "a", addresses, revision: 0, busy: [] });
   expect(await after(10)).toBe("ok");
 });
+
+test("an instance that its agent cannot start is shown with the reason", async () => {
+  const { world, author } = open();
+  const change = await createWorker(author, specOf({ name: "web" }));
+  world.settle();
+  const idle = { ready: false, restarts: 0, cpuUsed: 0, memoryBytes: 0 };
+  const blocked = { phase: "starting", isBlocked: true, message: "its data is missing" };
+  const slot = { worker: "web", slot: "0", generation: 1 };
+  world.put(keys.state("a", "web", "0"), { ...slot, ...idle, ...blocked });
+  const clock = world.store.clock as SteppedClock;
+  const lines: string[] = [];
+  const options = { print: (line: string) => void lines.push(line), clock, timeoutMs: 1_000 };
+  const waiting = waitForChanges(world.store.client(), [change], options).catch(() => {});
+  await clock.advance(2_000);
+  await waiting;
+  expect(lines).toContain("  web/0 starting on a: its data is missing");
+});

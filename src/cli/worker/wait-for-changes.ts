@@ -284,7 +284,7 @@ function printStateChanges(
   for (const instance of worker.instances) {
     const { id, phase, ready, agent, pid, message } = instance;
     if (phase === "waiting" || phase === "placed") continue;
-    if (phase === "starting" && pid === undefined) continue;
+    if (phase === "starting" && pid === undefined && !instance.isBlocked) continue;
     const state = ready ? "ready" : instance.isDone ? "done" : phase;
     const key = stateOf(instance);
     if (shown.get(id) === key) continue;
