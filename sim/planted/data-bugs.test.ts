@@ -17,10 +17,10 @@ async function findFailingRun({ scenario: name, fault, violates, plant }: Plante
     const seen = new Set<string | undefined>();
     for (const run of runs) {
       const property = (await run()).violation?.property;
-      if (property === violates) return run;
+      if (violates.test(property ?? "")) return run;
       seen.add(property);
     }
-    throw new Error(`no run violates "${violates}"; the runs report ${JSON.stringify([...seen])}`);
+    throw new Error(`no run violates ${violates}; the runs report ${JSON.stringify([...seen])}`);
   } finally {
     removeBug();
   }

@@ -15,14 +15,15 @@ export interface PlantedDataBug {
   readonly name: string;
   readonly scenario: string;
   readonly fault?: FaultKind;
-  /** The property that the simulator must report. */
-  readonly violates: string;
+  /** Matches the property that the simulator must report. */
+  readonly violates: RegExp;
   /** Plants the bug and returns a function that removes it. */
   readonly plant: () => () => void;
 }
 
-const [atStart, whileRunning] = ["an app starts on its data", "a running app sees its data"];
-const [inBackup, rescued] = ["a backup reads the app's data", "replaced data is rescued"];
+/** Timing decides whether a process or a backup is the first to miss the data. */
+const dataIsLost = /^(an app starts on|a running app sees|a backup reads) /;
+const rescued = /^replaced data is rescued$/;
 const doNothing = async () => {};
 
 /** Replaces operations of the disk that the agent and a restore use. */
@@ -42,19 +43,19 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
   {
     name: "a file that has replaced its link stays in the old release",
     scenario: "replaced-database",
-    violates: atStart,
+    violates: dataIsLost,
     plant: () => replaceMethod(KeptLinker, "takeOver", () => doNothing),
   },
   {
     name: "a database moves while it is open",
     scenario: "keep-database",
-    violates: whileRunning,
+    violates: dataIsLost,
     plant: () => replaceMethod(ReleaseUsers, "withPause", () => (_, work) => work(doNothing)),
   },
   {
     name: "a database moves without its WAL",
     scenario: "keep-database",
-    violates: atStart,
+    violates: dataIsLost,
     plant: () =>
       withDisk((disk) => ({
         statEntry: async (path) => (path.endsWith("-wal") ? undefined : disk.statEntry(path)),
@@ -63,13 +64,13 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
   {
     name: "an update overlaps with an app that saves by renaming",
     scenario: "saved-earlier",
-    violates: whileRunning,
+    violates: dataIsLost,
     plant: () => replaceMethod(ReleaseUsers, "hasService", () => () => false),
   },
   {
     name: "the directory of a worker's data is not synced",
     scenario: "first-deploy",
-    violates: "recovery",
+    violates: /^recovery$/,
     plant: () =>
       withDisk((disk) => ({
         syncFolder: async (path) => (path.endsWith("/kept") ? undefined : disk.syncFolder(path)),
@@ -78,7 +79,7 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
   {
     name: "a copy to a volume is not synced",
     scenario: "keep-on-volume",
-    violates: inBackup,
+    violates: dataIsLost,
     plant: () =>
       withDisk((disk) => ({
         copyEntry: async (from, _, to) =>
@@ -88,13 +89,13 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
   {
     name: "a volume that is not mounted goes unnoticed",
     scenario: "forgotten-volume",
-    violates: inBackup,
+    violates: dataIsLost,
     plant: () => withDisk(() => ({ mountOf: async () => "/" })),
   },
   {
     name: "kept data is not given to the app's user",
     scenario: "update",
-    violates: "recovery",
+    violates: /^recovery$/,
     plant: () => withDisk(() => ({ transferTree: doNothing })),
   },
   {
@@ -117,7 +118,7 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
     name: "the journal of a restore is not synced",
     scenario: "restore",
     fault: "loseAll",
-    violates: "recovery",
+    violates: /^recovery$/,
     plant: () =>
       withDisk((disk) => ({
         syncFolder: async (path) =>
@@ -128,7 +129,7 @@ export const plantedDataBugs: readonly PlantedDataBug[] = [
     name: "the agent does not settle an interrupted restore",
     scenario: "restore",
     fault: "kill",
-    violates: "recovery",
+    violates: /^recovery$/,
     plant: () => replaceMethod(InterruptedRestores, "poll", () => doNothing),
   },
 ];
