@@ -100,10 +100,11 @@ export async function planStoreAdaptation() {
  */
 export async function finishRestore(run: CommandRun, client: Client, addresses: AddressOptions) {
   const store = new ClientStore(client);
-  const steps = await server.finishRestore(client, (await readServer()).identity, files);
+  const { identity } = await readServer();
+  const steps = await server.finishRestore(client, identity, files);
   await run.cli.print("Waiting for the apps ...\n");
   const caddy = new CaddyAdmin(frontDoorSocket);
-  const { failures, notes } = await awaitSites({
+  const { failures, notes } = await awaitSites(identity, {
     store,
     clock: systemClock,
     probe: (domain) => probeDomain(caddy, domain),

@@ -25,7 +25,12 @@ function startServer() {
     };
     const clock = { ...world.clock, setTimer };
     const { store } = world.author;
-    const result = await awaitSites({ store, clock, probe: async () => probe(), report() {} });
+    const result = await awaitSites("one", {
+      store,
+      clock,
+      probe: async () => probe(),
+      report() {},
+    });
     return { ...result, seconds };
   };
   const setState = (worker: string, change: Partial<StateRecord>) => {
@@ -53,6 +58,13 @@ test("lists the apps that are stopped or wait for another server, without failin
     ],
     seconds: 0,
   });
+});
+
+test("does not take this server for a lost one while its agent has yet to register", async () => {
+  const { world, wait } = startServer();
+  world.put(keys.data("shop"), { agent: "one", identity: "one" });
+  world.loseAgent("one");
+  expect((await wait()).failures).toEqual([expect.stringMatching(/^shop:/)]);
 });
 
 test("names each app that does not answer, with its cause and a remedy", async () => {

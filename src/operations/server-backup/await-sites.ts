@@ -48,8 +48,14 @@ const recoveryMs = 15_000;
 const maxHealthyMs = 10_000;
 const pollMs = 1_000;
 
-/** Resolves within about 20 minutes. Rejects only if the store cannot be read. */
-export async function awaitSites(dependencies: AwaitSitesDependencies): Promise<SitesResult> {
+/**
+ * `identity` is that of this server's agent, which may not have registered yet. Resolves within about
+ * 20 minutes, and rejects only if the store cannot be read.
+ */
+export async function awaitSites(
+  identity: string,
+  dependencies: AwaitSitesDependencies,
+): Promise<SitesResult> {
   const { store, clock, report } = dependencies;
   const spentMs = new Map<string, number>();
   const shown = new Map<string, Finding["state"]>();
@@ -61,7 +67,9 @@ export async function awaitSites(dependencies: AwaitSitesDependencies): Promise<
       ({ name, spec, status }) =>
         !isOneOffName(name) && spec.kind === "service" && !spec.schedule && status !== "deleting",
     );
-    const findings = await Promise.all(services.map((it) => examine(cluster, it, dependencies)));
+    const findings = await Promise.all(
+      services.map((it) => examine(cluster, it, identity, dependencies)),
+    );
     const nowMs = clock.now();
     let isPending = false;
     for (const { name, state } of findings) {
@@ -88,11 +96,12 @@ export async function awaitSites(dependencies: AwaitSitesDependencies): Promise<
 async function examine(
   cluster: ClusterState,
   view: WorkerView,
+  identity: string,
   { clock, probe }: AwaitSitesDependencies,
 ): Promise<Finding> {
   const { name, spec, instances, wanted } = view;
   const settled = (...notes: string[]) => ({ name, state: "settled", notes }) as const;
-  const excuse = findExcuse(cluster, view);
+  const excuse = findExcuse(cluster, view, identity);
   if (excuse) return settled(...excuse);
   const [logs, status] =
     isApp(spec) || spec.partOf
@@ -129,7 +138,11 @@ async function examine(
 }
 
 /** Returns the notes, if any, for a service that is not expected to run. */
-function findExcuse(cluster: ClusterState, view: WorkerView): string[] | undefined {
+function findExcuse(
+  cluster: ClusterState,
+  view: WorkerView,
+  identity: string,
+): string[] | undefined {
   const { name, spec, stopped, status } = view;
   if (stopped && spec.partOf && cluster.workers.get(spec.partOf)?.written?.value.stopped) return [];
   const start = isApp(spec) ? "start --app" : "worker start";
@@ -141,7 +154,7 @@ function findExcuse(cluster: ClusterState, view: WorkerView): string[] | undefin
     if (record?.stopped) return [`${name} waits for ${needed}, which is stopped`];
     const owner = record?.spec.dataOf ?? needed;
     const pin = cluster.data.get(owner);
-    if (!pin || cluster.agents.has(pin.agent)) continue;
+    if (!pin || pin.identity === identity || cluster.agents.has(pin.agent)) continue;
     // `finishRestore` lists the owners of such data, with the remedy.
     return owner === name ? [] : [`${name} waits for ${owner}, whose data is on ${pin.agent}`];
   }
