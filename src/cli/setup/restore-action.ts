@@ -30,7 +30,10 @@ export async function restore(
   const { signal } = cancellation;
   let interruption: Interruption | undefined;
   const announce = async (snapshot: Snapshot, warnings: readonly string[]) => {
-    await run.printText(`${worker} will run on ${server.agent} with ${describe(run, snapshot)}.`);
+    // The incomplete data of another app is no reason to choose an earlier backup.
+    const tags = snapshot.tags?.filter((tag) => tag === `partial=${worker}`) ?? [];
+    const backup = describe(run, { ...snapshot, tags });
+    await run.printText(`${worker} will run on ${server.agent} with ${backup}.`);
     for (const warning of warnings) run.cli.note(`Warning: ${warning}.`);
     if (!flags.yes) await confirm(run.cli);
     // Until here, a signal may simply terminate the process.

@@ -73,6 +73,8 @@ export async function restoreFirst(run: CommandRun, flags: BackupFlags, addresse
   const snapshot = await server.planServerRestore(flags, { host, repository, connect });
   const notes = await server.checkMachineFits({ repository, snapshot, files }, host, addresses);
   await run.cli.print(`This server will be restored with ${describe(run, snapshot)}.\n`);
+  for (const warning of await server.describeLackingData(repository, snapshot))
+    run.cli.note(`Warning: ${warning}.`);
   run.cli.note("Warning: the old server must stay off, or both run the same apps and schedules.");
   if (flags.dryRun) return { source, isRepeated: false };
   if (!flags.yes) await confirm(run.cli);

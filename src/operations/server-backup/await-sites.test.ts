@@ -67,6 +67,22 @@ test("does not take this server for a lost one while its agent has yet to regist
   expect((await wait()).failures).toEqual([expect.stringMatching(/^shop:/)]);
 });
 
+test("retries an app at once whose earlier failure has earned it a long backoff", async () => {
+  const { world, wait } = startServer();
+  world.run();
+  world.outcomes.set("shop", "failed");
+  world.run(100);
+  world.outcomes.delete("shop");
+  expect(await wait(undefined, () => world.settle())).toMatchObject({ failures: [] });
+});
+
+test("names the restore of its data first for an app that the backup lacks", async () => {
+  const { world, wait } = startServer();
+  world.put(keys.data("shop"), { agent: "one", identity: "one", problem: "Mount its volume" });
+  world.outcomes.set("shop", "blocked");
+  expect((await wait()).failures[0]).toMatch(/^shop:\n.*`sudo portal data restore shop`/);
+});
+
 test("names each app that does not answer, with its cause and a remedy", async () => {
   const { world, wait } = startServer();
   world.worker({ name: "blog" });

@@ -13,7 +13,7 @@ import { isApp } from "../../scheduler/model/processes.ts";
 import { type Domain, domainsOf } from "../../scheduler/model/site.ts";
 import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
-import type { Store } from "../../scheduler/store/store.ts";
+import { type Store, unchangedEntry } from "../../scheduler/store/store.ts";
 import type { WorkerView } from "../../scheduler/transfer/api.ts";
 import { whyReasons } from "../../scheduler/view/why-view.ts";
 import { workerViews } from "../../scheduler/view/worker-view.ts";
@@ -22,7 +22,7 @@ export interface AwaitSitesDependencies {
   readonly store: Store;
   readonly clock: Clock;
   probe(domain: Domain): Promise<ProbeResult>;
-  /** Receives a line whenever a service changes its state. */
+  /** Receives a line about each state in which a service stays for a while. */
   report(line: string): void;
 }
 
@@ -46,6 +46,8 @@ const budgetsMs = { building: maxWaitMs, starting: 120_000, failing: 30_000 };
 const recoveryMs = 15_000;
 /** A service must stay ready for its `update.healthyMs`, but for no longer than this. */
 const maxHealthyMs = 10_000;
+/** A healthy service also passes through every state, including that of having no instance. */
+const reportAfterMs = 5_000;
 const pollMs = 1_000;
 
 /**
@@ -58,7 +60,9 @@ export async function awaitSites(
 ): Promise<SitesResult> {
   const { store, clock, report } = dependencies;
   const spentMs = new Map<string, number>();
+  const reported = new Set<string>();
   const shown = new Map<string, Finding["state"]>();
+  await endBackoffs(store);
   const startMs = clock.now();
   let [lastMs, recoveredMs] = [startMs, -Infinity];
   for (; ; await delay(clock, pollMs)) {
@@ -80,9 +84,12 @@ export async function awaitSites(
         continue;
       }
       const key = `${name} ${state}`;
-      if (!spentMs.has(key)) report(`${name} is ${state}`);
       const totalMs = (spentMs.get(key) ?? 0) + nowMs - lastMs;
       spentMs.set(key, totalMs);
+      if (totalMs >= reportAfterMs && !reported.has(key)) {
+        reported.add(key);
+        report(`${name} is ${state}`);
+      }
       isPending ||= totalMs < budgetsMs[state];
     }
     lastMs = nowMs;
@@ -90,6 +97,18 @@ export async function awaitSites(
     isPending ||= failures.length > 0 && nowMs - recoveredMs < recoveryMs;
     if (!isPending || nowMs - startMs > maxWaitMs)
       return { failures, notes: findings.flatMap(({ notes }) => notes ?? []) };
+  }
+}
+
+/**
+ * The planner retries a failed instance after up to ten minutes, and the user may just have fixed the
+ * cause. A deployment in progress keeps its failures, because they decide about its rollback.
+ */
+async function endBackoffs(store: Store): Promise<void> {
+  for (const { setbacks, deployment } of (await readClusterState(store)).workers.values()) {
+    if (deployment?.value.state === "rolling") continue;
+    for (const { value, entry } of setbacks.values())
+      if (!value.final) await store.commit([unchangedEntry(entry)], [{ delete: entry.key }]);
   }
 }
 
@@ -119,6 +138,11 @@ async function examine(
   if (placed.length === 0 || placed.some(({ ready }) => !ready) || isNew) {
     const output = (view.lastWords?.lines ?? []).slice(-5).map((line) => `| ${line}`);
     const causes = [...whyReasons(cluster, view, now).slice(0, 5), ...output];
+    const owner = spec.dataOf ?? name;
+    if (cluster.data.get(owner)?.problem)
+      causes.unshift(
+        `If this backup lacked its data, \`sudo portal data restore ${owner}\` restores the last one that has it`,
+      );
     if (states.some((it) => it?.isBuilding || it?.isInstalling))
       return unsettled("building", causes);
     const hasFailed = placed.some(

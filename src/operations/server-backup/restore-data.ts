@@ -137,7 +137,7 @@ async function planRestore(
   const other = findOtherHolder(cluster, snapshot, options);
   const record = ownRecord(cluster, options);
   const kept = await inspectKeptData(disk, files.agentFolder, worker, record);
-  await requireVolumes(host, files, worker, kept.unmounted);
+  await requireVolumes(host, files, worker, { ...kept, agent: options.agent });
   const names = await listKeptData({ repository, snapshot, files }, worker);
 
   const restored = names.map(pathOfEntry);

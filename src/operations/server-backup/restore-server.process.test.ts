@@ -17,7 +17,12 @@ import { settingsPath } from "../setup/layout.ts";
 import { MemoryHost } from "../setup/testing/memory-host.ts";
 import { backUpServer } from "./back-up-server.ts";
 import { Repository } from "./repository.ts";
-import { finishRestore, planServerRestore, restoreStore } from "./restore-server.ts";
+import {
+  describeLackingData,
+  finishRestore,
+  planServerRestore,
+  restoreStore,
+} from "./restore-server.ts";
 import { serverFiles } from "./server-files.ts";
 import { createTestRepository } from "./testing/test-repository.ts";
 
@@ -113,4 +118,21 @@ test("the refusals of a restore name everything that the next attempt needs", as
   });
   host.files.set(settingsPath("agent"), "");
   await expect(plan()).rejects.toMatchObject({ hint: expect.stringContaining("apt purge portal") });
+});
+
+test("a restore announces the apps that its backup lacks", async () => {
+  const backup = (day: number, hostname: string, ...apps: string[]) => ({
+    ...{ short_id: "", paths: [], hostname, time: `2026-01-${day}T00:00:00Z` },
+    tags: apps.map((app) => `data=${app}`),
+  });
+  const chosen = backup(20, "one", "blog");
+  const all = [
+    backup(10, "one", "old"),
+    backup(19, "one", "blog", "shop"),
+    backup(19, "two", "wiki"),
+  ];
+  const repository = { list: async () => [...all, chosen] } as unknown as Repository;
+  expect(await describeLackingData(repository, chosen)).toEqual([
+    expect.stringMatching(/lacks the data of shop.*2026-01-19.*portal data restore shop/),
+  ]);
 });

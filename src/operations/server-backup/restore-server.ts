@@ -23,7 +23,7 @@ import { canLogIn } from "../setup/store-users.ts";
 import { installSteps, memberFolder, readUnit } from "../setup/units.ts";
 import { describeStreamedDumps } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";
-import { chooseSnapshot, type Repository, type Snapshot, workersIn } from "./repository.ts";
+import { chooseSnapshot, type Repository, type Snapshot, timeOf, workersIn } from "./repository.ts";
 import { placeAllData, resetDataRecords } from "./restore-all-data.ts";
 import {
   type RestoreRecord,
@@ -106,6 +106,21 @@ export async function checkMachineFits(
   const member = parseSystemdEnvFile(await repository.readFile(snapshot, settingsPath("member")));
   const step = checkPrivateAddress(member.PRIVATE_ADDRESS, addresses);
   return step ? [step] : [];
+}
+
+/** Names the apps whose data the server has backed up in the week before, but not in this backup. */
+export async function describeLackingData(repository: Repository, snapshot: Snapshot) {
+  const lastSaved = new Map<string, string>();
+  for (const other of await repository.list()) {
+    const ageMs = Date.parse(snapshot.time) - Date.parse(other.time);
+    if (other.hostname !== snapshot.hostname || ageMs <= 0 || ageMs > 7 * 86_400_000) continue;
+    for (const worker of workersIn(other).data) lastSaved.set(worker, timeOf(other));
+  }
+  for (const worker of workersIn(snapshot).data) lastSaved.delete(worker);
+  return [...lastSaved].map(
+    ([worker, time]) =>
+      `this backup lacks the data of ${worker}, which this server last saved at ${time}. Unless the app was moved or destroyed, run \`sudo portal data restore ${worker}\` afterwards`,
+  );
 }
 
 export async function restoreServer(

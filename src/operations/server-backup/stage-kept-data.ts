@@ -73,7 +73,7 @@ export async function requireVolumes(
   host: Host,
   files: ServerFiles,
   worker: string,
-  known: readonly string[] = [],
+  known?: { readonly agent: string; readonly unmounted: readonly string[] },
 ): Promise<void> {
   const folder = join(files.kept, withCaseTag(worker));
   const entries = (await disk.list(folder).catch(() => [])).map((name) => join(folder, name));
@@ -97,10 +97,10 @@ export async function requireVolumes(
     }
   }
   await refuseInnerMounts(host, worker, entries);
-  if (known[0] === undefined) return;
+  if (!known?.unmounted[0]) return;
   throw refusal(
-    `the volume at ${known[0]} is not mounted`,
-    `mount another there, or run \`portal stop --app ${worker}\` and \`portal worker data move ${worker} AGENT\``,
+    `the volume at ${known.unmounted[0]} is not mounted`,
+    `mount another there, or run \`portal stop --app ${worker}\` and \`portal worker data move ${worker} ${known.agent}\``,
   );
 }
 

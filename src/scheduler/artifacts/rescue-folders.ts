@@ -58,8 +58,8 @@ export async function pruneRescued(disk: TreeDisk, dataFolder: string, now: numb
   for (const group of await disk.list(root)) {
     const parent = join(root, group);
     if (!(await disk.statEntry(parent))?.isDirectory()) continue;
+    // An empty directory stays, because a restore in another process may be about to fill it.
     const names = await disk.list(parent);
-    if (names.length === 0) await disk.remove(parent);
     let count = 0;
     for (const time of names.filter((name) => /^\d+$/.test(name)).reverse()) {
       const [listed, days] = [join(parent, time), (now - Number(time)) / dayMs];

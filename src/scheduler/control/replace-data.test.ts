@@ -9,6 +9,7 @@ import { fileError, MemoryFileSystem } from "../../io/testing/memory-file-system
 import { memoryTreeDisk } from "../../io/testing/memory-tree-disk.ts";
 import { InterruptedRestores } from "../agent/interrupted-restores.ts";
 import { hasPlacement, prepareStaging } from "../artifacts/place-restored-data.ts";
+import { pruneRescued } from "../artifacts/rescue-folders.ts";
 import type { DataRecord } from "../model/kept-data.ts";
 import { keys } from "../model/keys.ts";
 import { PlanWorld } from "../planner/testing/plan-world.ts";
@@ -187,6 +188,19 @@ describe.skipIf(process.platform === "win32")("replacing kept data", () => {
     expect(await state()).toMatchObject({ isStopped: true, isPlacing: true });
     await runAgent();
     expect([await state(), messages.at(-1)]).toEqual([result, expect.stringContaining(text)]);
+  });
+
+  test("is not disturbed by the agent's pruning of its new rescue directory", async () => {
+    const { files, restore, state } = startSite();
+    const real = memoryTreeDisk(files);
+    // The agent lists the empty directory, and acts on that after the restore has filled it.
+    const list = async (path: string) => (path === "/agent/rescued/shop" ? [] : real.list(path));
+    const rename = async (from: string, to: string) => {
+      await pruneRescued({ ...real, list }, "/agent", 0);
+      await real.rename(from, to);
+    };
+    expect((await restore({ disk: { ...real, rename } })).failure).toBeUndefined();
+    expect(await state()).toEqual(restored);
   });
 
   test("succeeds if only the reply to its commit is lost", async () => {
