@@ -227,13 +227,23 @@ describe.skipIf(!hasBackupPrograms)("a restore", () => {
     expect([seen.stops, fs.readdirSync(kept)]).toEqual([0, ["data"]]);
   });
 
+  test("says so if the backup lacks a kept file", async () => {
+    const { kept, keep, backUp, restoreOn } = await startSite();
+    fs.mkdirSync(join(kept, "notes.json+"));
+    await keep("data", "notes.json");
+    await backUp();
+    writeTree(kept, { "notes.json+/notes.json": "newer" });
+    const { steps } = await restoreOn("one");
+    expect(steps).toEqual([expect.stringContaining("The backup has no notes.json")]);
+  });
+
   test("places a damaged database only on request", async () => {
     const { kept, seen, backUp, restoreOn } = await startSite();
     const path = join(kept, "data/db");
     execFileSync("sqlite3", [path, "CREATE TABLE t AS SELECT 1"]);
     const damaged = fs.readFileSync(path).fill(255, 4096);
     fs.writeFileSync(path, damaged);
-    await expect(backUp()).rejects.toThrow("the trial restore of shop has failed");
+    await expect(backUp()).rejects.toThrow("a database of shop is damaged");
     fs.writeFileSync(path, "newer");
     await expect(restoreOn("one")).rejects.toMatchObject({
       message: expect.stringContaining("is damaged: data/db ("),

@@ -2,7 +2,7 @@
 // worker may run meanwhile, because nothing outside the staging directories changes.
 
 import { stat } from "node:fs/promises";
-import { dirname, join, relative } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { OperationError } from "../../base/operation-error.ts";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
@@ -24,6 +24,8 @@ export interface StagedData {
   readonly staging: Staging;
   /** One line for each SQLite database that fails its check. */
   readonly damaged: readonly string[];
+  /** The kept files whose directory the backup has, but not the file. */
+  readonly absent: readonly string[];
 }
 
 /** A disk with less room than this is taken for the cause of a failed download. */
@@ -39,7 +41,7 @@ export async function stageKeptData(
   const { files } = source;
   const staging = await prepareStaging(disk, files.agentFolder, worker);
   await disk.allowTraversal(files.kept);
-  const damaged: string[] = [];
+  const [damaged, absent]: [string[], string[]] = [[], []];
   for (const area of staging.areas) {
     const areaOf = (name: string) => staging.areas.find(({ entry }) => entry === name);
     const own = names.filter((name) => (areaOf(name) ?? staging.areas[0]) === area);
@@ -49,12 +51,15 @@ export async function stageKeptData(
       await setOwner(files, worker, staged, [staging.folder, area.live, dirname(staged)]);
       return downloaded;
     }).catch((error) => explainFullDisk(error, area.live));
+    for (const name of own.filter((it) => it.endsWith("+")))
+      if (!(await disk.statEntry(join(area.staged, name, basename(pathOfEntry(name))))))
+        absent.push(pathOfEntry(name));
     const failures = await checkDatabases(area.staged, databases);
     damaged.push(...failures.map(({ path, cause }) => `${keptPathOf(path)} (${cause})`));
     const { exitCode, errors } = await runProgram(["sync", "--file-system", area.live]);
     if (exitCode !== 0) throw new OperationError(`cannot write to ${area.live}: ${errors}`);
   }
-  return { staging, damaged };
+  return { staging, damaged, absent };
 }
 
 export function damageError(worker: string, snapshot: Snapshot, damaged: readonly string[]) {
