@@ -68,6 +68,7 @@ export async function removeCorruptFiles(
       await repository.write(["repair", "packs", id], writer, run);
     } else await location.remove(path);
     writer.warn(`moved the corrupt file ${path} to ${restic.options.location}/damaged/${id}`);
+    if (path.startsWith("snapshots/")) writer.warn(`the backup ${id.slice(0, 8)} is lost with it`);
   }
 }
 

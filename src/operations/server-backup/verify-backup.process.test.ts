@@ -78,6 +78,7 @@ describe.skipIf(!hasBackupPrograms)("the next backup", { timeout: 180_000 }, () 
     expect(statSync(join(await site.download("shop"), "uploads/new")).size).toBe(300_000);
 
     await site.backUp({ forgetsDamaged: true });
+    expect(site.warnings.join()).toMatch(/deleted the damaged backup \w{8} of one/);
     expect(await marks()).not.toContain(true);
     expect(site.record().damaged).toBeUndefined();
     expect((await site.open().checkStructure()).exitCode).toBe(0);

@@ -23,6 +23,7 @@ import {
   type Repository,
   type SavedSnapshot,
   type Snapshot,
+  timeOf,
   type Writer,
 } from "./repository.ts";
 import { awaitLocks } from "./repository-locks.ts";
@@ -81,14 +82,15 @@ export async function saveAndVerify(
   return { ...repaired, position };
 }
 
-/** Deletes the marked snapshots that still lack data, and returns their number. */
-export async function forgetDamaged(repository: Repository, writer: Writer): Promise<number> {
+/** Deletes the marked snapshots that still lack data. */
+export async function forgetDamaged(repository: Repository, writer: Writer): Promise<void> {
   const marked = (await repository.list()).filter(isDamaged);
   const damaged = await findIncomplete(repository, marked);
   if (damaged.length > 0) await repository.write(["forget", ...idsOf(damaged)], writer);
+  for (const it of damaged)
+    writer.warn(`deleted the damaged backup ${it.short_id} of ${it.hostname} from ${timeOf(it)}`);
   const healed = marked.filter((it) => !damaged.includes(it));
   await mark(repository, healed, [], writer);
-  return damaged.length;
 }
 
 /** The number of parts changes only between rotations, so that each rotation covers all data. */
