@@ -1,4 +1,4 @@
-// What the app's owner does to the files as root, outside Portal. The owner syncs afterwards.
+// The changes that the app's owner makes as root, outside Portal. The owner syncs afterwards.
 
 import { dirname } from "node:path/posix";
 import type { Inode, MemoryFileSystem } from "../../src/io/testing/memory-file-system.ts";

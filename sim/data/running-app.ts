@@ -54,7 +54,7 @@ const busyDelaysMs = [30, 200, 450];
 export class RunningApp {
   readonly model = new DataModel();
   readonly counts = { starts: 0, writes: 0, inventories: 0 };
-  /** What the processes do besides the steps of the scenario. */
+  /** The activity of the processes besides the steps of the scenario. */
   background: Scenario["background"];
   readonly #world: RunningAppWorld;
   /** The directories of the releases in which the agent can have seen a replaced link. */

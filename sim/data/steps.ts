@@ -52,7 +52,7 @@ export interface Scenario {
 }
 
 /**
- * What can happen just before one system call of the agent or of a restore:
+ * The faults that can happen just before one system call of the agent or of a restore:
  *
  * - The power fails, and the disk loses all, some or none of the unsynced changes.
  * - `syncAndLoseAll` lets the app sync a write to each kept path first.

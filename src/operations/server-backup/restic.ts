@@ -35,7 +35,7 @@ export type ResticOptions = Pick<ProgramOptions, "timeout" | "idleMs"> & {
 
 /** Newer versions of restic would retry an unreachable server for 15 minutes. */
 export const probe = { timeout: 90_000 };
-/** restic 0.14 waits for ever for a server or a mount that hangs. */
+/** restic 0.14 waits forever for a server or a mount that hangs. */
 const idleMs = 300_000;
 
 export class Restic {
@@ -99,7 +99,7 @@ export class Restic {
 
   failure(action: string, result: ProgramResult): OperationError {
     const { location } = this.options;
-    // The location is a mount that may hang, unless restic has exited by itself.
+    // The location is a mount that may hang, unless restic has exited without being killed.
     const isLocal = location.startsWith("/") && result.exitCode !== undefined;
     const isMissing = isLocal && !existsSync(join(location, "config"));
     const cause = isMissing ? "it has no backups, so its disk may not be mounted" : causeOf(result);

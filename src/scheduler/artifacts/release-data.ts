@@ -130,7 +130,7 @@ export class ReleaseData {
 
   /**
    * Takes over the replacements that a job or an earlier generation has left in its release, so that
-   * the running processes do not go on with the previous data. Never rejects.
+   * the running processes do not continue with the previous data. Never rejects.
    */
   async collect(): Promise<void> {
     const { kept, users, changes, log } = this.#dependencies;

@@ -1,4 +1,4 @@
-// What an agent and a backup must agree on to suspend an app. See agent/app-suspension.ts.
+// The socket and the time limit with which a backup suspends an app. See agent/app-suspension.ts.
 
 import { join } from "node:path";
 
