@@ -83,20 +83,22 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
   });
 
   test("shows when a trial restore last succeeded, as `portal status` does", async () => {
-    await create("shop", "true", { count: 0, processes: {} });
+    await create("bakery", "true", { count: 0, processes: {} });
     const trial = { at: Date.now() - 3 * 3_600_000, workers: [], hasStore: true };
     const record = JSON.stringify({ startedAt: Date.now(), succeededAt: Date.now(), trial });
     await scheduler.portal("put", "scheduler/backups/agent-1", record);
-    for (const hash of ["workers/shop", "agents/agent-1"]) {
+    for (const hash of ["workers/bakery", "agents/agent-1"]) {
       const page = await open(hash);
       await expect
         .poll(() => page.locator("main").innerText())
         .toMatch(/trial restore\s+succeeded 3/i);
       await page.context().close();
     }
-    expect(await scheduler.portal("status", "shop")).toMatch(/restore +last trial.* succeeded 3 h/);
+    expect(await scheduler.portal("status", "bakery")).toMatch(
+      /restore +last trial.* succeeded 3 h/,
+    );
     expect(await scheduler.portal("status", "--all")).toContain("RESTORE TESTED");
-    const json = JSON.parse(await scheduler.portal("status", "shop", "-w", "json"));
+    const json = JSON.parse(await scheduler.portal("status", "bakery", "-w", "json"));
     expect(json.restoreTestedAt).toBe(trial.at);
     await scheduler.portal("del", "scheduler/backups/agent-1");
   });

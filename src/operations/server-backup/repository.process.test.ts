@@ -4,10 +4,12 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import * as space from "../../io/disk/no-space.ts";
+import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { Repository, type Snapshot, timeOf, type Writer } from "./repository.ts";
 import { thinOut } from "./retention.ts";
 import { createTestRepository, hasBackupPrograms } from "./testing/test-repository.ts";
+
+vi.mock("../../io/disk/no-space.ts", { spy: true });
 
 const snapshot: Snapshot = { short_id: "0a1b2c3d", time: "", hostname: "one", paths: [] };
 let folder: string;
@@ -104,7 +106,7 @@ describe.skipIf(!hasBackupPrograms)("a download", () => {
   test("to a full disk is not blamed on the repository", async () => {
     const repository = new Repository(createTestRepository(folder));
     await expect(repository.download(snapshot, folder)).rejects.toThrow("cannot read from");
-    vi.spyOn(space, "freeBytesIn").mockResolvedValue(0);
+    vi.mocked(freeBytesIn).mockResolvedValueOnce(0);
     await expect(repository.download(snapshot, folder)).rejects.toThrow("disk is full");
   });
 });

@@ -1,12 +1,14 @@
 import { chownSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import * as space from "../../io/disk/no-space.ts";
+import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { Portal } from "../../portal.ts";
 import { keys } from "../../scheduler/model/keys.ts";
 import { fetchSnapshot } from "../backup/fetch-snapshot.ts";
 import { sql, startBackupSite } from "./testing/backup-site.ts";
 import { hasBackupPrograms } from "./testing/test-repository.ts";
+
+vi.mock("../../io/disk/no-space.ts", { spy: true });
 
 /** Returns a site whose app has a database of several pages, and a user of its own under root. */
 async function startSite() {
@@ -83,9 +85,10 @@ describe.skipIf(!hasBackupPrograms)("a trial restore", { timeout: 120_000 }, () 
 
   test("downloads no database for which the disk has no room", async () => {
     const site = await startSite();
-    const freeBytesIn = vi.spyOn(space, "freeBytesIn");
-    onTestFinished(() => freeBytesIn.mockRestore());
-    freeBytesIn.mockImplementation(async (folder) => (folder.endsWith("trial") ? 1000 : 1e12));
+    onTestFinished(() => void vi.mocked(freeBytesIn).mockReset());
+    vi.mocked(freeBytesIn).mockImplementation(async (folder) =>
+      folder.endsWith("trial") ? 1000 : 1e12,
+    );
     await expect(site.backUp()).rejects.toThrow("the trial restore of shop has failed");
     expect(site.warnings.join()).toContain("the disk has no room");
   });
