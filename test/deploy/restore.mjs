@@ -134,9 +134,9 @@ async function checkEarlierTime(test) {
     await checkDatabase(test);
   });
 
-  await check("the restored dump stays until it has been loaded", async () => {
+  await check("the restored dump stays until the dumps are resumed", async () => {
     sh(`echo restored > ${kept}/shop/dumps/all`);
-    assert.throws(() => sh("portal data backup"), /shop makes no new dump until/);
+    assert.throws(() => sh("portal data backup"), /shop makes no new dump.*--resume shop/);
     assert.equal(sh(`cat ${kept}/shop/dumps/all`), "restored");
     sh("portal data backup --loaded shop");
     assert.equal(sh(`cat ${kept}/shop/dumps/all`), "portal-app-shop secret");

@@ -47,7 +47,7 @@ describe.skipIf(!hasBackupPrograms)("a backup", { timeout: 120_000 }, () => {
       writeWithParents(join(kept, stray), "stray");
     for (const reserved of [".portal,restore/file", "lost+found/file"])
       writeWithParents(join(kept, "shop/uploads", reserved), "reserved");
-    symlinkSync("/nowhere", join(kept, "dangling"));
+    symlinkSync(join(site.folder, "absent"), join(kept, "dangling"));
     const levels = [agentFolder, join(kept, "shop/uploads"), kept];
     for (const [at, path] of levels.entries()) {
       moveBehindLink(path, join(site.folder, `volume [${at}]*`));
@@ -64,7 +64,7 @@ describe.skipIf(!hasBackupPrograms)("a backup", { timeout: 120_000 }, () => {
     await site.keep("shop", { "uploads/videos/a": "video", "uploads/b": "photo" });
     const uploads = join(site.files.kept, "shop/uploads");
     symlinkSync("b", join(uploads, "inside"));
-    symlinkSync("/nowhere", join(uploads, "dangling"));
+    symlinkSync(join(site.folder, "absent"), join(uploads, "dangling"));
     moveBehindLink(join(uploads, "videos"), join(site.folder, "volume"));
     await site.backUp();
     expect(site.warnings).toEqual([expect.stringContaining(`${uploads}/videos is saved, but not`)]);
