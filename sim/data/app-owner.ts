@@ -1,4 +1,4 @@
-// The owner of the app, who performs the steps of a scenario with Portal's real commands.
+// Performs the owner's steps of a scenario with Portal's real commands.
 
 import { OperationError } from "../../src/base/operation-error.ts";
 import { delay } from "../../src/io/time/delay.ts";
