@@ -11,10 +11,10 @@ import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
 import { BboltWriter } from "../../dist/src/store/storage/bbolt/bbolt-writer.js";
 import { createChecks } from "../support/checks.mjs";
+import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { startEtcd } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { ctl, putLoad, putUsers } from "./support/snapshot-load.mjs";
 
 const bboltcheck = binary("bboltcheck");
 const etcdctl = binary("etcdctl");

@@ -8,8 +8,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { fail, formatDuration, say } from "../../tools/support.mjs";
+import { goBuild, goDownload, goOverlaidCopy, goSources } from "./go.mjs";
 import { goModulesOf, listSuites } from "./runner/suites.mjs";
-import { goBuild, goDownload, goOverlaidCopy, goSources } from "./support/go.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const cacheFolder = join(here, ".cache/bin");

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { startEtcd } from "./support/etcd-process.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("cli-admin");

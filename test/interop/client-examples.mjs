@@ -1,6 +1,6 @@
 // Runs the example programs and the tests of the client's order, updates and TTLs on a real etcd.
 // Prints "N passed, N failed".
-import { startEtcd } from "./support/etcd-process.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 
 const files = [

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client, hasReason, op, prefix } from "../../dist/src/client/index.js";
 import { startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { startEtcd } from "./support/etcd-process.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { Suite } from "./support/suite.mjs";
 import { until } from "./support/until.mjs";
 

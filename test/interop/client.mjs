@@ -16,7 +16,7 @@ import {
 } from "../../dist/src/client/index.js";
 import { startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { startEtcd } from "./support/etcd-process.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { Suite } from "./support/suite.mjs";
 
 /** Clients to close at the end. Node 20 does not support `await using` in uncompiled code. */

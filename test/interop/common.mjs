@@ -8,6 +8,6 @@
 //       --part 2/3     run every third test, starting with the second
 //       --keep         keep the suite's output
 //       --verbose      also print the output of servers and commands
-import { runSuiteCommand } from "./support/etcd-suite-command.mjs";
+import { runSuiteCommand } from "./etcd-suites/etcd-suite-command.mjs";
 
 await runSuiteCommand("common", { env: { E2E_TEST_MINIMAL: "true" }, limitMinutes: 22 });

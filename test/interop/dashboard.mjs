@@ -3,8 +3,8 @@
 // Debian's Chromium if it is missing. Prints "N passed, N failed".
 import { startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { ensurePackages } from "./packages.mjs";
-import { startEtcd } from "./support/etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 
 /** Matches the titles of the sign-in tests in the two files below. */

@@ -13,10 +13,10 @@ import { Store } from "../../dist/src/store/mvcc/store.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
 import { LsmDatabaseFiles } from "../../dist/src/store/storage/lsm/lsm-database-files.js";
 import { createChecks } from "../support/checks.mjs";
+import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { startEtcd } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { ctl, putLoad, putUsers } from "./support/snapshot-load.mjs";
 
 const etcdctl = binary("etcdctl");
 const root = mkdtempSync(join(tmpdir(), "portal-rows-"));

@@ -10,8 +10,8 @@
 //       --part 2/3     run every third test, starting with the second
 //       --keep         keep the suite's output
 //       --verbose      also print the output of servers and commands
-import { applicableTests, ciTests, readList, recordResults } from "./support/e2e-list.mjs";
-import { runSuiteCommand } from "./support/etcd-suite-command.mjs";
+import { applicableTests, ciTests, readList, recordResults } from "./etcd-suites/e2e-list.mjs";
+import { runSuiteCommand } from "./etcd-suites/etcd-suite-command.mjs";
 
 const list = readList();
 const { tests, options } = await runSuiteCommand("e2e", {

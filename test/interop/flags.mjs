@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createChecks } from "../support/checks.mjs";
 import { binary } from "./binaries.mjs";
-import { goModuleFolder } from "./support/go.mjs";
+import { goModuleFolder } from "./go.mjs";
 
 const built = (name) => import(`../../dist/src/store/config/${name}.js`);
 const { flags } = await built("flags/flag-table");

@@ -24,9 +24,9 @@ import { createChecks } from "../support/checks.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { waitFor } from "../support/scheduler.mjs";
 import { spawnServer } from "../support/servers.mjs";
+import { checkSharing } from "./front-door/shared-doors.mjs";
+import { checkSettings } from "./front-door/site-settings.mjs";
 import { ensurePackages } from "./packages.mjs";
-import { checkSharing } from "./support/shared-doors.mjs";
-import { checkSettings } from "./support/site-settings.mjs";
 
 ensurePackages(["front-door"]);
 const host = "127.0.0.1";

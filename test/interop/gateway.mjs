@@ -4,10 +4,10 @@
 import { on, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { WebSocket } from "ws";
+import { comparable, sendRequest } from "../support/etcd/gateway-client.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { cases } from "./support/gateway-cases.mjs";
-import { comparable, sendRequest } from "./support/gateway-client.mjs";
+import { cases } from "./gateway/gateway-cases.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("gateway");

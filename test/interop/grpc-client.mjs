@@ -4,9 +4,9 @@
 import { join } from "node:path";
 import { freePorts } from "../support/free-ports.mjs";
 import { binary } from "./binaries.mjs";
+import { goModuleFolder } from "./go.mjs";
 import { buildProgram } from "./programs/build.mjs";
 import { coreCases, runProgram, Score, startServer, stopServer } from "./programs/harness.mjs";
-import { goModuleFolder } from "./support/go.mjs";
 
 const program = buildProgram("grpc-test-client");
 const certificates = join(goModuleFolder("google.golang.org/grpc", "judges"), "testdata");

@@ -4,6 +4,7 @@
 import { join } from "node:path";
 import { freePorts } from "../support/free-ports.mjs";
 import { binary } from "./binaries.mjs";
+import { goModuleFolder } from "./go.mjs";
 import { buildProgram } from "./programs/build.mjs";
 import {
   compressionCases,
@@ -13,7 +14,6 @@ import {
   startServer,
   stopServer,
 } from "./programs/harness.mjs";
-import { goModuleFolder } from "./support/go.mjs";
 
 const program = buildProgram("grpc-test-server");
 const ownClient = buildProgram("grpc-test-client");

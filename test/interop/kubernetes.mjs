@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fail, root } from "../../tools/support.mjs";
 import { binary } from "./binaries.mjs";
-import { listTests, report, runTests, topLevel } from "./support/etcd-suite.mjs";
+import { listTests, report, runTests, topLevel } from "./etcd-suites/etcd-suite.mjs";
 
 /** The number of tests and subtests in each package, as counted with --etcd. */
 const packages = {

@@ -11,7 +11,7 @@ import { createChecks } from "../support/checks.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { mainScript, spawnServer } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { confChanges } from "./support/conf-changes.mjs";
+import { confChanges } from "./members/conf-changes.mjs";
 
 /** The command-line tools that can run the steps. */
 const etcdctlTool = [binary("etcdctl")];

@@ -20,7 +20,7 @@ import { GrpcServer } from "../../dist/src/rpc/grpc/server/server.js";
 import { HealthDefinition } from "../../dist/src/wire/generated/health.js";
 import { startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { startEtcd } from "./support/etcd-process.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("naming");

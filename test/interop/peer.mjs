@@ -17,7 +17,7 @@ import { createChecks } from "../support/checks.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { isHealthy, spawnServer } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { ScriptedMember } from "./support/scripted-member.mjs";
+import { ScriptedMember } from "./peer/scripted-member.mjs";
 
 const run = promisify(execFile);
 const { check, finish } = createChecks("peer");

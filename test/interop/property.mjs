@@ -7,9 +7,6 @@ import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual, parseArgs } from "node:util";
 import fc from "fast-check";
 import { createChecks } from "../support/checks.mjs";
-import { connect } from "../support/etcd-client.mjs";
-import { startEtcd, startPortal } from "../support/servers.mjs";
-import { binary } from "./binaries.mjs";
 import {
   avoidingRangeBugs,
   command,
@@ -17,7 +14,10 @@ import {
   watch,
   withBase,
   withoutUnwantedValues,
-} from "./support/commands.mjs";
+} from "../support/etcd/commands.mjs";
+import { connect } from "../support/etcd-client.mjs";
+import { startEtcd, startPortal } from "../support/servers.mjs";
+import { binary } from "./binaries.mjs";
 
 const { values: options } = parseArgs({
   options: {

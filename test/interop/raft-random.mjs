@@ -9,8 +9,8 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { goBuild, goModuleFolder, goSources } from "./go.mjs";
 import { buildRaftHarness } from "./raft/build.mjs";
-import { goBuild, goModuleFolder, goSources } from "./support/go.mjs";
 
 /** Portal's intentional differences from the library, as patches to the library's source. */
 const differences = [

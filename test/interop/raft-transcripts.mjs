@@ -6,8 +6,8 @@
 
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
+import { goModuleFolder } from "./go.mjs";
 import { buildRaftHarness } from "./raft/build.mjs";
-import { goModuleFolder } from "./support/go.mjs";
 
 const program = join(buildRaftHarness(), "run.js");
 const args = [program, goModuleFolder("go.etcd.io/raft/v3", "etcd"), ...process.argv.slice(2)];

@@ -12,7 +12,7 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { binary } from "./binaries.mjs";
-import { leaves, prepareFolder, report, runTests } from "./support/etcd-suite.mjs";
+import { leaves, prepareFolder, report, runTests } from "./etcd-suites/etcd-suite.mjs";
 
 /** Maximum number of reruns of a test whose result is inconclusive. */
 const maxReruns = 4;

@@ -1,6 +1,6 @@
 // Tests the service toolkit on a real etcd. It runs the contracts for auth, registries, brokers,
 // events, stores and locks. Prints "N passed, N failed".
-import { startEtcd } from "./support/etcd-process.mjs";
+import { startEtcd } from "./etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 
 const parts = ["auth", "registry", "broker", "events", "store", "sync"];

@@ -16,11 +16,11 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { createChecks } from "../support/checks.mjs";
+import { putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { putLoad, putUsers } from "./support/snapshot-load.mjs";
 
 const project = join(dirname(fileURLToPath(import.meta.url)), "../..");
 const root = mkdtempSync(join(tmpdir(), "portal-snapshot-"));

@@ -10,11 +10,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
+import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { ctl, putLoad, putUsers } from "./support/snapshot-load.mjs";
 
 const root = mkdtempSync(join(tmpdir(), "portal-takeover-"));
 const checks = createChecks("takeover");

@@ -5,9 +5,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { sendRequest } from "../support/etcd/gateway-client.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { sendRequest } from "./support/gateway-client.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("tracing");

@@ -7,7 +7,7 @@ import { KeyvPortal } from "../../../src/adapters/keyv.ts";
 import { portalDriver } from "../../../src/adapters/unstorage.ts";
 import { Client, isUnavailable, Portal } from "../../../src/index.ts";
 import { startCluster } from "../../support/cluster.mjs";
-import { startEtcd } from "../support/etcd-process.mjs";
+import { startEtcd } from "../etcd-process.mjs";
 import { keyvTests } from "./keyv-tests.mjs";
 import { packageTests } from "./package-tests.mjs";
 import { rateLimitTests, startLimitedApp } from "./rate-limit-tests.mjs";

@@ -10,7 +10,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { ensureBuilt } from "../../../tools/build.mjs";
 import { packageCommand, root } from "../../../tools/support.mjs";
-import { goModuleFolder } from "../support/go.mjs";
+import { goModuleFolder } from "../go.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const cache = join(here, "../.cache");

@@ -3,10 +3,10 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/support.mjs";
-import { hasNetworkNamespaces } from "../support/network-namespace.mjs";
+import { hasNetworkNamespaces } from "../etcd-suites/network-namespace.mjs";
 
 const folder = join(root, "test/interop");
-const notSuites = ["run", "binaries", "packages"];
+const notSuites = ["run", "binaries", "packages", "go", "etcd-process"];
 
 /**
  * etcd's test programs use fixed ports, so they exclude each other unless each gets its own network

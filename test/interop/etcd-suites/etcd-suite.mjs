@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { spawnTogether } from "../../support/process-group.mjs";
 import { binary } from "../binaries.mjs";
-import { goModuleFolder } from "./go.mjs";
+import { goModuleFolder } from "../go.mjs";
 import { namespacePrefix } from "./network-namespace.mjs";
 
 const interop = dirname(dirname(fileURLToPath(import.meta.url)));

@@ -9,7 +9,7 @@ export function ctl(etcdctl, endpoint, ...args) {
 }
 
 /**
- * Writes all test data except users and roles. `client` comes from ../../support/etcd-client.mjs.
+ * Writes all test data except users and roles. `client` comes from ../etcd-client.mjs.
  */
 export async function putLoad(
   client,

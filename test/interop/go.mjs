@@ -1,11 +1,11 @@
-// Runs the Go toolchain for the modules in ../go. All builds use the same settings, so that shared
+// Runs the Go toolchain for the modules in go/. All builds use the same settings, so that shared
 // packages such as the standard library are compiled only once.
 import { spawnSync } from "node:child_process";
 import { chmodSync, cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { fail } from "../../../tools/support.mjs";
+import { fail } from "../../tools/support.mjs";
 
 /** The flags omit debug information to save build time. The generated code is unaffected. */
 const buildFlags = ["-mod=readonly", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags=-s -w"];
@@ -15,13 +15,13 @@ const buildFlags = ["-mod=readonly", "-trimpath", "-gcflags=all=-dwarf=false", "
  */
 const settings = { CGO_ENABLED: "0", GOWORK: "off", GOGC: "800", GOMEMLIMIT: "1500MiB" };
 
-/** Returns the directory of a module in ../go. An absolute path is returned unchanged. */
+/** Returns the directory of a module in go/. An absolute path is returned unchanged. */
 export function goSources(module) {
-  return resolve(fileURLToPath(new URL("../go", import.meta.url)), module);
+  return resolve(fileURLToPath(new URL("./go", import.meta.url)), module);
 }
 
 /**
- * Builds the package `target` in a module of ../go. If `output` ends in ".test", it builds the
+ * Builds the package `target` in a module in go/. If `output` ends in ".test", it builds the
  * package's tests.
  */
 export function goBuild(module, target, output, flags = []) {

@@ -1,7 +1,7 @@
 // Starts a real etcd on free loopback ports, which a test can kill and restart. Stopping it removes
 // its data directory.
-import { startEtcd as startServer } from "../../support/servers.mjs";
-import { binary } from "../binaries.mjs";
+import { startEtcd as startServer } from "../support/servers.mjs";
+import { binary } from "./binaries.mjs";
 
 export async function startEtcd() {
   const first = await startServer({ binary: binary("etcd") });
