@@ -7,9 +7,10 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { fail, formatDuration, say } from "../../tools/support.mjs";
+import { formatDuration, say } from "../../tools/support.mjs";
+import { withCacheLock } from "./cache-lock.mjs";
 import { goBuild, goDownload, goOverlaidCopy, goSources } from "./go.mjs";
-import { goModulesOf, listSuites } from "./runner/suites.mjs";
+import { listTestFiles, suitesOf } from "./test-files.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const cacheFolder = join(here, ".cache/bin");
@@ -56,6 +57,20 @@ const modules = {
   },
 };
 
+/** Maps a suite to the module that it needs in addition to etcd. */
+const extraModules = {
+  common: "etcd-tests",
+  conformance: "judges",
+  e2e: "etcd-tests",
+  "grpc-client": "judges",
+  "grpc-server": "judges",
+  h2spec: "judges",
+  kubernetes: "kubernetes",
+  porcupine: "porcupine",
+  reflection: "judges",
+  robustness: "etcd-tests",
+};
+
 /** Modules whose binaries are built in a modified copy of a third-party module. */
 const overlaidModules = { kubernetes: "k8s.io/apiserver" };
 
@@ -78,10 +93,10 @@ const withoutInlining = ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=fa
 const extraBuildFlags = { judges: withoutInlining, kubernetes: withoutInlining };
 
 /**
- * Builds the missing binaries of these suites and returns their directory. Exits if a build fails.
+ * Builds the missing binaries of these suites and returns their directory. Throws if a build fails.
  */
 export function ensureBinaries(suites) {
-  for (const module of new Set(suites.flatMap(goModulesOf))) {
+  for (const module of new Set(["etcd", ...suites.flatMap((suite) => extraModules[suite] ?? [])])) {
     for (const name of Object.keys(modules[module])) binary(name);
   }
   return prebuiltFolder ?? cacheFolder;
@@ -92,18 +107,29 @@ export function binary(name) {
   const path = join(prebuiltFolder ?? cacheFolder, name);
   if (prebuiltFolder === undefined) {
     const all = Object.entries({ ...modules, ...benchModules });
-    buildModule(...all.find(([, binaries]) => name in binaries));
+    ensureModule(...all.find(([, binaries]) => name in binaries));
   } else if (!existsSync(path)) {
-    fail(`the directory in PORTAL_INTEROP_BIN does not contain ${name}`);
+    throw new Error(`the directory in PORTAL_INTEROP_BIN does not contain ${name}`);
   }
   return path;
 }
 
-function buildModule(module, binaries) {
+function ensureModule(module, binaries) {
   const stamp = join(cacheFolder, `.${module}.stamp`);
   const inputs = hashOf(goSources(module), binaries);
-  const isBuilt = Object.keys(binaries).every((name) => existsSync(join(cacheFolder, name)));
-  if (isBuilt && existsSync(stamp) && readFileSync(stamp, "utf8") === inputs) return;
+  const isBuilt = () =>
+    Object.keys(binaries).every((name) => existsSync(join(cacheFolder, name))) &&
+    existsSync(stamp) &&
+    readFileSync(stamp, "utf8") === inputs;
+  if (isBuilt()) return;
+  withCacheLock(`go-${module}`, () => {
+    if (isBuilt()) return;
+    buildModule(module, binaries);
+    writeFileSync(stamp, inputs);
+  });
+}
+
+function buildModule(module, binaries) {
   mkdirSync(cacheFolder, { recursive: true });
   const foreign = overlaidModules[module];
   const sources = foreign === undefined ? module : goOverlaidCopy(foreign, module);
@@ -113,7 +139,6 @@ function buildModule(module, binaries) {
       goBuild(sources, target, join(cacheFolder, name), extraBuildFlags[module]),
     );
   }
-  writeFileSync(stamp, inputs);
 }
 
 function timed(what, work) {
@@ -132,5 +157,8 @@ function hashOf(folder, binaries) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  console.log(ensureBinaries(listSuites(process.argv[2])));
+  const wanted = process.argv[2];
+  const files = listTestFiles().filter(({ group }) => wanted === undefined || group === wanted);
+  if (files.length === 0) throw new Error(`the group must be ci or release, got ${wanted}`);
+  console.log(ensureBinaries(suitesOf(files.map(({ path }) => path))));
 }

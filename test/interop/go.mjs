@@ -5,7 +5,6 @@ import { chmodSync, cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { fail } from "../../tools/support.mjs";
 
 /** The flags omit debug information to save build time. The generated code is unaffected. */
 const buildFlags = ["-mod=readonly", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags=-s -w"];
@@ -62,7 +61,7 @@ export function goOverlaidCopy(foreign, pinnedIn) {
   return copy;
 }
 
-/** Runs Go in a module's directory and returns its stdout. Exits if Go fails. */
+/** Runs Go in a module's directory and returns its stdout. Throws if Go fails. */
 function go(module, args, env = {}) {
   const { error, status, stdout } = spawnSync("go", args, {
     cwd: goSources(module),
@@ -71,10 +70,10 @@ function go(module, args, env = {}) {
     env: { ...process.env, ...settings, ...env },
   });
   if (error?.code === "ENOENT") {
-    fail(
+    throw new Error(
       "go was not found. Install Go 1.26 or newer, which the interop suites need to build external programs.",
     );
   }
-  if (status !== 0) fail(`go ${args.join(" ")} failed (see above)\n${stdout}`);
+  if (status !== 0) throw new Error(`go ${args.join(" ")} failed (see above)\n${stdout}`);
   return stdout;
 }

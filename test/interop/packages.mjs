@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { say } from "../../tools/support.mjs";
 import { loopDiskPackages } from "../support/loop-disk.mjs";
+import { withCacheLock } from "./cache-lock.mjs";
 
 /**
  * Maps each suite to its packages, and each package to a command or file that shows that it is
@@ -34,7 +35,9 @@ const needs = {
  * error that lists them.
  */
 export function ensurePackages(suites) {
-  needPackages(Object.assign({}, ...suites.map((suite) => needs[suite])));
+  const packages = Object.assign({}, ...suites.map((suite) => needs[suite]));
+  // apt fails instead of waiting if another installation is in progress.
+  if (Object.keys(packages).length > 0) withCacheLock("apt", () => needPackages(packages));
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -1,6 +1,6 @@
 // Builds this directory's TypeScript programs into ../.cache/build. It first generates the codecs
 // that only they need: grpc.testing from ../proto, and Connect's conformance messages from its Go
-// module. The runner builds once for all suites, and sets PORTAL_INTEROP_BUILT so that they skip
+// module. The global setup builds once for all suites, and sets PORTAL_INTEROP_BUILT so that they skip
 // the build.
 
 import { execFileSync } from "node:child_process";

@@ -6,7 +6,17 @@ import { root } from "../../../tools/support.mjs";
 import { hasNetworkNamespaces } from "../etcd-suites/network-namespace.mjs";
 
 const folder = join(root, "test/interop");
-const notSuites = ["run", "binaries", "packages", "go", "etcd-process"];
+const notSuites = [
+  "run",
+  "projects",
+  "global-setup",
+  "test-files",
+  "cache-lock",
+  "binaries",
+  "packages",
+  "go",
+  "etcd-process",
+];
 
 /**
  * etcd's test programs use fixed ports, so they exclude each other unless each gets its own network
@@ -104,10 +114,10 @@ export function listSuites(group) {
   if (![undefined, "ci", "release"].includes(group))
     throw new Error(`the group must be ci or release, got ${group}`);
   const scripts = readdirSync(folder)
-    .filter((file) => file.endsWith(".mjs"))
+    .filter((file) => /^[^.]+\.mjs$/.test(file))
     .map((file) => file.slice(0, -".mjs".length))
     .filter((name) => !notSuites.includes(name));
-  return [...new Set([...Object.keys(suiteSettings), ...scripts])].filter(
+  return scripts.filter(
     (name) => group === undefined || releaseSuites.includes(name) === (group === "release"),
   );
 }

@@ -1,19 +1,15 @@
 // Checks that Portal's JSON web tokens interoperate with a real etcd's. With the same key, each
 // server must accept the other's tokens for every signing method, and both must reject altered
-// tokens. Prints "N passed, N failed".
-//
-//     node test/interop/jwt.mjs
+// tokens.
 import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createChecks } from "../support/checks.mjs";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { connect } from "../support/etcd-client.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
 
-const checks = createChecks("jwt");
-const folder = mkdtempSync(join(tmpdir(), "portal-jwt-"));
 const bytes = (text) => Buffer.from(text);
 
 const rsa = () => generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -31,16 +27,27 @@ const keys = {
   HS512: undefined,
 };
 
-try {
-  for (const [method, makeKeys] of Object.entries(keys)) {
-    await checks.check(`${method}: Portal and etcd accept each other's tokens`, () =>
-      exchange(method, makeKeys),
-    );
+let folder;
+beforeAll(() => {
+  folder = mkdtempSync(join(tmpdir(), "portal-jwt-"));
+});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+test.each(Object.keys(keys))("%s: Portal and etcd accept each other's tokens", async (method) => {
+  const args = ["--bcrypt-cost=4", `--auth-token=${authToken(method, keys[method])}`];
+  const servers = await Promise.all([
+    startEtcd({ binary: binary("etcd"), args }),
+    startPortal({ args }),
+  ]);
+  onTestFinished(() => Promise.all(servers.map((server) => server.stop())));
+  const clients = servers.map(({ endpoint }) => connect(endpoint));
+  await Promise.all(clients.map(enable));
+  const tokens = await Promise.all(clients.map((client) => logIn(client)));
+  for (const token of tokens) {
+    for (const client of clients) await put(client, token);
+    await checkAlteredTokens(clients, token);
   }
-} finally {
-  rmSync(folder, { recursive: true, force: true });
-}
-checks.finish();
+});
 
 function file(name, content) {
   const path = join(folder, name);
@@ -56,25 +63,6 @@ function authToken(method, makeKeys) {
   const pub = file(`${method}.pub`, publicKey.export({ type: "spki", format: "pem" }));
   const priv = file(`${method}.key`, privateKey.export({ type: "pkcs8", format: "pem" }));
   return `jwt,sign-method=${method},pub-key=${pub},priv-key=${priv},ttl=5m`;
-}
-
-async function exchange(method, makeKeys) {
-  const args = ["--bcrypt-cost=4", `--auth-token=${authToken(method, makeKeys)}`];
-  const servers = await Promise.all([
-    startEtcd({ binary: binary("etcd"), args }),
-    startPortal({ args }),
-  ]);
-  try {
-    const clients = servers.map(({ endpoint }) => connect(endpoint));
-    await Promise.all(clients.map(enable));
-    const tokens = await Promise.all(clients.map((client) => logIn(client)));
-    for (const token of tokens) {
-      for (const client of clients) await put(client, token);
-      await checkAlteredTokens(clients, token);
-    }
-  } finally {
-    await Promise.all(servers.map((server) => server.stop()));
-  }
 }
 
 async function enable(client) {
@@ -112,12 +100,7 @@ async function checkAlteredTokens(clients, token) {
   ];
   for (const one of changed) {
     for (const client of clients) {
-      const answer = await put(client, one).then(
-        () => "accepted",
-        (error) => error.message,
-      );
-      if (!/invalid auth token/.test(answer))
-        throw new Error(`expected "invalid auth token" for ${one}, got: ${answer}`);
+      await expect(put(client, one), one).rejects.toThrow(/invalid auth token/);
     }
   }
 }

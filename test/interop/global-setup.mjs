@@ -1,0 +1,30 @@
+// Installs and builds the external programs that the selected interop tests need. This happens
+// before any test starts, because a compiler would delay the servers of the running tests.
+import { say } from "../../tools/support.mjs";
+import { ensureBinaries } from "./binaries.mjs";
+import { ensurePackages } from "./packages.mjs";
+import { buildPrograms } from "./programs/build.mjs";
+import { suitesOf } from "./test-files.mjs";
+
+/** The suites that run the programs in programs/. */
+const suitesWithPrograms = ["conformance", "grpc-client", "grpc-server", "matrix"];
+
+export function setup(project) {
+  const selected = project.vitest.state.getPaths();
+  const suites = suitesOf(
+    project.config.include.filter((path) => selected.some((file) => file.endsWith(`/${path}`))),
+  );
+  if (suites.length === 0) return;
+  attempt(() => ensurePackages(suites));
+  attempt(() => ensureBinaries(suites));
+  if (suites.some((suite) => suitesWithPrograms.includes(suite))) attempt(buildPrograms);
+}
+
+/** Logs a failure instead of throwing it, so that only the tests that need this step fail. */
+function attempt(step) {
+  try {
+    step();
+  } catch (error) {
+    say(error.message);
+  }
+}
