@@ -16,21 +16,51 @@ const pages = ["README.md", "ARCHITECTURE.md", "STYLE.md", "SECURITY.md", "CONTR
     .map((name) => `docs/${name}`),
 );
 
-test("the import table matches the one that tidy enforces", async () => {
-  const layersFile = "../tools/tidy/layers.mjs";
-  const { layers } = (await import(layersFile)) as { layers: Record<string, string | string[]> };
-  const written: Record<string, string | string[]> = {};
-  const [, table] = /^## Import rules.*?^```\n(.*?)^```/ms.exec(read("ARCHITECTURE.md")) ?? [];
-  for (const line of (table as string).trim().split("\n")) {
+/** Maps each folder to the folders that it may import, or to "*" for all. */
+type ImportTable = Record<string, "*" | string[]>;
+
+const layersFile = "../tools/tidy/layers.mjs";
+const { layers, insides } = (await import(layersFile)) as {
+  layers: ImportTable;
+  insides: Record<string, ImportTable>;
+};
+
+/** Parses the first plain code block after a heading of ARCHITECTURE.md. */
+function writtenTable(heading: string): ImportTable {
+  const pattern = new RegExp(`^#+ ${heading}$.*?\\n\\n\`\`\`\\n(.*?)^\`\`\``, "ms");
+  const [, block] = pattern.exec(read("ARCHITECTURE.md")) ?? [];
+  expect(block, `the table under "${heading}"`).toBeDefined();
+  const table: ImportTable = {};
+  for (const line of (block as string).trim().split("\n")) {
     const [left, right] = line.split(" → ") as [string, string];
     const targets =
       right === "everything" ? "*" : right === "nothing else" ? [] : right.split(" ").sort();
-    for (const folder of left.split(" ")) written[folder] = targets;
+    for (const folder of left.split(" ")) table[folder] = targets;
   }
-  const enforced = Object.entries(layers)
-    .filter(([folder]) => folder !== "" && folder !== "base")
-    .map(([folder, targets]) => [folder, targets === "*" ? "*" : [...targets].sort()]);
-  expect(written).toEqual(Object.fromEntries(enforced));
+  return table;
+}
+
+function sorted(table: ImportTable): ImportTable {
+  return Object.fromEntries(
+    Object.entries(table).map(([folder, targets]) => [
+      folder,
+      targets === "*" ? "*" : [...targets].sort(),
+    ]),
+  );
+}
+
+test("the import table matches the one that tidy enforces", () => {
+  const { "": _top, base: _base, ...enforced } = layers;
+  expect(writtenTable("Import rules")).toEqual(sorted(enforced));
+});
+
+test("the table of each folder's inside matches the one that tidy enforces", () => {
+  for (const [folder, table] of Object.entries(insides)) {
+    expect(writtenTable(`Inside \`src/${folder}\``), folder).toEqual(sorted(table));
+    for (const name of Object.keys(table)) {
+      expect(existsSync(join(root, "src", folder, name)), `src/${folder}/${name}`).toBe(true);
+    }
+  }
 });
 
 test("ARCHITECTURE.md lists every top-level source folder", () => {

@@ -4,6 +4,7 @@ import { posix } from "node:path";
 import {
   fileExceptions,
   impureNames,
+  insides,
   layers,
   nodeModuleOwners,
   openToAll,
@@ -16,6 +17,9 @@ import { repeatableImplementation, repeatableWrites } from "./repeatable-writes.
 import { codeOnly, importsOf, lineAt } from "./source-text.mjs";
 
 export const maxLines = 500;
+
+/** A file that is this short has room to grow, so it may not be listed as an exception. */
+const comfortableLines = 450;
 
 // The words are split in two so that this file passes its own check.
 const unfinishedMarks = new RegExp(
@@ -44,14 +48,19 @@ const isTest = (path) =>
 const isCode = (path) => /\.(?:ts|tsx|mts|mjs|js)$/.test(path);
 const isGenerated = (path) => path.startsWith("src/wire/generated/");
 
+/** Reports whether the import rules apply to a file. */
+export const isProductCode = (path) =>
+  path.startsWith("src/") && isCode(path) && !isTest(path) && !isGenerated(path);
+
 /**
- * Returns all problems in one file. `allowance` is the file's line limit if it has an exception.
+ * Returns all problems in one file. `exception` is the file's `{ maxLines, reason }` entry in
+ * exceptions.json, which lists files that have one job and need more lines than the usual limit.
  */
-export function checkFile(path, text, allowance) {
+export function checkFile(path, text, exception) {
   if (isGenerated(path)) return [];
   const problems = [...checkMarks(path, text), ...checkMachinePaths(path, text)];
   if (!isCode(path)) return problems;
-  problems.push(...checkLength(path, text, allowance));
+  problems.push(...checkLength(path, text, exception));
   // Tests need no header comment, because their file name identifies the subject.
   if (isTest(path)) return problems;
   problems.push(...checkHeader(path, text));
@@ -63,6 +72,7 @@ export function checkFile(path, text, allowance) {
     return [...problems, { path, line: 1, message }];
   }
   problems.push(...checkImports(path, text, folder));
+  problems.push(...checkInsides(path, text, insides));
   if (pureFolders.includes(folder)) problems.push(...checkPurity(path, text, folder));
   return problems;
 }
@@ -89,18 +99,21 @@ function checkHeader(path, text) {
   return [{ path, line: 1, message }];
 }
 
-function checkLength(path, text, allowance) {
+function checkLength(path, text, exception) {
   const lines = text.split("\n").length - (text.endsWith("\n") ? 1 : 0);
-  const limit = allowance ?? maxLines;
+  const limit = exception?.maxLines ?? maxLines;
   if (lines > limit) {
-    const message = `${lines} lines, and the limit is ${limit}; split the file by responsibility`;
+    const message = `${lines} lines, and the limit is ${limit}; split the file if it has two jobs, or else give it a limit and a reason in tools/tidy/exceptions.json`;
     return [{ path, line: limit + 1, message }];
   }
-  if (allowance !== undefined && lines < allowance) {
-    const next = lines <= maxLines ? "remove its line" : `lower its limit to ${lines}`;
-    return [
-      { path, line: 1, message: `now ${lines} lines: ${next} in tools/tidy/exceptions.json` },
-    ];
+  if (exception === undefined) return [];
+  if (lines <= comfortableLines) {
+    const message = `only ${lines} lines; remove its entry from tools/tidy/exceptions.json`;
+    return [{ path, line: 1, message }];
+  }
+  if (!exception.reason) {
+    const message = `its entry in tools/tidy/exceptions.json has no "reason"; state the file's one job there`;
+    return [{ path, line: 1, message }];
   }
   return [];
 }
@@ -147,6 +160,47 @@ function folderProblem(path, folder, specifier, typeOnly) {
     `src/${folder} may not import src/${other || "*.ts"} (${specifier}); it may import ${may}. ` +
     "Move the shared part down, pass it in as an argument, or import only its type where the table reaches it"
   );
+}
+
+/** Checks a file against each of `tables` that describes one of the folders above it. */
+export function checkInsides(path, text, tables) {
+  return Object.entries(tables).flatMap(([folder, table]) =>
+    checkInside(path, text, folder, table),
+  );
+}
+
+function checkInside(path, text, folder, table) {
+  const own = subfolderOf(path, folder);
+  if (own === undefined || own === "") return [];
+  const name = `src/${folder}/${own}`;
+  const allowed = table[own];
+  if (allowed === undefined) {
+    const message = `the folder ${name} is not in the table of src/${folder}; add it to tools/tidy/layers.mjs and to ARCHITECTURE.md`;
+    return [{ path, line: 1, message }];
+  }
+  return importsOf(text).flatMap(({ specifier, line }) => {
+    if (!specifier.startsWith(".")) return [];
+    const target = posix.join(posix.dirname(path), specifier);
+    const other = subfolderOf(target, folder);
+    if (other === undefined || other === own || allowed.includes(other)) return [];
+    const reason =
+      other === ""
+        ? `the files at the top of src/${folder} assemble its subfolders`
+        : `of its siblings, it may import ${allowed.join(", ") || "none"}`;
+    const message = `${name} may not import ${target}: ${reason}. Move the shared part down, or pass it in as an argument`;
+    return [{ path, line, message }];
+  });
+}
+
+/**
+ * Returns the subfolder of `folder` that contains a file, "" for a file at the top of `folder`, and
+ * undefined for a file outside it.
+ */
+function subfolderOf(path, folder) {
+  const prefix = `src/${folder}/`;
+  if (!path.startsWith(prefix)) return undefined;
+  const parts = path.slice(prefix.length).split("/");
+  return parts.length === 1 ? "" : parts[0];
 }
 
 function nodeProblem(folder, specifier, typeOnly) {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { checkCycles } from "./cycles.mjs";
-import { checkFile, maxLines } from "./rules.mjs";
+import { checkFile, checkInsides, maxLines } from "./rules.mjs";
 import { codeOnly, importsOf } from "./source-text.mjs";
 
 const header = "// A header that says what the file owns.\n";
@@ -106,6 +106,38 @@ describe("imports", () => {
   });
 });
 
+describe("the inside of a folder", () => {
+  const tables = { "store/shop": { model: [], stock: ["model"], sales: ["stock"] } };
+  const problems = (file, specifier) =>
+    checkInsides(`src/store/shop/${file}`, `import type { A } from "${specifier}";`, tables).map(
+      (problem) => problem.message,
+    );
+
+  it("allows declared siblings, a subfolder's own files and other layers", () => {
+    expect(problems("stock/a.ts", "../model/deep/b.ts")).toEqual([]);
+    expect(problems("stock/deep/a.ts", "../b.ts")).toEqual([]);
+    expect(problems("stock/a.ts", "../../shopping/b.ts")).toEqual([]);
+  });
+
+  it("rejects any other sibling, even for a type that is reachable indirectly", () => {
+    expect(problems("model/deep/a.ts", "../../stock/b.ts")).toEqual([
+      expect.stringContaining("src/store/shop/model may not import src/store/shop/stock/b.ts"),
+    ]);
+    expect(problems("sales/a.ts", "../model/b.ts")).toEqual([
+      expect.stringContaining("it may import stock"),
+    ]);
+  });
+
+  it("lets the files at the top import subfolders, but not the reverse", () => {
+    expect(problems("open.ts", "./sales/a.ts")).toEqual([]);
+    expect(problems("sales/a.ts", "../open.ts")).toEqual([expect.stringContaining("assemble")]);
+  });
+
+  it("rejects a subfolder that is missing from the table", () => {
+    expect(problems("misc/a.ts", "./b.ts")).toEqual([expect.stringContaining("not in the table")]);
+  });
+});
+
 describe("purity", () => {
   it("rejects clocks, randomness and timers only in pure folders", () => {
     for (const body of [
@@ -139,14 +171,25 @@ describe("files", () => {
     expect(checkFile("tools/a.mjs", `#!/usr/bin/env node\n${header}`)).toEqual([]);
   });
 
-  it("limits the length, and tightens an exception when the file shrinks", () => {
-    const lines = (count) => header + "a;\n".repeat(count - 1);
+  const lines = (count) => header + "a;\n".repeat(count - 1);
+
+  it("limits the length", () => {
     expect(checkFile("test/a.ts", lines(maxLines))).toEqual([]);
     expect(checkFile("test/a.ts", lines(maxLines + 1))).toHaveLength(1);
-    expect(checkFile("test/a.ts", lines(600), 600)).toEqual([]);
-    expect(checkFile("test/a.ts", lines(601), 600)[0].message).toContain("limit is 600");
-    expect(checkFile("test/a.ts", lines(550), 600)[0].message).toContain("lower its limit to 550");
-    expect(checkFile("test/a.ts", lines(400), 600)[0].message).toContain("remove its line");
+  });
+
+  it("applies the limit of an exception", () => {
+    const exception = { maxLines: 600, reason: "The file is one state machine." };
+    expect(checkFile("test/a.ts", lines(490), exception)).toEqual([]);
+    expect(checkFile("test/a.ts", lines(600), exception)).toEqual([]);
+    expect(checkFile("test/a.ts", lines(601), exception)[0].message).toContain("limit is 600");
+  });
+
+  it("rejects an exception that has no reason or is no longer needed", () => {
+    const message = (count, exception) =>
+      checkFile("test/a.ts", lines(count), exception)[0].message;
+    expect(message(550, { maxLines: 600 })).toContain('has no "reason"');
+    expect(message(400, { maxLines: 600, reason: "One table." })).toContain("remove its entry");
   });
 
   it("rejects markers of unfinished work and machine-specific paths", () => {
@@ -202,5 +245,54 @@ describe("import cycles", () => {
     expect(checkCycles(sources('import type { A } from "./a.ts";'))).toEqual([
       { path: "src/c.ts", line: 1, message },
     ]);
+  });
+});
+
+describe("folder cycles", () => {
+  /** Checks files below src/shop, given as a map from each file to the file that it imports. */
+  const check = (imports) =>
+    checkCycles(
+      new Map(
+        Object.entries(imports).map(([file, specifier]) => [
+          `src/shop/${file}`,
+          `import type { A } from "${specifier}";`,
+        ]),
+      ),
+    );
+
+  it("names the import of each step, at any depth", () => {
+    const problems = check({
+      "x/a/1.ts": "../b/deep/2.ts",
+      "x/b/3.ts": "../c/4.ts",
+      "x/c/deep/5.ts": "../../a/6.ts",
+    });
+    expect(problems).toMatchObject([{ path: "src/shop/x/c/deep/5.ts", line: 1 }]);
+    expect(problems[0].message.split("\n")).toEqual([
+      expect.stringContaining("folders of src/shop/x import each other: c -> a -> b -> c"),
+      "  src/shop/x/c/deep/5.ts:1 imports src/shop/x/a/6.ts",
+      "  src/shop/x/a/1.ts:1 imports src/shop/x/b/deep/2.ts",
+      "  src/shop/x/b/3.ts:1 imports src/shop/x/c/4.ts",
+    ]);
+  });
+
+  it("reports a cycle once, however many imports form it", () => {
+    const imports = { "a/1.ts": "../b/0.ts", "b/2.ts": "../a/0.ts", "b/3.ts": "../a/0.ts" };
+    expect(check(imports)).toHaveLength(1);
+  });
+
+  it("allows two paths to the same folder", () => {
+    const imports = { "a/1.ts": "../b/0.ts", "a/2.ts": "../c/0.ts", "b/3.ts": "../c/0.ts" };
+    expect(check(imports)).toEqual([]);
+  });
+
+  it("does not treat a folder's own files as a sibling of its subfolders", () => {
+    expect(check({ "1.ts": "./a/0.ts", "a/2.ts": "../0.ts" })).toEqual([]);
+  });
+
+  it("exempts tests and their helpers", () => {
+    for (const file of ["b/2.test.ts", "b/2.member.test.ts"]) {
+      expect(check({ "a/1.ts": "../b/0.ts", [file]: "../a/0.ts" })).toEqual([]);
+    }
+    expect(check({ "a/1.ts": "../b/0.ts", "b/testing/2.ts": "../../a/0.ts" })).toEqual([]);
   });
 });

@@ -37,11 +37,11 @@ const exceptions = JSON.parse(readFileSync(join(root, "tools/tidy/exceptions.jso
 const files = listFiles().filter(
   (path) => wanted.length === 0 || wanted.some((prefix) => path.startsWith(prefix)),
 );
-const problems = files.flatMap((path) => checkFile(path, read(path), exceptions.maxLines[path]));
+const problems = files.flatMap((path) => checkFile(path, read(path), exceptions[path]));
 problems.push(...files.filter(isTestFile).flatMap((path) => checkKind(path, read)));
 const sources = files.filter((path) => /\.(?:tsx?|m?js)$/.test(path));
 problems.push(...checkCycles(new Map(sources.map((path) => [path, read(path)]))));
-for (const path of Object.keys(exceptions.maxLines)) {
+for (const path of Object.keys(exceptions)) {
   if (!existsSync(join(root, path))) {
     problems.push({
       path,
