@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, expect, test, vi } from "vitest";
 import { patience } from "../src/base/testing/patience.ts";
-import type { WorkerView } from "../src/scheduler/transfer/api.ts";
+import type { WorkerView } from "../src/scheduler/commands/api/api.ts";
 import { removeFolder } from "./support/remove-folder.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));

@@ -15,10 +15,13 @@ import { systemNetwork } from "../src/io/net/network.ts";
 import { systemProcesses } from "../src/io/process/processes.ts";
 import { groupMembers } from "../src/io/testing/group-members.ts";
 import { systemClock } from "../src/io/time/clock.ts";
-import { channelsIn } from "../src/scheduler/agent/worker-channel.ts";
-import { createInstances } from "../src/scheduler/instance/create-instances.ts";
-import type { AgentMessage, WorkerMessage } from "../src/scheduler/instance/types.ts";
-import { type WorkerSpecInput, workerSpecSchema } from "../src/scheduler/model/worker-spec.ts";
+import { channelsIn } from "../src/scheduler/agent/assignment/worker-channel.ts";
+import { createInstances } from "../src/scheduler/agent/instance/create-instances.ts";
+import type { AgentMessage, WorkerMessage } from "../src/scheduler/agent/instance/types.ts";
+import {
+  type WorkerSpecInput,
+  workerSpecSchema,
+} from "../src/scheduler/shared/model/worker-spec.ts";
 import { Worker } from "../src/scheduler/worker/worker.ts";
 import { removeFolder } from "./support/remove-folder.ts";
 

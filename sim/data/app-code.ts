@@ -2,7 +2,10 @@
 
 import { Readable } from "node:stream";
 import { tarOf } from "../../src/io/archive/testing/archives.ts";
-import { type SplitArchive, splitArchive } from "../../src/scheduler/artifacts/shared-chunks.ts";
+import {
+  type SplitArchive,
+  splitArchive,
+} from "../../src/scheduler/shared/artifacts/shared-chunks.ts";
 import { databaseHeader } from "./app-files.ts";
 
 export type AppCode = (version: number, hasSeeds: boolean) => SplitArchive;

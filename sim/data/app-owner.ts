@@ -2,25 +2,25 @@
 
 import { OperationError } from "../../src/base/operation-error.ts";
 import { delay } from "../../src/io/time/delay.ts";
-import { storeSplitArchive } from "../../src/scheduler/artifacts/stored-artifacts.ts";
-import { changeData } from "../../src/scheduler/control/change-data.ts";
-import { ControlError } from "../../src/scheduler/control/control-error.ts";
-import { type DeployObserver, deploy } from "../../src/scheduler/control/deploy.ts";
-import { rollBackWorker } from "../../src/scheduler/control/roll-back.ts";
+import type { CreateRequest } from "../../src/scheduler/commands/api/api.ts";
+import { changeData } from "../../src/scheduler/commands/data/change-data.ts";
+import { type DeployObserver, deploy } from "../../src/scheduler/commands/deploy/deploy.ts";
+import { outcomeOf } from "../../src/scheduler/commands/view/change-outcome.ts";
+import { ClusterWatch } from "../../src/scheduler/commands/view/cluster-watch.ts";
+import { rollBackWorker } from "../../src/scheduler/commands/workers/roll-back.ts";
+import { storeSplitArchive } from "../../src/scheduler/shared/artifacts/stored-artifacts.ts";
 import {
   type Author,
   type Changed,
   findWorker,
   restartWorker,
   stopWorker,
-} from "../../src/scheduler/control/worker-changes.ts";
-import type { DataRecord } from "../../src/scheduler/model/kept-data.ts";
-import { keys } from "../../src/scheduler/model/keys.ts";
-import { putJson } from "../../src/scheduler/store/store.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
-import type { CreateRequest } from "../../src/scheduler/transfer/api.ts";
-import { outcomeOf } from "../../src/scheduler/view/change-outcome.ts";
-import { ClusterWatch } from "../../src/scheduler/view/cluster-watch.ts";
+} from "../../src/scheduler/shared/changes/worker-changes.ts";
+import { ControlError } from "../../src/scheduler/shared/model/control-error.ts";
+import type { DataRecord } from "../../src/scheduler/shared/model/kept-data.ts";
+import { keys } from "../../src/scheduler/shared/model/keys.ts";
+import { putJson } from "../../src/scheduler/shared/store/store.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { EventLog } from "../event-log.ts";
 import type { AppCode } from "./app-code.ts";
 import { appName, dataFolder } from "./app-files.ts";

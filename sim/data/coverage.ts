@@ -9,8 +9,7 @@ import { Session } from "node:inspector/promises";
 import { fileURLToPath } from "node:url";
 
 /** The omitted files of artifacts/ work only in the store. */
-const movesFiles =
-  /\/src\/scheduler\/(artifacts\/(?!stored-|shared-|artifact-).*|.*\/(replace-data|settle-restore|interrupted-restores)\.js)$/;
+const movesFiles = /\/src\/scheduler\/(.*\/(releases|kept-data)\/.*|.*\/replace-data\.js)$/;
 const [seeds, stride] = [150, 251];
 
 const session = new Session();

@@ -9,10 +9,10 @@
 // Once the faults end, the app must run again without any command, and a further deploy must succeed.
 
 import { Random } from "../../src/base/random.ts";
-import { type DataRecord, dataRecordSchema } from "../../src/scheduler/model/kept-data.ts";
-import { keys } from "../../src/scheduler/model/keys.ts";
-import { recordOf } from "../../src/scheduler/store/record.ts";
-import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { type DataRecord, dataRecordSchema } from "../../src/scheduler/shared/model/kept-data.ts";
+import { keys } from "../../src/scheduler/shared/model/keys.ts";
+import { recordOf } from "../../src/scheduler/shared/store/record.ts";
+import { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { Violation } from "../checkers/history.ts";
 import { EventLog } from "../event-log.ts";
 import { EventQueue, type ScheduledEvent } from "../world/event-queue.ts";

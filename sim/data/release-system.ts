@@ -7,7 +7,7 @@ import type { Owner } from "../../src/io/disk/untrusted-tree.ts";
 import { isAppUser } from "../../src/io/process/run-as.ts";
 import type { MemoryFileSystem } from "../../src/io/testing/memory-file-system.ts";
 import type { CallHooks } from "../../src/io/testing/memory-tree-disk.ts";
-import type { ReleaseSystem } from "../../src/scheduler/artifacts/release-system.ts";
+import type { ReleaseSystem } from "../../src/scheduler/agent/kept-data/release-system.ts";
 
 export const users = ["portal-app-shop", "www-data"] as const;
 

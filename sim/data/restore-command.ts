@@ -4,17 +4,17 @@ import { dirname, join } from "node:path/posix";
 import { OperationError } from "../../src/base/operation-error.ts";
 import type { Owner } from "../../src/io/disk/untrusted-tree.ts";
 import type { MemoryFileSystem } from "../../src/io/testing/memory-file-system.ts";
-import { inspectKeptData } from "../../src/scheduler/artifacts/kept-inventory.ts";
-import { prepareStaging } from "../../src/scheduler/artifacts/place-restored-data.ts";
-import { ownRecord, replaceData } from "../../src/scheduler/control/replace-data.ts";
-import { settleRestore } from "../../src/scheduler/control/settle-restore.ts";
+import { ownRecord, replaceData } from "../../src/scheduler/commands/data/replace-data.ts";
+import { readClusterState } from "../../src/scheduler/planner/state/cluster-state.ts";
 import {
   type Author,
   type Changed,
   stopWorker,
-} from "../../src/scheduler/control/worker-changes.ts";
-import { readClusterState } from "../../src/scheduler/planner/cluster-state.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+} from "../../src/scheduler/shared/changes/worker-changes.ts";
+import { inspectKeptData } from "../../src/scheduler/shared/kept-data/kept-inventory.ts";
+import { prepareStaging } from "../../src/scheduler/shared/kept-data/place-restored-data.ts";
+import { settleRestore } from "../../src/scheduler/shared/kept-data/settle-restore.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import { ProcessLife } from "../world/process-life.ts";
 import {
   appName,

@@ -3,15 +3,15 @@
 import { join } from "node:path/posix";
 import type { Random } from "../../src/base/random.ts";
 import type { Inode } from "../../src/io/testing/memory-file-system.ts";
+import type { InstanceOptions } from "../../src/scheduler/agent/instance/types.ts";
 import type { FakeProcess } from "../../src/scheduler/agent/testing/fake-processes.ts";
 import {
   describeMissingPaths,
   inspectKeptData,
-} from "../../src/scheduler/artifacts/kept-inventory.ts";
-import { hasPlacement } from "../../src/scheduler/artifacts/place-restored-data.ts";
-import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
-import type { DataRecord } from "../../src/scheduler/model/kept-data.ts";
-import { releaseSlot } from "../../src/scheduler/model/names.ts";
+} from "../../src/scheduler/shared/kept-data/kept-inventory.ts";
+import { hasPlacement } from "../../src/scheduler/shared/kept-data/place-restored-data.ts";
+import type { DataRecord } from "../../src/scheduler/shared/model/kept-data.ts";
+import { releaseSlot } from "../../src/scheduler/shared/model/names.ts";
 import type { EventLog } from "../event-log.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import {

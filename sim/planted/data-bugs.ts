@@ -3,10 +3,10 @@
 
 import { readTextFile, writeTextFile } from "../../src/io/disk/text-file.ts";
 import type { TreeDisk } from "../../src/io/disk/tree-disk.ts";
-import { InterruptedRestores } from "../../src/scheduler/agent/interrupted-restores.ts";
-import { KeptDirectories } from "../../src/scheduler/artifacts/kept-directories.ts";
-import { KeptLinker } from "../../src/scheduler/artifacts/kept-linker.ts";
-import { ReleaseUsers } from "../../src/scheduler/artifacts/release-users.ts";
+import { InterruptedRestores } from "../../src/scheduler/agent/kept-data/interrupted-restores.ts";
+import { KeptDirectories } from "../../src/scheduler/agent/kept-data/kept-directories.ts";
+import { KeptLinker } from "../../src/scheduler/agent/kept-data/kept-linker.ts";
+import { ReleaseUsers } from "../../src/scheduler/agent/releases/release-users.ts";
 import { DataMachine } from "../data/data-machine.ts";
 import type { FaultKind } from "../data/steps.ts";
 import { replaceMethod } from "./patch.ts";

@@ -2,11 +2,11 @@
 // decisions, the lease guarantees between the store and the agent, and the handling of stale state.
 // The simulator must find each bug within its stated number of seeds.
 
-import { PlanBuilder } from "../../src/scheduler/planner/plan-builder.ts";
-import type { Condition } from "../../src/scheduler/store/store.ts";
-import { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
-import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
-import { InstanceTraffic } from "../../src/scheduler/traffic/instance-traffic.ts";
+import { InstanceTraffic } from "../../src/scheduler/agent/traffic/instance-traffic.ts";
+import { PlanBuilder } from "../../src/scheduler/planner/plan/plan-builder.ts";
+import type { Condition } from "../../src/scheduler/shared/store/store.ts";
+import { MemoryClient } from "../../src/scheduler/shared/store/testing/memory-client.ts";
+import { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { SeedSearch } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";
 

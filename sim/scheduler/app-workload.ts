@@ -5,28 +5,28 @@
 // release command, and the variable BROKEN names a process that crashes.
 
 import type { Random } from "../../src/base/random.ts";
+import type { InstanceOptions } from "../../src/scheduler/agent/instance/types.ts";
 import type { FakeProcess } from "../../src/scheduler/agent/testing/fake-processes.ts";
-import { applyWorkers } from "../../src/scheduler/control/apply-workers.ts";
-import { ControlError } from "../../src/scheduler/control/control-error.ts";
-import { rollBackWorker } from "../../src/scheduler/control/roll-back.ts";
+import { rollBackWorker } from "../../src/scheduler/commands/workers/roll-back.ts";
+import { applyWorkers } from "../../src/scheduler/shared/changes/apply-workers.ts";
 import {
   type Author,
   deleteWorker,
   scaleWorker,
   stopWorker,
-} from "../../src/scheduler/control/worker-changes.ts";
-import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
-import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
-import { appOf, releaseSlot } from "../../src/scheduler/model/names.ts";
+} from "../../src/scheduler/shared/changes/worker-changes.ts";
+import { ControlError } from "../../src/scheduler/shared/model/control-error.ts";
+import { keys, prefixes } from "../../src/scheduler/shared/model/keys.ts";
+import { appOf, releaseSlot } from "../../src/scheduler/shared/model/names.ts";
 import {
   deploymentRecordSchema,
   orderRecordSchema,
   workerRecordSchema,
-} from "../../src/scheduler/model/records.ts";
-import { type WorkerSpec, workerSpecSchema } from "../../src/scheduler/model/worker-spec.ts";
-import { recordOf, recordsUnder } from "../../src/scheduler/store/record.ts";
-import type { Store } from "../../src/scheduler/store/store.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+} from "../../src/scheduler/shared/model/records.ts";
+import { type WorkerSpec, workerSpecSchema } from "../../src/scheduler/shared/model/worker-spec.ts";
+import { recordOf, recordsUnder } from "../../src/scheduler/shared/store/record.ts";
+import type { Store } from "../../src/scheduler/shared/store/store.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { Violation } from "../checkers/history.ts";
 
 export const simulatedApp = "shop";

@@ -1,13 +1,13 @@
 // Checks that the scheduler has converged, which means that exactly the desired instances are
 // running. The check uses the processes and the stored keys, not the planner's own view.
 
-import { prefixes } from "../../src/scheduler/model/keys.ts";
+import { prefixes } from "../../src/scheduler/shared/model/keys.ts";
 import type {
   DeploymentRecord,
   OrderRecord,
   WorkerRecord,
-} from "../../src/scheduler/model/records.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+} from "../../src/scheduler/shared/model/records.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import { findRoutingDivergence } from "./routing.ts";
 import type { SimMachine } from "./sim-machine.ts";
 

@@ -2,9 +2,9 @@
 // leadership. With network delays alone, such a late placement occurs only once in several hundred
 // seeds.
 
-import { plannerElection, prefixes } from "../../src/scheduler/model/keys.ts";
-import type { Change, Condition } from "../../src/scheduler/store/store.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { plannerElection, prefixes } from "../../src/scheduler/shared/model/keys.ts";
+import type { Change, Condition } from "../../src/scheduler/shared/store/store.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 
 export class LatePlans {
   /** The recorded transactions, each with the election key that it is conditional on. */

@@ -1,11 +1,14 @@
 // Checks that the views which users see agree with the simulated processes, once the cluster has
 // converged. The expected values come from the processes and the stored results, not from reports.
 
-import { clusterStateOf, clusterStatePrefixes } from "../../src/scheduler/planner/cluster-state.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
-import type { WorkerStatus, WorkerView } from "../../src/scheduler/transfer/api.ts";
-import { agentViews } from "../../src/scheduler/view/agent-view.ts";
-import { workerViews } from "../../src/scheduler/view/worker-view.ts";
+import type { WorkerStatus, WorkerView } from "../../src/scheduler/commands/api/api.ts";
+import { agentViews } from "../../src/scheduler/commands/view/agent-view.ts";
+import { workerViews } from "../../src/scheduler/commands/view/worker-view.ts";
+import {
+  clusterStateOf,
+  clusterStatePrefixes,
+} from "../../src/scheduler/planner/state/cluster-state.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { SimMachine } from "./sim-machine.ts";
 
 /** Describes the first report that is false, or returns undefined if there is none. */

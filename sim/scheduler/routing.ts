@@ -1,9 +1,12 @@
 // Checks the keys that route traffic. Discovery keys must list only ready instances at all times.
 // Once the scheduler has converged, the endpoint and listener records must match the processes.
 
-import type { EndpointRecord, ListenerRecord } from "../../src/scheduler/model/endpoint-records.ts";
-import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import type {
+  EndpointRecord,
+  ListenerRecord,
+} from "../../src/scheduler/shared/model/endpoint-records.ts";
+import { keys, prefixes } from "../../src/scheduler/shared/model/keys.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { SimMachine } from "./sim-machine.ts";
 
 /** The service name under which the workload publishes a worker. */

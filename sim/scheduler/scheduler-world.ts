@@ -7,10 +7,10 @@
 // the reported status must agree with them.
 
 import { Random } from "../../src/base/random.ts";
-import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
-import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
-import { appOf } from "../../src/scheduler/model/names.ts";
-import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import type { InstanceOptions } from "../../src/scheduler/agent/instance/types.ts";
+import { keys, prefixes } from "../../src/scheduler/shared/model/keys.ts";
+import { appOf } from "../../src/scheduler/shared/model/names.ts";
+import { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { Violation } from "../checkers/history.ts";
 import { EventLog } from "../event-log.ts";
 import { EventQueue } from "../world/event-queue.ts";

@@ -8,18 +8,22 @@ import type { Random } from "../../src/base/random.ts";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import type { Timer } from "../../src/io/time/clock.ts";
 import { Agent, type AgentDependencies } from "../../src/scheduler/agent/agent.ts";
-import { AgentDirectory } from "../../src/scheduler/agent/agent-directory.ts";
-import type { Guard } from "../../src/scheduler/agent/lease-watchdog.ts";
+import { AgentDirectory } from "../../src/scheduler/agent/directory/agent-directory.ts";
+import type { CreateInstance, InstanceOptions } from "../../src/scheduler/agent/instance/types.ts";
+import type { Guard } from "../../src/scheduler/agent/lease/lease-watchdog.ts";
 import {
   type FakeProcess,
   FakeProcesses,
 } from "../../src/scheduler/agent/testing/fake-processes.ts";
-import type { CreateInstance, InstanceOptions } from "../../src/scheduler/instance/types.ts";
+import { fakeTraffic } from "../../src/scheduler/agent/traffic/testing/fake-traffic.ts";
 import { PlannerLoop } from "../../src/scheduler/planner/planner-loop.ts";
-import type { Change, Condition, StoreDependencies } from "../../src/scheduler/store/store.ts";
-import type { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
-import { fakeTraffic } from "../../src/scheduler/traffic/testing/fake-traffic.ts";
+import type {
+  Change,
+  Condition,
+  StoreDependencies,
+} from "../../src/scheduler/shared/store/store.ts";
+import type { MemoryClient } from "../../src/scheduler/shared/store/testing/memory-client.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import { type MachineTime, MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";

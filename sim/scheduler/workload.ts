@@ -2,16 +2,19 @@
 // make to them.
 
 import type { Random } from "../../src/base/random.ts";
-import { ControlError } from "../../src/scheduler/control/control-error.ts";
-import { rebalance } from "../../src/scheduler/control/rebalance.ts";
-import { restartInstance } from "../../src/scheduler/control/restart-instance.ts";
-import { runSchedule } from "../../src/scheduler/control/run-schedule.ts";
-import type { Author } from "../../src/scheduler/control/worker-changes.ts";
-import { keys } from "../../src/scheduler/model/keys.ts";
-import type { WorkerRecord } from "../../src/scheduler/model/records.ts";
-import { type WorkerSpecInput, workerSpecSchema } from "../../src/scheduler/model/worker-spec.ts";
-import type { Store } from "../../src/scheduler/store/store.ts";
-import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { rebalance } from "../../src/scheduler/commands/cluster/rebalance.ts";
+import { restartInstance } from "../../src/scheduler/commands/workers/restart-instance.ts";
+import { runSchedule } from "../../src/scheduler/commands/workers/run-schedule.ts";
+import type { Author } from "../../src/scheduler/shared/changes/worker-changes.ts";
+import { ControlError } from "../../src/scheduler/shared/model/control-error.ts";
+import { keys } from "../../src/scheduler/shared/model/keys.ts";
+import type { WorkerRecord } from "../../src/scheduler/shared/model/records.ts";
+import {
+  type WorkerSpecInput,
+  workerSpecSchema,
+} from "../../src/scheduler/shared/model/worker-spec.ts";
+import type { Store } from "../../src/scheduler/shared/store/store.ts";
+import type { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 
 const run = { command: ["run"] };
 const update = { healthyMs: 1_000, maxParallel: 2 };

@@ -1,6 +1,6 @@
 // Recognizes the keys that the scheduler writes, which the live feed hides by default.
 
-import { keys, prefixes } from "../scheduler/model/keys.ts";
+import { keys, prefixes } from "../scheduler/shared/model/keys.ts";
 
 const schedulerPrefixes = [
   prefixes.all,

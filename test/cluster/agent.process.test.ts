@@ -9,9 +9,12 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { patience, patienceMs } from "../../src/base/testing/patience.ts";
 import { Client, compare, op } from "../../src/client/index.ts";
 import { groupMembers } from "../../src/io/testing/group-members.ts";
-import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
-import type { StateRecord } from "../../src/scheduler/model/records.ts";
-import { type WorkerSpecInput, workerSpecSchema } from "../../src/scheduler/model/worker-spec.ts";
+import { keys, prefixes } from "../../src/scheduler/shared/model/keys.ts";
+import type { StateRecord } from "../../src/scheduler/shared/model/records.ts";
+import {
+  type WorkerSpecInput,
+  workerSpecSchema,
+} from "../../src/scheduler/shared/model/worker-spec.ts";
 import { removeFolder } from "../support/remove-folder.ts";
 import { portalScript, type Server, startPortal } from "../support/servers.mjs";
 import { measureStretch } from "../support/stretch.ts";

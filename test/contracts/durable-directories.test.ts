@@ -6,7 +6,7 @@ import { ManualClock } from "../../src/io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { FileStore } from "../../src/micro/store/file-store.ts";
 import { PodVolume } from "../../src/operations/statefulset/pod-volume.ts";
-import { AgentDirectory } from "../../src/scheduler/agent/agent-directory.ts";
+import { AgentDirectory } from "../../src/scheduler/agent/directory/agent-directory.ts";
 import { restoreMember } from "../../src/store/member/snapshot/restore-member.ts";
 import { writeDatabaseFile } from "../../src/store/member/snapshot/write-database-file.ts";
 import { testOptions } from "../../src/store/member/testing/member-world.ts";

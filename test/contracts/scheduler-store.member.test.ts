@@ -8,9 +8,9 @@ import { Client, PortalError } from "../../src/client/index.ts";
 import { LiveView } from "../../src/client/watch/live-view.ts";
 import { systemClock } from "../../src/io/time/clock.ts";
 import { Portal } from "../../src/portal.ts";
-import { ClientStore } from "../../src/scheduler/store/client-store.ts";
-import type { Entry, KeyChange, Store } from "../../src/scheduler/store/store.ts";
-import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
+import { ClientStore } from "../../src/scheduler/shared/store/client-store.ts";
+import type { Entry, KeyChange, Store } from "../../src/scheduler/shared/store/store.ts";
+import { MemoryStore } from "../../src/scheduler/shared/store/testing/memory-store.ts";
 import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 

@@ -13,8 +13,8 @@ import { runGateway } from "../../dist/src/cli/server/gateway-command.js";
 import { runGrpcProxy } from "../../dist/src/cli/server/grpc-proxy-command.js";
 import { runServer } from "../../dist/src/cli/server/server-command.js";
 import { systemClock } from "../../dist/src/io/time/clock.js";
-import { MemoryStore } from "../../dist/src/scheduler/store/testing/memory-store.js";
-import { transferRoutes } from "../../dist/src/scheduler/transfer/routes.js";
+import { MemoryStore } from "../../dist/src/scheduler/shared/store/testing/memory-store.js";
+import { transferRoutes } from "../../dist/src/scheduler/transfer/rest/routes.js";
 import { exportLines } from "./exports.mjs";
 
 const parts = [exportLines(), commandLines(), routeLines(), messageLines()];

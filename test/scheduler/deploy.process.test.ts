@@ -8,7 +8,7 @@ import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
-import type { WorkerView } from "../../src/scheduler/transfer/api.ts";
+import type { WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import { freePorts } from "../support/free-ports.mjs";
 import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
 import { measureStretch } from "../support/stretch.ts";

@@ -8,7 +8,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
-import type { AgentView, HistoryView, WorkerView } from "../../src/scheduler/transfer/api.ts";
+import type { AgentView, HistoryView, WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import {
   type Scheduler,
   type SchedulerProcess,

@@ -6,7 +6,7 @@ import { get } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { WorkerView } from "../../src/scheduler/transfer/api.ts";
+import type { WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import { freePorts } from "../support/free-ports.mjs";
 import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
 

@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { WorkerView } from "../../src/scheduler/transfer/api.ts";
+import type { WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import { type Scheduler, startScheduler } from "../support/scheduler.mjs";
 
 let scheduler: Scheduler;

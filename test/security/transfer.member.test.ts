@@ -6,8 +6,8 @@ import { join } from "node:path";
 import fastify from "fastify";
 import { expect, test } from "vitest";
 import { Client } from "../../src/client/index.ts";
-import { ClientStore } from "../../src/scheduler/store/client-store.ts";
-import { transferRoutes } from "../../src/scheduler/transfer/routes.ts";
+import { ClientStore } from "../../src/scheduler/shared/store/client-store.ts";
+import { transferRoutes } from "../../src/scheduler/transfer/rest/routes.ts";
 import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
 import { AuthFixture } from "../../src/store/server/testing/auth-fixture.ts";
 

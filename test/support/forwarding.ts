@@ -19,9 +19,12 @@ import { onTestFinished } from "vitest";
 import { silentLogger as log } from "../../src/base/log/logger.ts";
 import { systemNetwork as network } from "../../src/io/net/network.ts";
 import { ManualClock } from "../../src/io/testing/manual-clock.ts";
-import type { EndpointRecord, ListenerRecord } from "../../src/scheduler/model/endpoint-records.ts";
-import type { Site } from "../../src/scheduler/model/site.ts";
-import { AddressTable } from "../../src/scheduler/traffic/address-table.ts";
+import { AddressTable } from "../../src/scheduler/agent/forwarder/address-table.ts";
+import type {
+  EndpointRecord,
+  ListenerRecord,
+} from "../../src/scheduler/shared/model/endpoint-records.ts";
+import type { Site } from "../../src/scheduler/shared/model/site.ts";
 import { freePorts } from "./free-ports.mjs";
 
 export type Way = "plain port" | "site port" | "domain";

@@ -1,6 +1,6 @@
 // Type declarations for scheduler.mjs.
 
-import type { AgentList, WorkerView } from "../../src/scheduler/transfer/api.ts";
+import type { AgentList, WorkerView } from "../../src/scheduler/commands/api/api.ts";
 import type { Cluster, MemberKind } from "./cluster.mjs";
 
 export interface SchedulerOptions {

@@ -39,7 +39,7 @@ export const slowTests = readFileSync(new URL("slow-tests.txt", import.meta.url)
 export const smokeTests = [
   "src/store/server/member-auth.",
   "src/store/server/native/native-client.",
-  "src/scheduler/transfer/routes.member.",
+  "src/scheduler/transfer/rest/routes.member.",
   "src/dashboard/server/key-routes.",
   "src/micro/service/service.test.",
   "src/groupcache/consistency.",

@@ -133,11 +133,11 @@ class Graph {
   /** Returns the dependencies that cannot be seen in the file's text. */
   #implied(path) {
     if (path === program) return this.#below("src/launch");
-    if (path === "src/scheduler/traffic/forwarder-supervisor.ts")
+    if (path === "src/scheduler/agent/traffic/forwarder-supervisor.ts")
       return ["src/scheduler/agent/forwarder-process.ts"];
-    if (path === "src/scheduler/agent/guard-supervisor.ts")
+    if (path === "src/scheduler/agent/guard/guard-supervisor.ts")
       return ["src/scheduler/agent/guard-process.ts"];
-    if (path === "src/scheduler/instance/create-instances.ts")
+    if (path === "src/scheduler/agent/instance/create-instances.ts")
       return this.#below("src/scheduler/worker");
     if (path.startsWith("bin/")) return [program];
     if (/^test\/dashboard\/.*\.process\./.test(path)) return [program, ...this.#below(page)];

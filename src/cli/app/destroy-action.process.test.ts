@@ -10,9 +10,9 @@ import { Client } from "../../client/index.ts";
 import { writeTree } from "../../io/archive/testing/archives.ts";
 import { Portal } from "../../portal.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
-import { putJson } from "../../scheduler/store/store.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
+import { putJson } from "../../scheduler/shared/store/store.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 

@@ -5,13 +5,17 @@
 // data. It could not finish an interrupted run either, once it had revoked itself.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { archiveSecrets, eraseFiles, findRemains } from "../../scheduler/control/app-remains.ts";
-import { inStopOrder } from "../../scheduler/control/apply-workers.ts";
-import { changeData } from "../../scheduler/control/change-data.ts";
-import type { Goal } from "../../scheduler/control/wait-for-goal.ts";
-import { type Author, deleteWorker } from "../../scheduler/control/worker-changes.ts";
-import { appOf } from "../../scheduler/model/names.ts";
-import { listTokens, revokeToken } from "../../scheduler/tokens/deploy-tokens.ts";
+import { changeData } from "../../scheduler/commands/data/change-data.ts";
+import { listTokens, revokeToken } from "../../scheduler/commands/tokens/deploy-tokens.ts";
+import type { Goal } from "../../scheduler/commands/view/wait-for-goal.ts";
+import {
+  archiveSecrets,
+  eraseFiles,
+  findRemains,
+} from "../../scheduler/commands/workers/app-remains.ts";
+import { inStopOrder } from "../../scheduler/shared/changes/apply-workers.ts";
+import { type Author, deleteWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { appOf } from "../../scheduler/shared/model/names.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { awaitGoal } from "../worker/operation-actions.ts";

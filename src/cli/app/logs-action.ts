@@ -1,7 +1,7 @@
 // Implements `portal logs`, which shows the output of an app's processes or of its commands.
 
 import { UsageError } from "../../base/operation-error.ts";
-import { buildSlot, releaseSlot } from "../../scheduler/model/names.ts";
+import { buildSlot, releaseSlot } from "../../scheduler/shared/model/names.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { type LogFlags, printLogs } from "../worker/observe-actions.ts";
 import { type AppFlags, appNameOf } from "./find-app.ts";

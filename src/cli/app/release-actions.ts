@@ -2,22 +2,30 @@
 
 import { dirname } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { hasKeptData } from "../../scheduler/control/app-remains.ts";
-import { readSpecs } from "../../scheduler/control/apply-workers.ts";
+import type { CreateRequest } from "../../scheduler/commands/api/api.ts";
+import { adoptWorkers } from "../../scheduler/commands/app-file/adopt-workers.ts";
+import { type AppFile, parseAppFile } from "../../scheduler/commands/app-file/app-file.ts";
 import {
   awaitOutcome,
   type DeployObserver,
   deploy as deployWorker,
-} from "../../scheduler/control/deploy.ts";
-import { rollBackWorker } from "../../scheduler/control/roll-back.ts";
-import { type Author, type Changed, scaleWorker } from "../../scheduler/control/worker-changes.ts";
-import { adoptWorkers } from "../../scheduler/import/adopt-workers.ts";
-import { type AppFile, parseAppFile } from "../../scheduler/import/app-file.ts";
-import { readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
-import { hasProcesses, isPlaceholder, processSpecs } from "../../scheduler/model/processes.ts";
-import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
-import type { CreateRequest } from "../../scheduler/transfer/api.ts";
-import { visibleChanges } from "../../scheduler/view/visible-changes.ts";
+} from "../../scheduler/commands/deploy/deploy.ts";
+import { readLocalArtifact } from "../../scheduler/commands/local-code/local-artifact.ts";
+import { visibleChanges } from "../../scheduler/commands/view/visible-changes.ts";
+import { hasKeptData } from "../../scheduler/commands/workers/app-remains.ts";
+import { rollBackWorker } from "../../scheduler/commands/workers/roll-back.ts";
+import { readSpecs } from "../../scheduler/shared/changes/apply-workers.ts";
+import {
+  type Author,
+  type Changed,
+  scaleWorker,
+} from "../../scheduler/shared/changes/worker-changes.ts";
+import {
+  hasProcesses,
+  isPlaceholder,
+  processSpecs,
+} from "../../scheduler/shared/model/processes.ts";
+import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import {
   noteLeftBehind,

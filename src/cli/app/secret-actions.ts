@@ -2,27 +2,27 @@
 // generation, which is checked and rolled back like a deploy. No message may quote a value.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { check } from "../../scheduler/control/check.ts";
-import { prepareSecrets } from "../../scheduler/control/import-secrets.ts";
-import { editWorker, readWorkerHistory } from "../../scheduler/control/roll-back.ts";
-import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
+import { createRequestSchema } from "../../scheduler/commands/api/api.ts";
+import type { Variables } from "../../scheduler/commands/import/draft.ts";
+import { editWorker, readWorkerHistory } from "../../scheduler/commands/workers/roll-back.ts";
+import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
+import { prepareSecrets } from "../../scheduler/shared/changes/import-secrets.ts";
 import {
   type Author,
   type Changed,
   createWorker,
   findWorker,
   noSuchWorker,
-} from "../../scheduler/control/worker-changes.ts";
-import type { Variables } from "../../scheduler/import/draft.ts";
-import { hasProcesses, isApp, isPlaceholder } from "../../scheduler/model/processes.ts";
-import { applyEdits, type Edit } from "../../scheduler/model/spec-edits.ts";
+} from "../../scheduler/shared/changes/worker-changes.ts";
+import { check } from "../../scheduler/shared/model/check.ts";
+import { hasProcesses, isApp, isPlaceholder } from "../../scheduler/shared/model/processes.ts";
+import { applyEdits, type Edit } from "../../scheduler/shared/model/spec-edits.ts";
 import {
   variableSchema,
   type WorkerSpec,
   withCount,
   workerSpecSchema,
-} from "../../scheduler/model/worker-spec.ts";
-import { createRequestSchema } from "../../scheduler/transfer/api.ts";
+} from "../../scheduler/shared/model/worker-spec.ts";
 import { askSecret } from "../ask-password.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { printViews, type WaitFlags } from "../worker/report-changes.ts";

@@ -1,12 +1,12 @@
 // Implements `portal status`, which shows one app as a whole or lists all apps.
 
 import { escapeLine } from "../../base/text/escape-controls.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import type { WorkerView } from "../../scheduler/transfer/api.ts";
-import type { AppView, DomainView } from "../../scheduler/transfer/app-api.ts";
-import { backupProblems } from "../../scheduler/view/agent-view.ts";
-import { appViews, readApp } from "../../scheduler/view/app-view.ts";
-import { readSpaceProblems } from "../../scheduler/view/space-problems.ts";
+import type { WorkerView } from "../../scheduler/commands/api/api.ts";
+import type { AppView, DomainView } from "../../scheduler/commands/api/app-api.ts";
+import { backupProblems } from "../../scheduler/commands/view/agent-view.ts";
+import { appViews, readApp } from "../../scheduler/commands/view/app-view.ts";
+import { readSpaceProblems } from "../../scheduler/commands/view/space-problems.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import {

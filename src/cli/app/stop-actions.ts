@@ -1,14 +1,14 @@
 // Implements `portal stop`, `start` and `restart`, which act on all processes of an app.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { type Changed, restartWorker } from "../../scheduler/control/worker-changes.ts";
-import { prefixes } from "../../scheduler/model/keys.ts";
-import { appOf, isOneOffName } from "../../scheduler/model/names.ts";
-import { isPlaceholder } from "../../scheduler/model/processes.ts";
-import { type WorkerRecord, workerRecordSchema } from "../../scheduler/model/records.ts";
-import { recordsUnder } from "../../scheduler/store/record.ts";
-import type { Store } from "../../scheduler/store/store.ts";
-import { noSuchApp } from "../../scheduler/view/app-view.ts";
+import { noSuchApp } from "../../scheduler/commands/view/app-view.ts";
+import { type Changed, restartWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { prefixes } from "../../scheduler/shared/model/keys.ts";
+import { appOf, isOneOffName } from "../../scheduler/shared/model/names.ts";
+import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
+import { type WorkerRecord, workerRecordSchema } from "../../scheduler/shared/model/records.ts";
+import { recordsUnder } from "../../scheduler/shared/store/record.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { reportChanges, type WaitFlags } from "../worker/report-changes.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";

@@ -7,11 +7,15 @@ import type { HostPort } from "../../base/text/address.ts";
 import { Client } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Portal } from "../../portal.ts";
-import type { Author } from "../../scheduler/control/worker-changes.ts";
-import { keys, prefixes } from "../../scheduler/model/keys.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
-import { createToken, type DeployToken, parseToken } from "../../scheduler/tokens/deploy-tokens.ts";
-import { TokenClient } from "../../scheduler/tokens/token-client.ts";
+import {
+  createToken,
+  type DeployToken,
+  parseToken,
+} from "../../scheduler/commands/tokens/deploy-tokens.ts";
+import { TokenClient } from "../../scheduler/commands/tokens/token-client.ts";
+import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
+import { keys, prefixes } from "../../scheduler/shared/model/keys.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { openDeployServer } from "./deploy-server.ts";
 
 test("a flood of connections displaces slow strangers, but not a token's calls", async () => {

@@ -11,9 +11,9 @@ import {
 } from "../../base/text/address.ts";
 import { underlyingSocket } from "../../io/net/tls-accept.ts";
 import { externalHost } from "../../micro/transport/calls/address.ts";
-import type { StoreDependencies } from "../../scheduler/store/store.ts";
-import { updateIdentity } from "../../scheduler/tokens/deploy-tokens.ts";
-import { tokenRoutes } from "../../scheduler/tokens/token-routes.ts";
+import { updateIdentity } from "../../scheduler/commands/tokens/deploy-tokens.ts";
+import type { StoreDependencies } from "../../scheduler/shared/store/store.ts";
+import { tokenRoutes } from "../../scheduler/transfer/tokens/token-routes.ts";
 import { shareConnections } from "./share-connections.ts";
 import { createServer, listen, type RunningTransfer } from "./transfer-server.ts";
 

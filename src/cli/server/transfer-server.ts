@@ -15,9 +15,9 @@ import { limitHeaders, maxHeaderBytes } from "../../io/net/http-header-limits.ts
 import { RejectionLog } from "../../io/net/rejection-log.ts";
 import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
-import { limitBodies } from "../../scheduler/transfer/request-bodies.ts";
-import { transferRoutes } from "../../scheduler/transfer/routes.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
+import { limitBodies } from "../../scheduler/transfer/http/request-bodies.ts";
+import { transferRoutes } from "../../scheduler/transfer/rest/routes.ts";
 import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
 import { shareConnections } from "./share-connections.ts";
 

@@ -31,7 +31,9 @@ export async function withAdminLogin(
     // The machine has not been set up, or the user is not root.
     return globals;
   }
-  const saved = (await import("../../scheduler/import/env-file.ts")).parseSystemdEnvFile(text);
+  const saved = (await import("../../scheduler/commands/import/env-file.ts")).parseSystemdEnvFile(
+    text,
+  );
   return {
     ...globals,
     endpoints: saved.PORTAL_ENDPOINTS?.split(",") ?? globals.endpoints,

@@ -27,7 +27,7 @@ import { listSettingsPaths } from "../../operations/server-backup/restore-server
 import { serverFiles } from "../../operations/server-backup/server-files.ts";
 import { settingsPath } from "../../operations/setup/layout.ts";
 import { SettingsFile } from "../../operations/setup/settings-file.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { rejectArguments } from "../app/find-app.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";

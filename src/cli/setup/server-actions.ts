@@ -16,8 +16,8 @@ import type { Roster, RosterServer } from "../../operations/setup/cluster/roster
 import { syncServer } from "../../operations/setup/cluster/sync-server.ts";
 import { settingsPath } from "../../operations/setup/layout.ts";
 import { machineSettings } from "../../operations/setup/machine-settings.ts";
-import { drainAgent } from "../../scheduler/control/drain-agent.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { drainAgent } from "../../scheduler/commands/cluster/drain-agent.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { awaitGoal } from "../worker/operation-actions.ts";

@@ -23,9 +23,9 @@ import {
 } from "../../operations/server-backup/restored-addresses.ts";
 import { serverFiles } from "../../operations/server-backup/server-files.ts";
 import { frontDoorSocket } from "../../operations/setup/layout.ts";
-import { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
-import { probeDomain } from "../../scheduler/front-door/probe-domain.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { CaddyAdmin } from "../../scheduler/agent/front-door/caddy-admin.ts";
+import { probeDomain } from "../../scheduler/agent/front-door/probe-domain.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { askSecret } from "../ask-password.ts";
 import { type CommandRun, confirm } from "../commands/command-run.ts";
 import { describe, readServer } from "./data-actions.ts";

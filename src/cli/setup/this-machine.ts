@@ -8,7 +8,7 @@ import { takeFlock } from "../../io/lock/flock.ts";
 import { systemHost as host } from "../../io/process/system-host.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { tryAddress } from "../../scheduler/agent/member-probe.ts";
+import { tryAddress } from "../../scheduler/agent/lease/member-probe.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 
 export const connect = (own: ClientOptions) =>

@@ -6,10 +6,14 @@ import {
   drainAgent,
   endDrain,
   noSuchAgent,
-} from "../../scheduler/control/drain-agent.ts";
-import { rebalance } from "../../scheduler/control/rebalance.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { agentView, agentViewOrLost, agentViews } from "../../scheduler/view/agent-view.ts";
+} from "../../scheduler/commands/cluster/drain-agent.ts";
+import { rebalance } from "../../scheduler/commands/cluster/rebalance.ts";
+import {
+  agentView,
+  agentViewOrLost,
+  agentViews,
+} from "../../scheduler/commands/view/agent-view.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal } from "./operation-actions.ts";

@@ -6,10 +6,13 @@ import { InterruptedError, OperationError, UsageError } from "../../base/operati
 import { platform } from "../../io/platform/platform.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { connectConsole } from "../../scheduler/console/connect-console.ts";
-import { ConsoleChannel, maxPayloadBytes } from "../../scheduler/console/console-channel.ts";
-import { ControlError } from "../../scheduler/control/control-error.ts";
-import type { Author } from "../../scheduler/control/worker-changes.ts";
+import { connectConsole } from "../../scheduler/commands/console/connect-console.ts";
+import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
+import { ControlError } from "../../scheduler/shared/model/control-error.ts";
+import {
+  ConsoleChannel,
+  maxPayloadBytes,
+} from "../../scheduler/shared/protocols/console-channel.ts";
 import { type CliIo, writeOut } from "../cli-io.ts";
 import type { Cli } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";

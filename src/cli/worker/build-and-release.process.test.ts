@@ -13,7 +13,7 @@ import { writeTree } from "../../io/archive/testing/archives.ts";
 import { Portal } from "../../portal.ts";
 import type { Agent } from "../../scheduler/agent/agent.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 

@@ -1,9 +1,9 @@
 // Prints the output of a deploy's build and release commands while the command line waits.
 
-import { readTimedLines } from "../../scheduler/control/read-log.ts";
-import { buildSlot, releaseSlot } from "../../scheduler/model/names.ts";
-import type { WorkerState } from "../../scheduler/planner/cluster-state.ts";
-import type { Store } from "../../scheduler/store/store.ts";
+import { readTimedLines } from "../../scheduler/commands/monitoring/read-log.ts";
+import type { WorkerState } from "../../scheduler/planner/state/cluster-state.ts";
+import { buildSlot, releaseSlot } from "../../scheduler/shared/model/names.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 
 export class CommandOutput implements Disposable {
   readonly #store: Store;

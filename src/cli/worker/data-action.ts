@@ -1,9 +1,9 @@
 // Implements `portal worker data`, which lists, moves and deletes the kept data of workers.
 
 import { UsageError } from "../../base/operation-error.ts";
-import { changeData, type DataChange } from "../../scheduler/control/change-data.ts";
-import type { Goal } from "../../scheduler/control/wait-for-goal.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { changeData, type DataChange } from "../../scheduler/commands/data/change-data.ts";
+import type { Goal } from "../../scheduler/commands/view/wait-for-goal.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { dataText } from "./describe.ts";
 import { awaitGoal } from "./operation-actions.ts";

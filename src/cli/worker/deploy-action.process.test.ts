@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Client } from "../../client/index.ts";
 import { tarOf, writeTree } from "../../io/archive/testing/archives.ts";
 import { Portal } from "../../portal.ts";
-import { keys } from "../../scheduler/model/keys.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 

@@ -1,17 +1,20 @@
-// Implements `portal worker deploy`: converts its arguments into a request for control/deploy.ts,
+// Implements `portal worker deploy`: converts its arguments into a request for deploy/deploy.ts,
 // and prints the progress.
 
 import { stat } from "node:fs/promises";
 import { isAbsolute, join, relative, sep } from "node:path";
 import { UsageError } from "../../base/operation-error.ts";
-import { hasKeptData } from "../../scheduler/control/app-remains.ts";
-import { type DeployRequest, deploy as deployWorker } from "../../scheduler/control/deploy.ts";
-import { prepareSecrets } from "../../scheduler/control/import-secrets.ts";
-import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
-import { readLocalArtifact } from "../../scheduler/import/local-artifact.ts";
-import type { Artifact } from "../../scheduler/model/artifact.ts";
-import { isPlaceholder } from "../../scheduler/model/processes.ts";
-import type { WorkerRecord } from "../../scheduler/model/records.ts";
+import {
+  type DeployRequest,
+  deploy as deployWorker,
+} from "../../scheduler/commands/deploy/deploy.ts";
+import { readLocalArtifact } from "../../scheduler/commands/local-code/local-artifact.ts";
+import { hasKeptData } from "../../scheduler/commands/workers/app-remains.ts";
+import { prepareSecrets } from "../../scheduler/shared/changes/import-secrets.ts";
+import type { Author, Changed } from "../../scheduler/shared/changes/worker-changes.ts";
+import type { Artifact } from "../../scheduler/shared/model/artifact.ts";
+import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
+import type { WorkerRecord } from "../../scheduler/shared/model/records.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { printingObserver, printViews } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";

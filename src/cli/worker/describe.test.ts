@@ -1,6 +1,6 @@
 import picocolors from "picocolors";
 import { expect, test } from "vitest";
-import type { InstanceView } from "../../scheduler/transfer/api.ts";
+import type { InstanceView } from "../../scheduler/commands/api/api.ts";
 import { instanceTable } from "./describe.ts";
 
 test("shows a progress column only when an instance reports progress", () => {

@@ -3,8 +3,6 @@
 import { formatAddress } from "../../base/text/address.ts";
 import { escapeLine } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
-import { releaseId } from "../../scheduler/model/artifact.ts";
-import { stableAddress } from "../../scheduler/model/ports.ts";
 import type {
   AgentView,
   EventView,
@@ -13,7 +11,9 @@ import type {
   JobView,
   WorkerStatus,
   WorkerView,
-} from "../../scheduler/transfer/api.ts";
+} from "../../scheduler/commands/api/api.ts";
+import { releaseId } from "../../scheduler/shared/model/artifact.ts";
+import { stableAddress } from "../../scheduler/shared/model/ports.ts";
 import type { Colors } from "../cli-io.ts";
 import { plainTable } from "../output/plain-table.ts";
 

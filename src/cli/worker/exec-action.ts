@@ -10,10 +10,13 @@ import { platform } from "../../io/platform/platform.ts";
 import { spawnForeground } from "../../io/process/foreground.ts";
 import { commandAs, findUser } from "../../io/process/run-as.ts";
 import { requireDirectory, requireProgram } from "../../io/process/spawn-checks.ts";
-import { EnvironmentError, resolveVariables } from "../../scheduler/agent/environment.ts";
-import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
-import { inherit } from "../../scheduler/instance/create-instances.ts";
-import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
+import {
+  EnvironmentError,
+  resolveVariables,
+} from "../../scheduler/agent/assignment/environment.ts";
+import { inherit } from "../../scheduler/agent/instance/create-instances.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError } from "../exit-code.ts";
 import { attachConsole, isTerminal } from "./attach-console.ts";

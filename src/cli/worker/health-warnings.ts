@@ -1,8 +1,8 @@
 // Finds the settings with which a broken service can pass for a successful deploy.
 
-import { portNames, probeVariables, trafficPort } from "../../scheduler/model/ports.ts";
-import { isApp } from "../../scheduler/model/processes.ts";
-import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
+import { portNames, probeVariables, trafficPort } from "../../scheduler/shared/model/ports.ts";
+import { isApp } from "../../scheduler/shared/model/processes.ts";
+import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
 
 /**
  * Returns one warning for each weakness. Each names the flag or setting that removes it. The

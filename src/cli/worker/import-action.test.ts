@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { parseCalendar } from "../../scheduler/import/systemd-unit.ts";
-import { nextRunAt } from "../../scheduler/view/schedule-view.ts";
+import { parseCalendar } from "../../scheduler/commands/import/systemd-unit.ts";
+import { nextRunAt } from "../../scheduler/commands/view/schedule-view.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 

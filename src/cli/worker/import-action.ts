@@ -4,16 +4,20 @@
 import { stringify } from "yaml";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeControls, escapeLine } from "../../base/text/escape-controls.ts";
-import { type Applied, applyWorkers, readSpecs } from "../../scheduler/control/apply-workers.ts";
-import { type Author, matchesSpec } from "../../scheduler/control/worker-changes.ts";
-import type { Format } from "../../scheduler/import/formats.ts";
+import type { Format } from "../../scheduler/commands/import/formats.ts";
 import {
   type ImportedWorker,
   type ImportSelection,
   type ValidatedWorkers,
   validateDrafts,
-} from "../../scheduler/import/validate-drafts.ts";
-import { withCount } from "../../scheduler/model/worker-spec.ts";
+} from "../../scheduler/commands/import/validate-drafts.ts";
+import {
+  type Applied,
+  applyWorkers,
+  readSpecs,
+} from "../../scheduler/shared/changes/apply-workers.ts";
+import { type Author, matchesSpec } from "../../scheduler/shared/changes/worker-changes.ts";
+import { withCount } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { commandOf } from "./describe.ts";

@@ -5,15 +5,19 @@ import { StringDecoder } from "node:string_decoder";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeOutput } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
-import { check } from "../../scheduler/control/check.ts";
-import { findAppLogs } from "../../scheduler/control/find-app-logs.ts";
-import { rangeOf } from "../../scheduler/control/log-range.ts";
-import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";
-import { maxLines } from "../../scheduler/control/read-log.ts";
-import { readAgentUsage, readWorkerUsage } from "../../scheduler/control/read-usage.ts";
-import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
-import type { UsageSpan } from "../../scheduler/model/records.ts";
-import { logsQuerySchema, type UsageView } from "../../scheduler/transfer/api.ts";
+import { logsQuerySchema, type UsageView } from "../../scheduler/commands/api/api.ts";
+import { findAppLogs } from "../../scheduler/commands/monitoring/find-app-logs.ts";
+import { rangeOf } from "../../scheduler/commands/monitoring/log-range.ts";
+import {
+  findLogs,
+  logSourceList,
+  readLogSources,
+} from "../../scheduler/commands/monitoring/log-sources.ts";
+import { maxLines } from "../../scheduler/commands/monitoring/read-log.ts";
+import { readAgentUsage, readWorkerUsage } from "../../scheduler/commands/monitoring/read-usage.ts";
+import { readWorkerLogs } from "../../scheduler/commands/monitoring/worker-logs.ts";
+import { check } from "../../scheduler/shared/model/check.ts";
+import type { UsageSpan } from "../../scheduler/shared/model/records.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";

@@ -1,14 +1,14 @@
 // Implements the commands that act on instances and leave a worker's specification unchanged.
 
 import { InterruptedError, OperationError, UsageError } from "../../base/operation-error.ts";
-import { restartInstance } from "../../scheduler/control/restart-instance.ts";
-import { runSchedule } from "../../scheduler/control/run-schedule.ts";
-import { signalWorker } from "../../scheduler/control/signal-worker.ts";
-import { type Goal, waitForGoal } from "../../scheduler/control/wait-for-goal.ts";
-import { instanceId } from "../../scheduler/model/names.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import type { Store } from "../../scheduler/store/store.ts";
-import { workerView } from "../../scheduler/view/worker-view.ts";
+import { type Goal, waitForGoal } from "../../scheduler/commands/view/wait-for-goal.ts";
+import { workerView } from "../../scheduler/commands/view/worker-view.ts";
+import { restartInstance } from "../../scheduler/commands/workers/restart-instance.ts";
+import { runSchedule } from "../../scheduler/commands/workers/run-schedule.ts";
+import { signalWorker } from "../../scheduler/commands/workers/signal-worker.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
+import { instanceId } from "../../scheduler/shared/model/names.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { shouldWait, type WaitFlags } from "./report-changes.ts";

@@ -2,10 +2,10 @@
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeLine } from "../../base/text/escape-controls.ts";
-import type { WorkerToApply } from "../../scheduler/control/apply-workers.ts";
-import { appliedView, previewWorkers } from "../../scheduler/control/preview-workers.ts";
-import type { Author } from "../../scheduler/control/worker-changes.ts";
-import { validateDrafts } from "../../scheduler/import/validate-drafts.ts";
+import { validateDrafts } from "../../scheduler/commands/import/validate-drafts.ts";
+import { appliedView, previewWorkers } from "../../scheduler/commands/workers/preview-workers.ts";
+import type { WorkerToApply } from "../../scheduler/shared/changes/apply-workers.ts";
+import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import type { ForeignFile } from "./spec-file.ts";

@@ -1,11 +1,11 @@
 // Implements `portal worker prune`, which deletes unused code and imported secrets.
 
-import { pruneArtifacts } from "../../scheduler/artifacts/artifact-pruner.ts";
-import { pruneSecrets } from "../../scheduler/control/import-secrets.ts";
-import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import { processSpecs } from "../../scheduler/model/processes.ts";
-import { isAuthError } from "../../scheduler/store/auth-errors.ts";
+import { pruneArtifacts } from "../../scheduler/shared/artifacts/artifact-pruner.ts";
+import { pruneSecrets } from "../../scheduler/shared/changes/import-secrets.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
+import { processSpecs } from "../../scheduler/shared/model/processes.ts";
+import { isAuthError } from "../../scheduler/shared/store/auth-errors.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { withOperator } from "./scheduler-run.ts";
 

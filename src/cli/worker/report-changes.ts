@@ -1,21 +1,21 @@
 // Reports the result of a command that changes workers, as text or JSON, and waits for the change
 // if requested.
 
-import type { Applied } from "../../scheduler/control/apply-workers.ts";
-import type { DeployObserver } from "../../scheduler/control/deploy.ts";
-import { findLeftBehind } from "../../scheduler/control/left-behind.ts";
-import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
-import { unkeptEventKind } from "../../scheduler/model/kept-data.ts";
-import { prefixes } from "../../scheduler/model/keys.ts";
-import { eventRecordSchema } from "../../scheduler/model/records.ts";
-import { domainsOf } from "../../scheduler/model/site.ts";
-import { changedSecrets } from "../../scheduler/model/spec-edits.ts";
-import { addressProblems, addressStates } from "../../scheduler/planner/addresses.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { recordsUnder } from "../../scheduler/store/record.ts";
-import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
-import { secretWarnings } from "../../scheduler/view/visible-changes.ts";
-import { workerView } from "../../scheduler/view/worker-view.ts";
+import type { DeployObserver } from "../../scheduler/commands/deploy/deploy.ts";
+import { findLeftBehind } from "../../scheduler/commands/deploy/left-behind.ts";
+import type { AwaitedChange } from "../../scheduler/commands/view/change-outcome.ts";
+import { secretWarnings } from "../../scheduler/commands/view/visible-changes.ts";
+import { workerView } from "../../scheduler/commands/view/worker-view.ts";
+import { addressProblems, addressStates } from "../../scheduler/planner/plan/addresses.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
+import type { Applied } from "../../scheduler/shared/changes/apply-workers.ts";
+import type { Author, Changed } from "../../scheduler/shared/changes/worker-changes.ts";
+import { unkeptEventKind } from "../../scheduler/shared/model/kept-data.ts";
+import { prefixes } from "../../scheduler/shared/model/keys.ts";
+import { eventRecordSchema } from "../../scheduler/shared/model/records.ts";
+import { domainsOf } from "../../scheduler/shared/model/site.ts";
+import { changedSecrets } from "../../scheduler/shared/model/spec-edits.ts";
+import { recordsUnder } from "../../scheduler/shared/store/record.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { CommandOutput } from "./command-output.ts";

@@ -3,7 +3,7 @@
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { UsageError } from "../../base/operation-error.ts";
-import type { TokenClient } from "../../scheduler/tokens/token-client.ts";
+import type { TokenClient } from "../../scheduler/commands/tokens/token-client.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 
 /** The order of precedence is --endpoints, PORTAL_TOKEN, PORTAL_ENDPOINTS and the saved login. */
@@ -41,8 +41,10 @@ export async function tokenClientOf(
   source: string,
   login?: string,
 ): Promise<TokenClient> {
-  const { parseAddresses, parseToken } = await import("../../scheduler/tokens/deploy-tokens.ts");
-  const { TokenClient } = await import("../../scheduler/tokens/token-client.ts");
+  const { parseAddresses, parseToken } = await import(
+    "../../scheduler/commands/tokens/deploy-tokens.ts"
+  );
+  const { TokenClient } = await import("../../scheduler/commands/tokens/token-client.ts");
   const token = parseToken(text);
   if (!token) {
     const hint = "copy the whole line that `portal token create` prints";

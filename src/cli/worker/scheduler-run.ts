@@ -5,8 +5,8 @@ import { randomUUID } from "node:crypto";
 import { userInfo } from "node:os";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { ControlError, needsStoreAccess } from "../../scheduler/control/control-error.ts";
-import type { Author } from "../../scheduler/control/worker-changes.ts";
+import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
+import { ControlError, needsStoreAccess } from "../../scheduler/shared/model/control-error.ts";
 import { type CommandRun, singleArgument } from "../commands/command-run.ts";
 import { findTokenClient } from "./saved-login.ts";
 
@@ -38,8 +38,8 @@ export function explainControlError(error: unknown): never {
 
 async function withStore<Result>(run: CommandRun, use: Action<Result>): Promise<Result> {
   const [{ ClientStore }, { EventWriter }] = await Promise.all([
-    import("../../scheduler/store/client-store.ts"),
-    import("../../scheduler/events/event-writer.ts"),
+    import("../../scheduler/shared/store/client-store.ts"),
+    import("../../scheduler/shared/store/event-writer.ts"),
   ]);
   const by = run.globals.user ?? userName();
   return run.withClient((client) => {

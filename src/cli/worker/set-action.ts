@@ -4,24 +4,31 @@
 import { parse } from "yaml";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
-import { check } from "../../scheduler/control/check.ts";
+import { createRequestSchema } from "../../scheduler/commands/api/api.ts";
+import type { Fields, Variables } from "../../scheduler/commands/import/draft.ts";
+import { editWorker } from "../../scheduler/commands/workers/roll-back.ts";
+import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
 import {
   prepareSecrets,
   refuseSecretsAsVariables,
-} from "../../scheduler/control/import-secrets.ts";
-import { editWorker } from "../../scheduler/control/roll-back.ts";
-import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
-import { findWorker, noSuchWorker } from "../../scheduler/control/worker-changes.ts";
-import type { Fields, Variables } from "../../scheduler/import/draft.ts";
+} from "../../scheduler/shared/changes/import-secrets.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { check } from "../../scheduler/shared/model/check.ts";
 import {
   applyEdits,
   type Edit,
   valueAt,
   variableFields,
-} from "../../scheduler/model/spec-edits.ts";
-import { defaultUpdateOrder, type SpecOrigin } from "../../scheduler/model/update-defaults.ts";
-import { type WorkerSpec, withCount, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
-import { createRequestSchema } from "../../scheduler/transfer/api.ts";
+} from "../../scheduler/shared/model/spec-edits.ts";
+import {
+  defaultUpdateOrder,
+  type SpecOrigin,
+} from "../../scheduler/shared/model/update-defaults.ts";
+import {
+  type WorkerSpec,
+  withCount,
+  workerSpecSchema,
+} from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { parseDurationMs, parseSize } from "../text/parse-number.ts";
 import { noteLeftBehind, reportChanges, type WaitFlags } from "./report-changes.ts";

@@ -10,12 +10,20 @@ import {
   type Imported,
   type Source,
   type Variables,
-} from "../../scheduler/import/draft.ts";
-import { noteSkippedLines, parseEnvFile, plainDialect } from "../../scheduler/import/env-file.ts";
-import { maxFileBytes, readBytes } from "../../scheduler/import/files.ts";
-import { type Format, formatOf, importers } from "../../scheduler/import/formats.ts";
-import { parseData, preserveScalarText, syntaxErrorOf } from "../../scheduler/import/parse-data.ts";
-import { templateOf } from "../../scheduler/import/systemd-unit.ts";
+} from "../../scheduler/commands/import/draft.ts";
+import {
+  noteSkippedLines,
+  parseEnvFile,
+  plainDialect,
+} from "../../scheduler/commands/import/env-file.ts";
+import { maxFileBytes, readBytes } from "../../scheduler/commands/import/files.ts";
+import { type Format, formatOf, importers } from "../../scheduler/commands/import/formats.ts";
+import {
+  parseData,
+  preserveScalarText,
+  syntaxErrorOf,
+} from "../../scheduler/commands/import/parse-data.ts";
+import { templateOf } from "../../scheduler/commands/import/systemd-unit.ts";
 import { type CliIo, readAll } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 

@@ -5,10 +5,14 @@ import { UsageError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../io/disk/durable-folder.ts";
 import { writeTextFile } from "../../io/disk/text-file.ts";
-import { archiveSecrets, findRemains } from "../../scheduler/control/app-remains.ts";
-import { isImportedSecret } from "../../scheduler/control/import-secrets.ts";
-import type { Store } from "../../scheduler/store/store.ts";
-import { createToken, listTokens, revokeToken } from "../../scheduler/tokens/deploy-tokens.ts";
+import {
+  createToken,
+  listTokens,
+  revokeToken,
+} from "../../scheduler/commands/tokens/deploy-tokens.ts";
+import { archiveSecrets, findRemains } from "../../scheduler/commands/workers/app-remains.ts";
+import { isImportedSecret } from "../../scheduler/shared/changes/import-secrets.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 import { askSecret } from "../ask-password.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";

@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import { SteppedClock } from "../../io/testing/stepped-clock.ts";
-import { rollBackWorker } from "../../scheduler/control/roll-back.ts";
+import type { AwaitedChange } from "../../scheduler/commands/view/change-outcome.ts";
+import { rollBackWorker } from "../../scheduler/commands/workers/roll-back.ts";
+import { PlanWorld, specOf, type TestSpec } from "../../scheduler/planner/testing/plan-world.ts";
 import {
   createWorker,
   deleteWorker,
@@ -8,10 +10,8 @@ import {
   restartWorker,
   scaleWorker,
   stopWorker,
-} from "../../scheduler/control/worker-changes.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import { PlanWorld, specOf, type TestSpec } from "../../scheduler/planner/testing/plan-world.ts";
-import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
+} from "../../scheduler/shared/changes/worker-changes.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
 import { waitForChanges } from "./wait-for-changes.ts";
 
 const web = { name: "web", count: 2 };

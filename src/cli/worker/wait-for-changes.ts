@@ -2,21 +2,21 @@
 
 import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { buildSlot, releaseSlot } from "../../scheduler/model/names.ts";
-import { isApp } from "../../scheduler/model/processes.ts";
-import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
-import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
-import type { Store } from "../../scheduler/store/store.ts";
-import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
+import type { InstanceView, WorkerView } from "../../scheduler/commands/api/api.ts";
 import {
   type AwaitedChange,
   type ChangeOutcome,
   outcomeOf,
-} from "../../scheduler/view/change-outcome.ts";
-import { ClusterWatch } from "../../scheduler/view/cluster-watch.ts";
-import { whyReasons } from "../../scheduler/view/why-view.ts";
-import { workerViews } from "../../scheduler/view/worker-view.ts";
+} from "../../scheduler/commands/view/change-outcome.ts";
+import { ClusterWatch } from "../../scheduler/commands/view/cluster-watch.ts";
+import { whyReasons } from "../../scheduler/commands/view/why-view.ts";
+import { workerViews } from "../../scheduler/commands/view/worker-view.ts";
+import { dependenciesOf } from "../../scheduler/planner/plan/dependencies.ts";
+import type { ClusterState } from "../../scheduler/planner/state/cluster-state.ts";
+import { buildSlot, releaseSlot } from "../../scheduler/shared/model/names.ts";
+import { isApp } from "../../scheduler/shared/model/processes.ts";
+import { isCurrent, type WorkerRecord } from "../../scheduler/shared/model/records.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 import { onInterrupt } from "../interrupt.ts";
 import type { CommandOutput } from "./command-output.ts";
 import { lastOutputText } from "./describe.ts";

@@ -1,14 +1,14 @@
 // Implements `portal worker webhook`.
 
 import { UsageError } from "../../base/operation-error.ts";
+import { webhookRequestSchema } from "../../scheduler/commands/api/operations-api.ts";
 import {
   readWebhook,
   removeWebhook,
   setWebhook,
   testWebhook,
-} from "../../scheduler/alerts/webhook.ts";
-import { check } from "../../scheduler/control/check.ts";
-import { webhookRequestSchema } from "../../scheduler/transfer/operations-api.ts";
+} from "../../scheduler/commands/monitoring/webhook.ts";
+import { check } from "../../scheduler/shared/model/check.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { age } from "./describe.ts";
 import { withOperator } from "./scheduler-run.ts";

@@ -3,12 +3,18 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "../../base/operation-error.ts";
-import { hasKeptData } from "../../scheduler/control/app-remains.ts";
-import { inStopOrder, readSpecs } from "../../scheduler/control/apply-workers.ts";
-import { check } from "../../scheduler/control/check.ts";
-import { applyAfterPreview } from "../../scheduler/control/preview-workers.ts";
-import { rollBackWorker } from "../../scheduler/control/roll-back.ts";
-import { specOfRequest } from "../../scheduler/control/spec-of-request.ts";
+import { createRequestSchema } from "../../scheduler/commands/api/api.ts";
+import { readHistory } from "../../scheduler/commands/view/history-view.ts";
+import { secretWarnings, visibleChanges } from "../../scheduler/commands/view/visible-changes.ts";
+import { readWhy } from "../../scheduler/commands/view/why-view.ts";
+import { jobViews, workerList, workerView } from "../../scheduler/commands/view/worker-view.ts";
+import { hasKeptData } from "../../scheduler/commands/workers/app-remains.ts";
+import { applyAfterPreview } from "../../scheduler/commands/workers/preview-workers.ts";
+import { rollBackWorker } from "../../scheduler/commands/workers/roll-back.ts";
+import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
+import { currentResults } from "../../scheduler/planner/plan/replica-set.ts";
+import { readClusterState, type WorkerState } from "../../scheduler/planner/state/cluster-state.ts";
+import { inStopOrder, readSpecs } from "../../scheduler/shared/changes/apply-workers.ts";
 import {
   type Author,
   type Changed,
@@ -19,19 +25,13 @@ import {
   restartWorker,
   scaleWorker,
   stopWorker,
-} from "../../scheduler/control/worker-changes.ts";
-import { prefixes } from "../../scheduler/model/keys.ts";
-import { isApp } from "../../scheduler/model/processes.ts";
-import type { WorkerRecord } from "../../scheduler/model/records.ts";
-import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
-import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
-import { readClusterState, type WorkerState } from "../../scheduler/planner/cluster-state.ts";
-import { currentResults } from "../../scheduler/planner/replica-set.ts";
-import { createRequestSchema } from "../../scheduler/transfer/api.ts";
-import { readHistory } from "../../scheduler/view/history-view.ts";
-import { secretWarnings, visibleChanges } from "../../scheduler/view/visible-changes.ts";
-import { readWhy } from "../../scheduler/view/why-view.ts";
-import { jobViews, workerList, workerView } from "../../scheduler/view/worker-view.ts";
+} from "../../scheduler/shared/changes/worker-changes.ts";
+import { check } from "../../scheduler/shared/model/check.ts";
+import { prefixes } from "../../scheduler/shared/model/keys.ts";
+import { isApp } from "../../scheduler/shared/model/processes.ts";
+import type { WorkerRecord } from "../../scheduler/shared/model/records.ts";
+import { jsonSchemaOf, recordSchemas } from "../../scheduler/shared/model/schemas.ts";
+import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import {
@@ -93,7 +93,9 @@ export async function apply(run: CommandRun, words: string[], flags: ApplyFlags)
     return importParsedFiles(run, [content], { ...flags, replace: true });
   }
   await withAuthor(run, async (author) => {
-    const { resolveArtifactPaths } = await import("../../scheduler/import/local-artifact.ts");
+    const { resolveArtifactPaths } = await import(
+      "../../scheduler/commands/local-code/local-artifact.ts"
+    );
     const { requests, artifacts, sources } = await resolveArtifactPaths(content, file, {
       store: author.store,
       omitsSecretFiles: author.isRemote,

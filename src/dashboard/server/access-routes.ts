@@ -8,9 +8,12 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { unreachable } from "../../base/assert.ts";
 import { type Client, type ErrorReason, hasReason, PortalError } from "../../client/index.ts";
-import { lockoutWarnings, type Revocation } from "../../scheduler/control/lockout-warnings.ts";
-import { confirmedName } from "../../scheduler/transfer/callers.ts";
-import { sessionCookie } from "../../scheduler/transfer/session.ts";
+import {
+  lockoutWarnings,
+  type Revocation,
+} from "../../scheduler/commands/cluster/lockout-warnings.ts";
+import { confirmedName } from "../../scheduler/transfer/http/callers.ts";
+import { sessionCookie } from "../../scheduler/transfer/http/session.ts";
 import type { AccessChange, AccessPreview, RolesView, UsersView } from "../admin-api.ts";
 import { grantedRangeOf, rangeOf, scopeOf } from "./key-scopes.ts";
 import { parseInput, RequestError } from "./request-error.ts";

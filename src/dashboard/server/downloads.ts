@@ -5,7 +5,7 @@
 
 import { Readable } from "node:stream";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { rejectCrossSiteChange } from "../../scheduler/transfer/session.ts";
+import { rejectCrossSiteChange } from "../../scheduler/transfer/http/session.ts";
 import { RequestError } from "./request-error.ts";
 
 const maxDownloads = 4;

@@ -3,7 +3,7 @@
 import type { FastifyRequest } from "fastify";
 import type { Client } from "../../client/index.ts";
 import type { SecretKeys } from "../../operations/key-files/secret-keys.ts";
-import type { RequestTokens } from "../../scheduler/transfer/session.ts";
+import type { RequestTokens } from "../../scheduler/transfer/http/session.ts";
 import type { ClusterMonitor } from "./cluster-monitor.ts";
 import type { Downloads } from "./downloads.ts";
 

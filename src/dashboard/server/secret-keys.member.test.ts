@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/index.ts";
 import { destinationKey } from "../../operations/server-backup/backup-settings.ts";
-import { keys, prefixes, serverKeys, tokenKeys } from "../../scheduler/model/keys.ts";
+import { keys, prefixes, serverKeys, tokenKeys } from "../../scheduler/shared/model/keys.ts";
 import { isStoreShared, startTestDashboard, type TestDashboard } from "../testing/dashboard.ts";
 import { EventStream } from "./event-stream.ts";
 import { watchKeys } from "./watch-keys.ts";

@@ -6,7 +6,7 @@ import { z } from "zod";
 import type { Permission } from "../../client/auth.ts";
 import { type Client, hasReason } from "../../client/index.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
-import { sessionCookie, userCookie } from "../../scheduler/transfer/session.ts";
+import { sessionCookie, userCookie } from "../../scheduler/transfer/http/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
 import { parseInput, RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";

@@ -7,8 +7,8 @@ import Fastify, { type InjectOptions } from "fastify";
 import { patienceMs } from "../../base/testing/patience.ts";
 import { Client, op } from "../../client/index.ts";
 import { Portal, type PortalOptions } from "../../portal.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
-import { transferRoutes } from "../../scheduler/transfer/routes.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
+import { transferRoutes } from "../../scheduler/transfer/rest/routes.ts";
 import { httpGetText } from "../../store/proxy/fetch-metrics.ts";
 import { dashboardPlugin } from "../server/plugin.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { FileStore } from "../../micro/store/file-store.ts";
-import { AgentDirectory } from "../../scheduler/agent/agent-directory.ts";
+import { AgentDirectory } from "../../scheduler/agent/directory/agent-directory.ts";
 import { caseBlindDisk } from "../testing/case-blind-disk.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import type { Disk } from "./disk.ts";

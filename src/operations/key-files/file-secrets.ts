@@ -1,7 +1,7 @@
 // Finds the secrets of the workers that a file itself defines. The store cannot name them yet, for
 // example when a whole cluster is imported into an empty one.
 
-import { keys, prefixes } from "../../scheduler/model/keys.ts";
+import { keys, prefixes } from "../../scheduler/shared/model/keys.ts";
 import type { ByteString } from "./byte-string.ts";
 import type { KeyFile } from "./key-file.ts";
 

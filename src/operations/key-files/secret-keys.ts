@@ -13,8 +13,8 @@ import { z } from "zod";
 import { mapConcurrently } from "../../base/async/concurrently.ts";
 import { latin1 } from "../../base/bytes.ts";
 import { type Client, hasReason, type KeyValue } from "../../client/index.ts";
-import { isImportedSecret } from "../../scheduler/control/import-secrets.ts";
-import { keys, prefixes } from "../../scheduler/model/keys.ts";
+import { isImportedSecret } from "../../scheduler/shared/changes/import-secrets.ts";
+import { keys, prefixes } from "../../scheduler/shared/model/keys.ts";
 
 /** Limit on the reads that one request of a user has in flight. */
 export const maxConcurrentReads = 32;

@@ -2,10 +2,10 @@
 
 import { expect, test } from "vitest";
 import type { Clock } from "../../io/time/clock.ts";
-import type { ProbeResult } from "../../scheduler/front-door/probe-domain.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import type { StateRecord } from "../../scheduler/model/records.ts";
+import type { ProbeResult } from "../../scheduler/agent/front-door/probe-domain.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
+import type { StateRecord } from "../../scheduler/shared/model/records.ts";
 import { awaitSites } from "./await-sites.ts";
 
 function startServer() {

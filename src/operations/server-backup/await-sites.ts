@@ -7,16 +7,19 @@
 
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import type { ProbeResult } from "../../scheduler/front-door/probe-domain.ts";
-import { appOf, isOneOffName } from "../../scheduler/model/names.ts";
-import { isApp } from "../../scheduler/model/processes.ts";
-import { type Domain, domainsOf } from "../../scheduler/model/site.ts";
-import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
-import { type Store, unchangedEntry } from "../../scheduler/store/store.ts";
-import type { WorkerView } from "../../scheduler/transfer/api.ts";
-import { whyReasons } from "../../scheduler/view/why-view.ts";
-import { workerViews } from "../../scheduler/view/worker-view.ts";
+import type { ProbeResult } from "../../scheduler/agent/front-door/probe-domain.ts";
+import type { WorkerView } from "../../scheduler/commands/api/api.ts";
+import { whyReasons } from "../../scheduler/commands/view/why-view.ts";
+import { workerViews } from "../../scheduler/commands/view/worker-view.ts";
+import { dependenciesOf } from "../../scheduler/planner/plan/dependencies.ts";
+import {
+  type ClusterState,
+  readClusterState,
+} from "../../scheduler/planner/state/cluster-state.ts";
+import { appOf, isOneOffName } from "../../scheduler/shared/model/names.ts";
+import { isApp } from "../../scheduler/shared/model/processes.ts";
+import { type Domain, domainsOf } from "../../scheduler/shared/model/site.ts";
+import { type Store, unchangedEntry } from "../../scheduler/shared/store/store.ts";
 
 export interface AwaitSitesDependencies {
   readonly store: Store;

@@ -14,13 +14,16 @@ import { OperationError } from "../../base/operation-error.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { withoutCaseTag } from "../../io/disk/letter-case.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { usersOfData } from "../../scheduler/control/change-data.ts";
-import { type BackupRecord, describeDamage } from "../../scheduler/model/backups.ts";
-import { dataRecordSchema } from "../../scheduler/model/kept-data.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import { isName } from "../../scheduler/model/names.ts";
-import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { putJson, type Store, unchangedEntry } from "../../scheduler/store/store.ts";
+import { usersOfData } from "../../scheduler/commands/data/change-data.ts";
+import {
+  type ClusterState,
+  readClusterState,
+} from "../../scheduler/planner/state/cluster-state.ts";
+import { type BackupRecord, describeDamage } from "../../scheduler/shared/model/backups.ts";
+import { dataRecordSchema } from "../../scheduler/shared/model/kept-data.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
+import { isName } from "../../scheduler/shared/model/names.ts";
+import { putJson, type Store, unchangedEntry } from "../../scheduler/shared/store/store.ts";
 import { checkBackupPrograms } from "./backup-programs.ts";
 import { destinationKey, readSettings } from "./backup-settings.ts";
 import { inspectData } from "./collect-data.ts";

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { OperationError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
-import { TokenScope } from "../../scheduler/tokens/token-scope.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
+import { TokenScope } from "../../scheduler/transfer/tokens/token-scope.ts";
 import { MemoryHost } from "../setup/testing/memory-host.ts";
 import {
   checkDirectory,

@@ -12,11 +12,15 @@ import {
   inspectKeptData,
   type KeptPath,
   type Replacement,
-} from "../../scheduler/artifacts/kept-inventory.ts";
-import { entryName, keptFolder, reservedPrefix } from "../../scheduler/artifacts/kept-layout.ts";
-import { hasPlacement } from "../../scheduler/artifacts/place-restored-data.ts";
-import { journalSuffixes } from "../../scheduler/artifacts/written-files.ts";
-import type { DataRecord } from "../../scheduler/model/kept-data.ts";
+} from "../../scheduler/shared/kept-data/kept-inventory.ts";
+import {
+  entryName,
+  keptFolder,
+  reservedPrefix,
+} from "../../scheduler/shared/kept-data/kept-layout.ts";
+import { hasPlacement } from "../../scheduler/shared/kept-data/place-restored-data.ts";
+import { journalSuffixes } from "../../scheduler/shared/kept-data/written-files.ts";
+import type { DataRecord } from "../../scheduler/shared/model/kept-data.ts";
 import { copyDatabases, type DatabaseCopies } from "./copy-databases.ts";
 import { findOutsideLinks } from "./outside-links.ts";
 import { literalPattern } from "./repository.ts";

@@ -22,7 +22,7 @@ import { type Owner, readEntry, statEntry } from "../../io/disk/untrusted-tree.t
 import { type ProgramResult, runProgram } from "../../io/process/run-program.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { maxSuspensionMs } from "../../scheduler/model/suspension.ts";
+import { maxSuspensionMs } from "../../scheduler/shared/protocols/suspension.ts";
 
 export interface DatabaseCopyOptions {
   readonly source: string;

@@ -17,12 +17,12 @@ import { systemProcesses } from "../../io/process/processes.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Agent } from "../../scheduler/agent/agent.ts";
 import { serveSuspensions } from "../../scheduler/agent/app-suspension.ts";
+import { readRuns } from "../../scheduler/agent/directory/orphan-reaper.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
-import { readRuns } from "../../scheduler/agent/orphan-reaper.ts";
-import { keys } from "../../scheduler/model/keys.ts";
-import { suspensionSocket } from "../../scheduler/model/suspension.ts";
-import { workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
-import { MemoryStore } from "../../scheduler/store/testing/memory-store.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
+import { workerSpecSchema } from "../../scheduler/shared/model/worker-spec.ts";
+import { suspensionSocket } from "../../scheduler/shared/protocols/suspension.ts";
+import { MemoryStore } from "../../scheduler/shared/store/testing/memory-store.ts";
 import { copyDatabases } from "./copy-databases.ts";
 import { serverFiles } from "./server-files.ts";
 

@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { walkTree } from "../../io/disk/untrusted-tree.ts";
-import { isWithin, journalSuffixes } from "../../scheduler/artifacts/written-files.ts";
+import { isWithin, journalSuffixes } from "../../scheduler/shared/kept-data/written-files.ts";
 import { checkDatabases } from "./check-databases.ts";
 import { copyDatabase, copyName } from "./copy-database.ts";
 import { isDatabase } from "./is-database.ts";

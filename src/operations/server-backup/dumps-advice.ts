@@ -2,7 +2,7 @@
 // usually on another machine and has survived, so they never present a load as the next step.
 
 import { OperationError } from "../../base/operation-error.ts";
-import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
+import type { ClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import { listDumps } from "./dumps-catalog.ts";
 import { type Snapshot, workersIn } from "./repository.ts";
 

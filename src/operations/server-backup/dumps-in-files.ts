@@ -11,8 +11,8 @@ import { join } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
 import type { ProgramResult } from "../../io/process/run-program.ts";
-import { usersOfData } from "../../scheduler/control/change-data.ts";
-import type { ClusterState } from "../../scheduler/planner/cluster-state.ts";
+import { usersOfData } from "../../scheduler/commands/data/change-data.ts";
+import type { ClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import type { ServerFiles } from "./server-files.ts";
 
 export interface BackupCommandDependencies {

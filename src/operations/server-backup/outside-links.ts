@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
-import { isWithin } from "../../scheduler/artifacts/written-files.ts";
+import { isWithin } from "../../scheduler/shared/kept-data/written-files.ts";
 
 const maxLinks = 5;
 

@@ -1,8 +1,8 @@
 // Tests how the data records of a lost server are adapted to its replacement.
 
 import { expect, test } from "vitest";
-import { keys } from "../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../scheduler/planner/testing/plan-world.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
 import { resetDataRecords } from "./restore-all-data.ts";
 
 test("the records forget the old disks, and still promise the paths that were not placed", async () => {

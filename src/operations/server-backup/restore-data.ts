@@ -13,14 +13,17 @@ import { errorText } from "../../base/error-text.ts";
 import { InterruptedError, OperationError } from "../../base/operation-error.ts";
 import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
 import type { Host } from "../../io/process/system-host.ts";
-import { inspectKeptData } from "../../scheduler/artifacts/kept-inventory.ts";
-import { pathOfEntry } from "../../scheduler/artifacts/kept-layout.ts";
-import { ownRecord, replaceData } from "../../scheduler/control/replace-data.ts";
-import { settleRestore } from "../../scheduler/control/settle-restore.ts";
-import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
-import { appOf } from "../../scheduler/model/names.ts";
-import { type ClusterState, readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { readServers, wasLostBy } from "../../scheduler/store/server-records.ts";
+import { ownRecord, replaceData } from "../../scheduler/commands/data/replace-data.ts";
+import {
+  type ClusterState,
+  readClusterState,
+} from "../../scheduler/planner/state/cluster-state.ts";
+import type { Author, Changed } from "../../scheduler/shared/changes/worker-changes.ts";
+import { inspectKeptData } from "../../scheduler/shared/kept-data/kept-inventory.ts";
+import { pathOfEntry } from "../../scheduler/shared/kept-data/kept-layout.ts";
+import { settleRestore } from "../../scheduler/shared/kept-data/settle-restore.ts";
+import { appOf } from "../../scheduler/shared/model/names.ts";
+import { readServers, wasLostBy } from "../../scheduler/shared/store/server-records.ts";
 import { type Server, stoppedTag } from "./back-up-server.ts";
 import { describeStreamedDumps, refuseDumpOnlyWorker } from "./dumps-advice.ts";
 import { describeRestoredDump, dumpsOf } from "./dumps-in-files.ts";

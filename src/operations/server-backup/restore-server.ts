@@ -9,11 +9,14 @@ import { systemDisk } from "../../io/disk/disk.ts";
 import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
 import { runProgram } from "../../io/process/run-program.ts";
 import type { Host } from "../../io/process/system-host.ts";
-import { finishPlacement, undoPlacement } from "../../scheduler/artifacts/place-restored-data.ts";
-import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
-import { plannerElection, prefixes } from "../../scheduler/model/keys.ts";
-import { readClusterState } from "../../scheduler/planner/cluster-state.ts";
-import { ClientStore } from "../../scheduler/store/client-store.ts";
+import { parseSystemdEnvFile } from "../../scheduler/commands/import/env-file.ts";
+import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
+import {
+  finishPlacement,
+  undoPlacement,
+} from "../../scheduler/shared/kept-data/place-restored-data.ts";
+import { plannerElection, prefixes } from "../../scheduler/shared/model/keys.ts";
+import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { lostQuorumHint, otherMemberAddresses } from "../setup/cluster/lost-quorum.ts";
 import { accounts, localEndpoint, settingsPath, storePort } from "../setup/layout.ts";
 import { hasUnusedMember } from "../setup/plan-setup.ts";

@@ -3,9 +3,9 @@
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
 import { isIpAddress } from "../../io/net/ip-address.ts";
-import { tokenKeys } from "../../scheduler/model/keys.ts";
-import { textOf } from "../../scheduler/store/record.ts";
-import type { Store } from "../../scheduler/store/store.ts";
+import { tokenKeys } from "../../scheduler/shared/model/keys.ts";
+import { textOf } from "../../scheduler/shared/store/record.ts";
+import type { Store } from "../../scheduler/shared/store/store.ts";
 
 export interface AddressOptions {
   /** The IP addresses of this machine, except for loopback. */

@@ -13,7 +13,7 @@ import {
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { systemTreeDisk } from "../../io/disk/tree-disk.ts";
-import { writeLedger } from "../../scheduler/artifacts/link-ledger.ts";
+import { writeLedger } from "../../scheduler/shared/kept-data/link-ledger.ts";
 import { workersIn } from "./repository.ts";
 import { sql, startBackupSite, writeWithParents } from "./testing/backup-site.ts";
 import { hasBackupPrograms } from "./testing/test-repository.ts";

@@ -15,7 +15,7 @@ import { withCaseTag } from "../../io/disk/letter-case.ts";
 import { removeTree, transferTree } from "../../io/disk/untrusted-tree.ts";
 import { AppUsers, admitOnly, appUserName } from "../../io/process/app-users.ts";
 import { findUser } from "../../io/process/run-as.ts";
-import { appOf } from "../../scheduler/model/names.ts";
+import { appOf } from "../../scheduler/shared/model/names.ts";
 
 export type ServerFiles = ReturnType<typeof serverFiles>;
 

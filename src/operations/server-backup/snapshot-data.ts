@@ -13,7 +13,7 @@ import { basename, dirname, join } from "node:path";
 import { OperationError } from "../../base/operation-error.ts";
 import { withCaseTag } from "../../io/disk/letter-case.ts";
 import { removeTree, statEntry, walkTree, withEntry } from "../../io/disk/untrusted-tree.ts";
-import { isWithin } from "../../scheduler/artifacts/written-files.ts";
+import { isWithin } from "../../scheduler/shared/kept-data/written-files.ts";
 import { isDatabase } from "./is-database.ts";
 import { type Repository, type Snapshot, timeOf } from "./repository.ts";
 import type { ServerFiles } from "./server-files.ts";

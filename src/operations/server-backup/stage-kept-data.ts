@@ -9,12 +9,12 @@ import { withCaseTag } from "../../io/disk/letter-case.ts";
 import { systemTreeDisk as disk } from "../../io/disk/tree-disk.ts";
 import { runProgram } from "../../io/process/run-program.ts";
 import type { Host } from "../../io/process/system-host.ts";
-import { pathOfEntry } from "../../scheduler/artifacts/kept-layout.ts";
+import { pathOfEntry } from "../../scheduler/shared/kept-data/kept-layout.ts";
 import {
   prepareStaging,
   type Staging,
   type StagingArea,
-} from "../../scheduler/artifacts/place-restored-data.ts";
+} from "../../scheduler/shared/kept-data/place-restored-data.ts";
 import { checkDatabases } from "./check-databases.ts";
 import { type Snapshot, timeOf } from "./repository.ts";
 import type { giveToApp, ServerFiles } from "./server-files.ts";

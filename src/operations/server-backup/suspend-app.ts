@@ -4,7 +4,7 @@ import { withResolvers } from "../../base/async/with-resolvers.ts";
 import { noopHandler, systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { maxSuspensionMs, suspensionSocket } from "../../scheduler/model/suspension.ts";
+import { maxSuspensionMs, suspensionSocket } from "../../scheduler/shared/protocols/suspension.ts";
 
 /**
  * Runs `work` while the worker's app is suspended. The app resumes after `maxSuspensionMs` even if

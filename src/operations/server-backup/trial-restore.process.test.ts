@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { Portal } from "../../portal.ts";
-import { keys } from "../../scheduler/model/keys.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
 import { fetchSnapshot } from "../backup/fetch-snapshot.ts";
 import { sql, startBackupSite } from "./testing/backup-site.ts";
 import { hasBackupPrograms } from "./testing/test-repository.ts";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { freeBytesIn } from "../../io/disk/no-space.ts";
 import { transferTree } from "../../io/disk/untrusted-tree.ts";
-import { pathOfEntry } from "../../scheduler/artifacts/kept-layout.ts";
+import { pathOfEntry } from "../../scheduler/shared/kept-data/kept-layout.ts";
 import { readSnapshotStatus } from "../backup/snapshot-status.ts";
 import { checkDatabases } from "./check-databases.ts";
 import type { CollectedData } from "./collect-data.ts";

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { keys } from "../../scheduler/model/keys.ts";
+import { keys } from "../../scheduler/shared/model/keys.ts";
 import { MockS3, testKeys } from "../backup/s3/testing/mock-s3.ts";
 import { findCorruptFiles, removeCorruptFiles } from "./corrupt-files.ts";
 import { chooseSnapshot, isDamaged, Repository, type Snapshot } from "./repository.ts";

@@ -16,7 +16,7 @@
 import { OperationError } from "../../base/operation-error.ts";
 import { removeTree } from "../../io/disk/untrusted-tree.ts";
 import type { ProgramResult } from "../../io/process/run-program.ts";
-import type { CheckPosition } from "../../scheduler/model/backups.ts";
+import type { CheckPosition } from "../../scheduler/shared/model/backups.ts";
 import { findCorruptFiles, removeCorruptFiles } from "./corrupt-files.ts";
 import {
   isDamaged,

@@ -2,13 +2,13 @@
 
 import { tryParseJson } from "../../base/encoding/try-parse-json.ts";
 import type { Client } from "../../client/client.ts";
-import type { CaddyAdmin } from "../../scheduler/front-door/caddy-admin.ts";
+import type { CaddyAdmin } from "../../scheduler/agent/front-door/caddy-admin.ts";
 import {
   endpointRecordSchema,
   listenerRecordSchema,
-} from "../../scheduler/model/endpoint-records.ts";
-import { prefixes } from "../../scheduler/model/keys.ts";
-import { domainsOf } from "../../scheduler/model/site.ts";
+} from "../../scheduler/shared/model/endpoint-records.ts";
+import { prefixes } from "../../scheduler/shared/model/keys.ts";
+import { domainsOf } from "../../scheduler/shared/model/site.ts";
 import { frontDoorSocket } from "./layout.ts";
 
 /** Returns the problem as a phrase that follows the unit's name, or undefined if there is none. */

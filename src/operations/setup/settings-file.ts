@@ -2,7 +2,7 @@
 // file, and later changes replace single lines.
 
 import type { Host } from "../../io/process/system-host.ts";
-import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
+import { parseSystemdEnvFile } from "../../scheduler/commands/import/env-file.ts";
 
 export class SettingsFile {
   readonly path: string;

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { OperationError } from "../../base/operation-error.ts";
 import { installation } from "../../io/installation.ts";
 import type { Host } from "../../io/process/system-host.ts";
-import { parseSystemdEnvFile } from "../../scheduler/import/env-file.ts";
+import { parseSystemdEnvFile } from "../../scheduler/commands/import/env-file.ts";
 
 /** One line of the plan. */
 export interface Step {

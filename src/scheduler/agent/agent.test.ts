@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { isShort } from "../../../test/support/length.ts";
 import { delay } from "../../io/time/delay.ts";
-import { keys, prefixes } from "../model/keys.ts";
-import { workerSpecSchema } from "../model/worker-spec.ts";
-import { NameTakenError } from "./registration.ts";
+import { keys, prefixes } from "../shared/model/keys.ts";
+import { workerSpecSchema } from "../shared/model/worker-spec.ts";
+import { NameTakenError } from "./lease/registration.ts";
 import { AgentWorld } from "./testing/agent-world.ts";
 
 const service = { name: "demo", run: { command: ["demo"] } };

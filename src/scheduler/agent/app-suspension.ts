@@ -22,9 +22,9 @@ import {
 } from "../../io/net/network.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { appOf } from "../model/names.ts";
-import { maxSuspensionMs, suspensionSocket } from "../model/suspension.ts";
-import { type RunsDependencies, readRuns, treeOf } from "./orphan-reaper.ts";
+import { appOf } from "../shared/model/names.ts";
+import { maxSuspensionMs, suspensionSocket } from "../shared/protocols/suspension.ts";
+import { type RunsDependencies, readRuns, treeOf } from "./directory/orphan-reaper.ts";
 
 export interface SuspensionDependencies extends RunsDependencies {
   readonly network: Pick<Network, "listen">;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { InstanceFacts } from "../instance/types.ts";
 import { describeChange } from "./describe-change.ts";
+import type { InstanceFacts } from "./instance/types.ts";
 
 test("reports lost readiness for an instance, but not for a release command", () => {
   const usage = { restarts: 0, cpuUsed: 0, memoryBytes: 0 };

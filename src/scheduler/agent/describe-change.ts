@@ -1,8 +1,8 @@
 // Turns a change in an instance's state into a short line for the agent's log and events, if the
 // change is worth reporting.
 
-import type { InstanceFacts } from "../instance/types.ts";
-import { releaseSlot } from "../model/names.ts";
+import { releaseSlot } from "../shared/model/names.ts";
+import type { InstanceFacts } from "./instance/types.ts";
 
 export interface ChangeText {
   /** Kind of the event. It is also a structured field of the log line. */

@@ -2,7 +2,7 @@
 //
 //     node guard-process.js DATA-DIRECTORY
 
-import { guard } from "./guard.ts";
+import { guard } from "./guard/guard.ts";
 
 const [, , folder] = process.argv;
 if (folder !== undefined) void guard(folder);

@@ -10,9 +10,9 @@ import { silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { keys, prefixes } from "../model/keys.ts";
-import { type WorkerSpecInput, workerSpecSchema } from "../model/worker-spec.ts";
-import { MemoryStore } from "../store/testing/memory-store.ts";
+import { keys, prefixes } from "../shared/model/keys.ts";
+import { type WorkerSpecInput, workerSpecSchema } from "../shared/model/worker-spec.ts";
+import { MemoryStore } from "../shared/store/testing/memory-store.ts";
 import type { Agent } from "./agent.ts";
 import { openAgent } from "./open-agent.ts";
 

@@ -19,37 +19,37 @@ import { openAppsUnit } from "../../io/process/apps-unit.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { KeptDirectories } from "../artifacts/kept-directories.ts";
-import { realReleaseSystem } from "../artifacts/release-system.ts";
-import { Releases } from "../artifacts/releases.ts";
-import { restoreLockPath } from "../control/settle-restore.ts";
-import { EventWriter } from "../events/event-writer.ts";
-import { FrontDoor } from "../front-door/front-door.ts";
+import { PlannerLoop } from "../planner/planner-loop.ts";
+import { restoreLockPath } from "../shared/kept-data/settle-restore.ts";
+import { EventWriter } from "../shared/store/event-writer.ts";
+import type { Store, StoreDependencies } from "../shared/store/store.ts";
+import { Agent, type AgentOptions } from "./agent.ts";
+import { serveSuspensions } from "./app-suspension.ts";
+import { ownedChannels } from "./assignment/owned-channels.ts";
+import { socketNameLength } from "./assignment/worker-channel.ts";
+import type { CompanionDependencies } from "./companion/companion.ts";
+import { AgentDirectory } from "./directory/agent-directory.ts";
+import { killAll, OrphanReaper, readRuns, treeOf } from "./directory/orphan-reaper.ts";
+import type { OnReport } from "./forwarder/address-table.ts";
+import { FrontDoor } from "./front-door/front-door.ts";
 import {
   type FrontDoorFlags,
   frontDoorOptions,
   hasCaddy,
-} from "../front-door/front-door-options.ts";
-import { createInstances } from "../instance/create-instances.ts";
-import { defaultPortRange, PortAllocator, type PortRange } from "../instance/port-allocator.ts";
-import { PlannerLoop } from "../planner/planner-loop.ts";
-import type { Store, StoreDependencies } from "../store/store.ts";
-import type { OnReport } from "../traffic/address-table.ts";
-import { ForwarderSupervisor } from "../traffic/forwarder-supervisor.ts";
-import { advertisedHost, Traffic } from "../traffic/traffic.ts";
-import { Agent, type AgentOptions } from "./agent.ts";
-import { AgentDirectory } from "./agent-directory.ts";
-import { serveSuspensions } from "./app-suspension.ts";
-import type { CompanionDependencies } from "./companion.ts";
-import { Consoles } from "./consoles.ts";
-import { eraseApp } from "./erase-app.ts";
-import { GuardSupervisor } from "./guard-supervisor.ts";
-import { InterruptedRestores } from "./interrupted-restores.ts";
-import { localMemberFinder } from "./local-member.ts";
-import { killAll, OrphanReaper, readRuns, treeOf } from "./orphan-reaper.ts";
-import { ownedChannels } from "./owned-channels.ts";
-import type { ConsoleDependencies } from "./run-console.ts";
-import { socketNameLength } from "./worker-channel.ts";
+} from "./front-door/front-door-options.ts";
+import { GuardSupervisor } from "./guard/guard-supervisor.ts";
+import { createInstances } from "./instance/create-instances.ts";
+import { defaultPortRange, PortAllocator, type PortRange } from "./instance/port-allocator.ts";
+import { InterruptedRestores } from "./kept-data/interrupted-restores.ts";
+import { KeptDirectories } from "./kept-data/kept-directories.ts";
+import { realReleaseSystem } from "./kept-data/release-system.ts";
+import { localMemberFinder } from "./lease/local-member.ts";
+import { Releases } from "./releases/releases.ts";
+import { Consoles } from "./requests/consoles.ts";
+import { eraseApp } from "./requests/erase-app.ts";
+import type { ConsoleDependencies } from "./requests/run-console.ts";
+import { ForwarderSupervisor } from "./traffic/forwarder-supervisor.ts";
+import { advertisedHost, Traffic } from "./traffic/traffic.ts";
 
 export interface OpenAgentOptions extends AgentOptions {
   /** Data directory, created if missing. Only one agent can use it at a time. */

@@ -2,7 +2,7 @@
 
 import { expect, test, vi } from "vitest";
 import { withResolvers } from "../../base/async/with-resolvers.ts";
-import type { ReleaseUser } from "../artifacts/release-users.ts";
+import type { ReleaseUser } from "./releases/release-users.ts";
 import { AgentWorld } from "./testing/agent-world.ts";
 
 test("a paused instance stops, and starts again when the pause ends", async () => {

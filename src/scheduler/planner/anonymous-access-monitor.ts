@@ -4,7 +4,7 @@
 
 import { repeat } from "../../base/async/repeat.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import type { Store } from "../store/store.ts";
+import type { Store } from "../shared/store/store.ts";
 
 const pollMs = 1_000;
 /** After a longer gap between polls, authentication may have been on without being noticed. */

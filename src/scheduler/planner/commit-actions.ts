@@ -2,9 +2,9 @@
 // each conditional on the planner's leadership. If a batch's conditions fail, it is split in half
 // and retried, so that one stale action does not block the others.
 
-import { maxFencedSteps } from "../store/commit-fence.ts";
-import type { Change, Condition, Store } from "../store/store.ts";
-import type { Action } from "./plan-builder.ts";
+import { maxFencedSteps } from "../shared/store/commit-fence.ts";
+import type { Change, Condition, Store } from "../shared/store/store.ts";
+import type { Action } from "./plan/plan-builder.ts";
 
 /** Maximum size of a batch. It stays well below etcd's request limit of 1.5 MiB. */
 const maxBytes = 512 * 1024;

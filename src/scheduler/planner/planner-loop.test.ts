@@ -2,9 +2,9 @@ import { expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { keys, prefixes } from "../model/keys.ts";
-import { workerSpecSchema } from "../model/worker-spec.ts";
-import { MemoryStore } from "../store/testing/memory-store.ts";
+import { keys, prefixes } from "../shared/model/keys.ts";
+import { workerSpecSchema } from "../shared/model/worker-spec.ts";
+import { MemoryStore } from "../shared/store/testing/memory-store.ts";
 import { PlannerLoop } from "./planner-loop.ts";
 
 ignoreStalls();

@@ -8,21 +8,21 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { type PostAlert, postAlert } from "../alerts/post-alert.ts";
-import { alertPrefixes, WebhookSender } from "../alerts/webhook-sender.ts";
-import { ArtifactPruner } from "../artifacts/artifact-pruner.ts";
-import { startEventPruner } from "../events/event-pruner.ts";
-import { EventWriter } from "../events/event-writer.ts";
-import { plannerElection } from "../model/keys.ts";
-import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
-import { CommitFence } from "../store/commit-fence.ts";
-import type { Leadership, Store } from "../store/store.ts";
+import { ArtifactPruner } from "../shared/artifacts/artifact-pruner.ts";
+import { plannerElection } from "../shared/model/keys.ts";
+import { isAuthError, Reminder, remedyFor } from "../shared/store/auth-errors.ts";
+import { CommitFence } from "../shared/store/commit-fence.ts";
+import { EventWriter } from "../shared/store/event-writer.ts";
+import type { Leadership, Store } from "../shared/store/store.ts";
+import { type PostAlert, postAlert } from "./alerts/post-alert.ts";
+import { alertPrefixes, WebhookSender } from "./alerts/webhook-sender.ts";
 import { AnonymousAccessMonitor } from "./anonymous-access-monitor.ts";
-import { ClusterState, clusterStatePrefixes } from "./cluster-state.ts";
 import { commitActions } from "./commit-actions.ts";
-import { observeMember } from "./lost-agents.ts";
-import { type Plan, plan } from "./plan.ts";
-import type { Now } from "./plan-builder.ts";
+import { startEventPruner } from "./event-pruner.ts";
+import { observeMember } from "./plan/lost-agents.ts";
+import { type Plan, plan } from "./plan/plan.ts";
+import type { Now } from "./plan/plan-builder.ts";
+import { ClusterState, clusterStatePrefixes } from "./state/cluster-state.ts";
 
 export interface PlannerLoopOptions {
   /** The candidate's name in its election key, such as "agent one". */

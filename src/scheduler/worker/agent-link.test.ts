@@ -9,8 +9,8 @@ import { patience } from "../../base/testing/patience.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { channelsIn } from "../agent/worker-channel.ts";
-import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
+import { channelsIn } from "../agent/assignment/worker-channel.ts";
+import type { AgentMessage, ReloadRequest, WorkerMessage } from "../agent/instance/types.ts";
 import { SocketLink } from "./agent-link.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-link-"));

@@ -5,10 +5,10 @@
 import { MessageChannel, Worker as NodeThread } from "node:worker_threads";
 import { installation } from "../../io/installation.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import { describeMs } from "../instance/describe.ts";
-import { RestartPolicy } from "../instance/restart-policy.ts";
-import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
-import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { AgentMessage, WorkerMessage } from "../agent/instance/types.ts";
+import { describeMs } from "../shared/model/describe.ts";
+import { RestartPolicy } from "../shared/model/restart-policy.ts";
+import type { WorkerSpec } from "../shared/model/worker-spec.ts";
 import type { AgentLink } from "./agent-link.ts";
 import { type ThreadData, type ThreadMessage, threadDataKey } from "./thread-link.ts";
 

@@ -5,9 +5,9 @@ import { once } from "node:events";
 import http from "node:http";
 import { connect } from "node:tls";
 import { systemClock as clock } from "../../../dist/src/io/time/clock.js";
-import { CaddyStorage } from "../../../dist/src/scheduler/front-door/caddy-storage.js";
-import { keys, prefixes } from "../../../dist/src/scheduler/model/keys.js";
-import { MemoryStore } from "../../../dist/src/scheduler/store/testing/memory-store.js";
+import { CaddyStorage } from "../../../dist/src/scheduler/agent/front-door/caddy-storage.js";
+import { keys, prefixes } from "../../../dist/src/scheduler/shared/model/keys.js";
+import { MemoryStore } from "../../../dist/src/scheduler/shared/store/testing/memory-store.js";
 import { makeSelfSigned } from "../../../dist/src/store/config/tls/self-signed.js";
 import { waitFor } from "../../support/scheduler.mjs";
 

@@ -9,11 +9,14 @@ import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { silentLogger } from "../../../dist/src/base/log/logger.js";
-import { PublicFiles, publicNameOf } from "../../../dist/src/scheduler/artifacts/public-files.js";
-import { ReleaseFiles } from "../../../dist/src/scheduler/artifacts/release-files.js";
-import { realReleaseSystem } from "../../../dist/src/scheduler/artifacts/release-system.js";
-import { caddyConfig } from "../../../dist/src/scheduler/front-door/caddy-config.js";
-import { asSeenByCaddy } from "../../../dist/src/scheduler/front-door/front-door-options.js";
+import { caddyConfig } from "../../../dist/src/scheduler/agent/front-door/caddy-config.js";
+import { asSeenByCaddy } from "../../../dist/src/scheduler/agent/front-door/front-door-options.js";
+import { realReleaseSystem } from "../../../dist/src/scheduler/agent/kept-data/release-system.js";
+import {
+  PublicFiles,
+  publicNameOf,
+} from "../../../dist/src/scheduler/agent/releases/public-files.js";
+import { ReleaseFiles } from "../../../dist/src/scheduler/agent/releases/release-files.js";
 import { waitFor } from "../../support/scheduler.mjs";
 
 const host = "127.0.0.1";

@@ -4,7 +4,7 @@ import type { Auth } from "../../../client/auth.ts";
 import type { Client } from "../../../client/client.ts";
 import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
-import type { Revocation } from "../../../scheduler/control/lockout-warnings.ts";
+import type { Revocation } from "../../../scheduler/commands/cluster/lockout-warnings.ts";
 import { doneView } from "../../output/view.ts";
 import { type CommandRun, confirm, singleArgument } from "../command-run.ts";
 
@@ -39,7 +39,9 @@ export function revokeAccess(
   sentence: string,
 ): Promise<void> {
   const change = async (auth: Auth, client: Client) => {
-    const { lockoutWarnings } = await import("../../../scheduler/control/lockout-warnings.ts");
+    const { lockoutWarnings } = await import(
+      "../../../scheduler/commands/cluster/lockout-warnings.ts"
+    );
     const lines = await lockoutWarnings(client, revocation).catch((error) => {
       if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
       // The warning is best effort. If the user lacks permission, the change itself reports that.

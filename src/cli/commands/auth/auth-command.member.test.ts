@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Portal } from "../../../portal.ts";
-import { keys, plannerElection } from "../../../scheduler/model/keys.ts";
+import { keys, plannerElection } from "../../../scheduler/shared/model/keys.ts";
 import { runCommandLine } from "../../cli.ts";
 import { testIo } from "../../testing/test-io.ts";
 

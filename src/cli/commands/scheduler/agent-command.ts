@@ -12,8 +12,8 @@ import { SystemdNotifier } from "../../../io/runtime/systemd-notifier.ts";
 import { preciseWallClock } from "../../../io/time/clock.ts";
 import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../../scheduler/agent/agent.ts";
-import type { FrontDoorFlags } from "../../../scheduler/front-door/front-door-options.ts";
-import type { PortRange } from "../../../scheduler/instance/port-allocator.ts";
+import type { FrontDoorFlags } from "../../../scheduler/agent/front-door/front-door-options.ts";
+import type { PortRange } from "../../../scheduler/agent/instance/port-allocator.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { parseDurationMs, sizeOption } from "../../text/parse-number.ts";
 import { portalVersion } from "../../versions.ts";
@@ -126,7 +126,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
     "scheduler/agent",
   );
   await run.cli.io.treatOutputAsLog?.(log);
-  const { nameSchema } = await import("../../../scheduler/model/names.ts");
+  const { nameSchema } = await import("../../../scheduler/shared/model/names.ts");
   const name = flags.name ?? hostname();
   if (!nameSchema.safeParse(name).success) {
     const rule =
@@ -139,7 +139,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
   const clock = suspendAwareClock();
   const serve = async (client: Client): Promise<void> => {
     const [{ ClientStore }, { openAgent }, { accessOf }, { isShuttingDown }] = await Promise.all([
-      import("../../../scheduler/store/client-store.ts"),
+      import("../../../scheduler/shared/store/client-store.ts"),
       import("../../../scheduler/agent/open-agent.ts"),
       import("../../worker/agent-access.ts"),
       import("../../../io/process/apps-unit.ts"),

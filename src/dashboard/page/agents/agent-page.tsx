@@ -2,8 +2,8 @@
 // it.
 
 import { useState } from "preact/hooks";
-import type { AgentView } from "../../../scheduler/transfer/api.ts";
-import type { DrainRequest } from "../../../scheduler/transfer/operations-api.ts";
+import type { AgentView } from "../../../scheduler/commands/api/api.ts";
+import type { DrainRequest } from "../../../scheduler/commands/api/operations-api.ts";
 import { Confirm } from "../components/dialog.tsx";
 import { Header } from "../components/header.tsx";
 import { Empty, Notice, Sentence } from "../components/notice.tsx";

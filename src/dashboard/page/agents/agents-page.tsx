@@ -1,7 +1,7 @@
 // The list of agents, with the resource usage and instance count of each.
 
 import { useState } from "preact/hooks";
-import type { AgentView } from "../../../scheduler/transfer/api.ts";
+import type { AgentView } from "../../../scheduler/commands/api/api.ts";
 import { SearchField } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
 import { Meter } from "../components/meter.tsx";

@@ -1,6 +1,6 @@
 // The latest deployment of each worker, with rollouts in progress listed first.
 
-import type { DeploymentView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { DeploymentView, WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { Header } from "../components/header.tsx";
 import { Meter } from "../components/meter.tsx";
 import { Empty } from "../components/notice.tsx";

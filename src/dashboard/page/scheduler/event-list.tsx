@@ -1,6 +1,6 @@
 // A list of scheduler events, newest first.
 
-import type { EventView } from "../../../scheduler/transfer/api.ts";
+import type { EventView } from "../../../scheduler/commands/api/api.ts";
 import { Sentence } from "../components/notice.tsx";
 import { formatClock, formatDate } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";

@@ -1,7 +1,7 @@
 // The instances of a worker or an agent, with their state, release, ports, usage and actions.
 
 import { useState } from "preact/hooks";
-import type { InstanceView } from "../../../scheduler/transfer/api.ts";
+import type { InstanceView } from "../../../scheduler/commands/api/api.ts";
 import { Confirm } from "../components/dialog.tsx";
 import { Pill } from "../components/pill.tsx";
 import { formatBytes, formatDuration, formatPercent } from "../lib/format.ts";

@@ -6,7 +6,7 @@ import type {
   EventView,
   WatchEvents,
   WorkerView,
-} from "../../../scheduler/transfer/api.ts";
+} from "../../../scheduler/commands/api/api.ts";
 import { session } from "../lib/request.ts";
 import { Store, useStore } from "../lib/store.ts";
 import { type ConnectionState, useEvents } from "../lib/use-events.ts";

@@ -1,6 +1,6 @@
 // Maps the states of workers, instances and agents to badge colours.
 
-import type { AgentView, InstanceView, WorkerStatus } from "../../../scheduler/transfer/api.ts";
+import type { AgentView, InstanceView, WorkerStatus } from "../../../scheduler/commands/api/api.ts";
 import type { Tone } from "../components/pill.tsx";
 
 const statusTones: Readonly<Record<WorkerStatus, Tone>> = {

@@ -1,6 +1,6 @@
 // Decides which workers need attention, and describes their problems.
 
-import type { InstanceView, RunView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { InstanceView, RunView, WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { formatDuration, formatNumberOf } from "../lib/format.ts";
 import { withoutName } from "./slot-names.ts";
 

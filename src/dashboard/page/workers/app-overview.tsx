@@ -1,7 +1,7 @@
 // An app as a whole, on the page of its main worker: its release, domains, data and processes.
 
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import type { AppView, DomainView } from "../../../scheduler/transfer/app-api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { AppView, DomainView } from "../../../scheduler/commands/api/app-api.ts";
 import { FailureNotice, Notice } from "../components/notice.tsx";
 import { Pill, type Tone } from "../components/pill.tsx";
 import { formatAgo, formatDate } from "../lib/format.ts";

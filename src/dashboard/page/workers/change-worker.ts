@@ -1,7 +1,7 @@
 // Changes a worker and shows a toast with an Undo button. The undo fails if the worker has been
 // changed again since.
 
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { request } from "../lib/request.ts";
 import { showToast, showUndoToast } from "../lib/toasts.ts";
 

@@ -1,6 +1,6 @@
 // The runs of a job, newest first, with their timing, results and links to their logs.
 
-import type { RunView } from "../../../scheduler/transfer/api.ts";
+import type { RunView } from "../../../scheduler/commands/api/api.ts";
 import { Pill, type Tone } from "../components/pill.tsx";
 import { formatAgo, formatDuration, formatMs, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";

@@ -2,7 +2,7 @@
 // for confirmation.
 
 import { useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { Confirm } from "../components/dialog.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";

@@ -1,7 +1,11 @@
 // The generations of a worker, each with its changes and a rollback button.
 
 import { useState } from "preact/hooks";
-import type { GenerationView, HistoryView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import type {
+  GenerationView,
+  HistoryView,
+  WorkerView,
+} from "../../../scheduler/commands/api/api.ts";
 import { Confirm } from "../components/dialog.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { formatAgo, formatDate, formatRelease } from "../lib/format.ts";

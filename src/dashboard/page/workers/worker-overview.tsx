@@ -1,7 +1,7 @@
 // The overview tab of a worker: its main settings, and its instances or runs.
 
 import type { ComponentChildren } from "preact";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { Empty } from "../components/notice.tsx";
 import { formatAgo, formatBytes, formatDate, formatPercent, formatRelease } from "../lib/format.ts";
 import { InstanceTable } from "../scheduler/instance-table.tsx";

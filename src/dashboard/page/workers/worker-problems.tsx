@@ -1,7 +1,7 @@
 // Explains why a worker is not in its desired state. Shows the problems that its instances report,
 // or else the planner's explanation.
 
-import type { WhyView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WhyView, WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { Sentence } from "../components/notice.tsx";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";

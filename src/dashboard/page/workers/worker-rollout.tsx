@@ -1,7 +1,7 @@
 // An update in progress: the new version, the versions that it replaces, and a rollback button.
 
 import { useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { Confirm } from "../components/dialog.tsx";
 import { Meter } from "../components/meter.tsx";
 import { formatRelease } from "../lib/format.ts";

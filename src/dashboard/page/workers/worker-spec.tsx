@@ -1,7 +1,7 @@
 // Shows and edits a worker's specification as JSON, with all defaults filled in.
 
 import { useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { DialogButtons } from "../components/dialog.tsx";
 import { FailureNotice } from "../components/notice.tsx";
 import { JsonText } from "../keys/json-text.tsx";

@@ -1,7 +1,7 @@
 // The table of workers. Workers that need attention come first, unless the user sorts by a column.
 
 import { useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { Pill } from "../components/pill.tsx";
 import { formatAgo, formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";

@@ -1,7 +1,7 @@
 // The workers page: the searchable list of workers and the button that creates one.
 
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
 import { SearchField } from "../components/controls.tsx";
 import { Header } from "../components/header.tsx";
 import { Icon } from "../components/icon.tsx";

@@ -7,11 +7,14 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { systemTreeDisk as disk } from "../../../io/disk/tree-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
-import { describeContract, inspectKeptData } from "../../../scheduler/artifacts/kept-inventory.ts";
-import { pathOfEntry } from "../../../scheduler/artifacts/kept-layout.ts";
-import type { BackupRecord } from "../../../scheduler/model/backups.ts";
-import { keys } from "../../../scheduler/model/keys.ts";
 import { PlanWorld } from "../../../scheduler/planner/testing/plan-world.ts";
+import {
+  describeContract,
+  inspectKeptData,
+} from "../../../scheduler/shared/kept-data/kept-inventory.ts";
+import { pathOfEntry } from "../../../scheduler/shared/kept-data/kept-layout.ts";
+import type { BackupRecord } from "../../../scheduler/shared/model/backups.ts";
+import { keys } from "../../../scheduler/shared/model/keys.ts";
 import { type BackupDependencies, backUpServer, backUpWithoutStore } from "../back-up-server.ts";
 import { Repository, type Snapshot } from "../repository.ts";
 import { serverFiles } from "../server-files.ts";

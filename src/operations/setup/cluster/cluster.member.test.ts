@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { expect, test, vi } from "vitest";
 import { Status } from "../../../base/status.ts";
 import { PortalError } from "../../../client/errors.ts";
-import { keys } from "../../../scheduler/model/keys.ts";
+import { keys } from "../../../scheduler/shared/model/keys.ts";
 import { makeSelfSigned } from "../../../store/config/tls/self-signed.ts";
 import { pinnedPath } from "../compat/release-0-3.ts";
 import { accounts, certificatePath, settingsPath, setupFolder, trustedPath } from "../layout.ts";

@@ -3,8 +3,8 @@
 
 import { OperationError } from "../../../base/operation-error.ts";
 import { deleteKey } from "../../../client/index.ts";
-import { keys, serverKeys } from "../../../scheduler/model/keys.ts";
-import type { ServerRecord } from "../../../scheduler/store/server-records.ts";
+import { keys, serverKeys } from "../../../scheduler/shared/model/keys.ts";
+import type { ServerRecord } from "../../../scheduler/shared/store/server-records.ts";
 import { peerPort, urlOf } from "../layout.ts";
 import type { Step } from "../units.ts";
 import { type ConvergeAccess, converge, memberStep, putServer } from "./converge.ts";

@@ -13,10 +13,10 @@
 // Nothing can stop a lost server that cannot reach the recovered cluster.
 
 import { hasReason } from "../../../client/index.ts";
-import { keys, plannerElection } from "../../../scheduler/model/keys.ts";
-import type { DrainRecord } from "../../../scheduler/model/records.ts";
-import { ClientStore } from "../../../scheduler/store/client-store.ts";
-import { readServers, type ServerRecord } from "../../../scheduler/store/server-records.ts";
+import { keys, plannerElection } from "../../../scheduler/shared/model/keys.ts";
+import type { DrainRecord } from "../../../scheduler/shared/model/records.ts";
+import { ClientStore } from "../../../scheduler/shared/store/client-store.ts";
+import { readServers, type ServerRecord } from "../../../scheduler/shared/store/server-records.ts";
 import { peerPort, storePort, urlOf } from "../layout.ts";
 import { type ConvergeAccess, putServer } from "./converge.ts";
 import type { ClusterAccess, Roster } from "./roster.ts";

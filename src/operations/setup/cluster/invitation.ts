@@ -4,8 +4,8 @@
 // a token that has expired or was revoked is worthless. A server that has joined has them for good.
 
 import { OperationError, UsageError } from "../../../base/operation-error.ts";
-import { parseToken } from "../../../scheduler/tokens/deploy-tokens.ts";
-import { TokenClient } from "../../../scheduler/tokens/token-client.ts";
+import { parseToken } from "../../../scheduler/commands/tokens/deploy-tokens.ts";
+import { TokenClient } from "../../../scheduler/commands/tokens/token-client.ts";
 import { redeemJoinFile } from "../compat/release-0-3.ts";
 import { type Account, peerPort } from "../layout.ts";
 import type { Authority } from "../machine-identity.ts";

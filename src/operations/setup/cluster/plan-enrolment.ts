@@ -1,8 +1,12 @@
 // Plans what `portal setup` does beyond a single server, on a machine that has a private address.
 
 import type { Client } from "../../../client/client.ts";
-import { ClientStore } from "../../../scheduler/store/client-store.ts";
-import { createToken, parseToken, verifySecret } from "../../../scheduler/tokens/deploy-tokens.ts";
+import {
+  createToken,
+  parseToken,
+  verifySecret,
+} from "../../../scheduler/commands/tokens/deploy-tokens.ts";
+import { ClientStore } from "../../../scheduler/shared/store/client-store.ts";
 import { accounts, settingsPath } from "../layout.ts";
 import type { MachineSettings } from "../machine-settings.ts";
 import { loginOf } from "../store-users.ts";

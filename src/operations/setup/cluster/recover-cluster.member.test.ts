@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Portal } from "../../../portal.ts";
-import { keys, serverKeys } from "../../../scheduler/model/keys.ts";
-import { readServers, wasLostBy } from "../../../scheduler/store/server-records.ts";
+import { keys, serverKeys } from "../../../scheduler/shared/model/keys.ts";
+import { readServers, wasLostBy } from "../../../scheduler/shared/store/server-records.ts";
 import {
   planServerRestore,
   type ServerRestoreDependencies,

@@ -7,8 +7,8 @@ import type { Member } from "../../../client/cluster.ts";
 import { PortalError } from "../../../client/errors.ts";
 import type { Host } from "../../../io/process/system-host.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import { ClientStore } from "../../../scheduler/store/client-store.ts";
-import { readServers, type ServerRecord } from "../../../scheduler/store/server-records.ts";
+import { ClientStore } from "../../../scheduler/shared/store/client-store.ts";
+import { readServers, type ServerRecord } from "../../../scheduler/shared/store/server-records.ts";
 import { deployPort } from "../layout.ts";
 import type { Login } from "../store-users.ts";
 

@@ -9,7 +9,7 @@
 import { OperationError } from "../../../base/operation-error.ts";
 import { formatAddress } from "../../../base/text/address.ts";
 import type { Host } from "../../../io/process/system-host.ts";
-import type { ServerRecord } from "../../../scheduler/store/server-records.ts";
+import type { ServerRecord } from "../../../scheduler/shared/store/server-records.ts";
 import { localEndpoint, peerPort, settingsPath, setupFolder, storePort, urlOf } from "../layout.ts";
 import { SettingsFile } from "../settings-file.ts";
 import {

@@ -6,10 +6,10 @@
 import { randomBytes, X509Certificate } from "node:crypto";
 import { OperationError } from "../../../base/operation-error.ts";
 import type { Host } from "../../../io/process/system-host.ts";
-import { parseSystemdEnvFile } from "../../../scheduler/import/env-file.ts";
-import { serverKeys } from "../../../scheduler/model/keys.ts";
-import { ClientStore } from "../../../scheduler/store/client-store.ts";
-import { readServers } from "../../../scheduler/store/server-records.ts";
+import { parseSystemdEnvFile } from "../../../scheduler/commands/import/env-file.ts";
+import { serverKeys } from "../../../scheduler/shared/model/keys.ts";
+import { ClientStore } from "../../../scheduler/shared/store/client-store.ts";
+import { readServers } from "../../../scheduler/shared/store/server-records.ts";
 import type { ClusterDependencies } from "../cluster/roster.ts";
 import { certificatePath, keyPath, settingsPath, setupFolder, trustedPath } from "../layout.ts";
 import type { SettingsFile } from "../settings-file.ts";

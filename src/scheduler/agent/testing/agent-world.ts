@@ -5,17 +5,17 @@ import { createLogger } from "../../../base/log/logger.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { SteppedClock } from "../../../io/testing/stepped-clock.ts";
 import type { Timer } from "../../../io/time/clock.ts";
-import { keys, prefixes } from "../../model/keys.ts";
-import type { OrderRecord } from "../../model/records.ts";
-import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
-import type { MemoryClient } from "../../store/testing/memory-client.ts";
-import { MemoryStore } from "../../store/testing/memory-store.ts";
-import type { Route } from "../../traffic/address-table.ts";
-import { fakeTraffic } from "../../traffic/testing/fake-traffic.ts";
+import { keys, prefixes } from "../../shared/model/keys.ts";
+import type { OrderRecord } from "../../shared/model/records.ts";
+import { type WorkerSpecInput, workerSpecSchema } from "../../shared/model/worker-spec.ts";
+import type { MemoryClient } from "../../shared/store/testing/memory-client.ts";
+import { MemoryStore } from "../../shared/store/testing/memory-store.ts";
 import { Agent, type AgentDependencies, type AgentOptions } from "../agent.ts";
-import { AgentDirectory } from "../agent-directory.ts";
-import type { Guard, WorkDeadline } from "../lease-watchdog.ts";
-import type { LocalMemberFinder } from "../local-member.ts";
+import { AgentDirectory } from "../directory/agent-directory.ts";
+import type { Route } from "../forwarder/address-table.ts";
+import type { Guard, WorkDeadline } from "../lease/lease-watchdog.ts";
+import type { LocalMemberFinder } from "../lease/local-member.ts";
+import { fakeTraffic } from "../traffic/testing/fake-traffic.ts";
 import { FakeProcesses } from "./fake-processes.ts";
 
 export interface RunningAgent {

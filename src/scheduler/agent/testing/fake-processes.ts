@@ -3,8 +3,10 @@
 
 import { AutoResetEvent } from "../../../base/async/wakeup.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { awaitPermission } from "../../instance/await-permission.ts";
-import type { RunRecord } from "../../instance/run-record.ts";
+import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
+import { portNames } from "../../shared/model/ports.ts";
+import { awaitPermission } from "../instance/await-permission.ts";
+import type { RunRecord } from "../instance/run-record.ts";
 import type {
   CreateInstance,
   Instance,
@@ -13,9 +15,7 @@ import type {
   InstanceOptions,
   InstanceOutcome,
   WorkerMessage,
-} from "../../instance/types.ts";
-import { cutOffPolicy } from "../../model/cut-off-policy.ts";
-import { portNames } from "../../model/ports.ts";
+} from "../instance/types.ts";
 
 export interface FakeProcess extends RunRecord {
   readonly environment: Readonly<Record<string, string>>;

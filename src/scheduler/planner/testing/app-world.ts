@@ -1,15 +1,15 @@
 // A PlanWorld in which tests deploy the app "shop" through the functions of control/.
 
 import { silentLogger } from "../../../base/log/logger.ts";
-import { finishOrder } from "../../agent/finish-order.ts";
-import { applyWorkers } from "../../control/apply-workers.ts";
-import { check } from "../../control/check.ts";
-import { specOfRequest } from "../../control/spec-of-request.ts";
-import type { Changed } from "../../control/worker-changes.ts";
-import { keys, prefixes } from "../../model/keys.ts";
-import type { DeploymentRecord, StateRecord } from "../../model/records.ts";
-import { type CreateRequest, createRequestSchema } from "../../transfer/api.ts";
-import { outcomeOf } from "../../view/change-outcome.ts";
+import { finishOrder } from "../../agent/assignment/finish-order.ts";
+import { type CreateRequest, createRequestSchema } from "../../commands/api/api.ts";
+import { outcomeOf } from "../../commands/view/change-outcome.ts";
+import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
+import { applyWorkers } from "../../shared/changes/apply-workers.ts";
+import type { Changed } from "../../shared/changes/worker-changes.ts";
+import { check } from "../../shared/model/check.ts";
+import { keys, prefixes } from "../../shared/model/keys.ts";
+import type { DeploymentRecord, StateRecord } from "../../shared/model/records.ts";
 import { PlanWorld } from "./plan-world.ts";
 
 export const run = { command: ["run"] };

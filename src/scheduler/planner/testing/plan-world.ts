@@ -2,28 +2,28 @@
 // follow their orders instantly. Tests plan repeatedly until the cluster converges.
 
 import type { Clock } from "../../../io/time/clock.ts";
-import type { Author } from "../../control/worker-changes.ts";
-import { keys, prefixes } from "../../model/keys.ts";
+import type { WorkerView } from "../../commands/api/api.ts";
+import { workerView } from "../../commands/view/worker-view.ts";
+import type { Author } from "../../shared/changes/worker-changes.ts";
+import { keys, prefixes } from "../../shared/model/keys.ts";
 import {
   type AgentRecord,
   type OrderRecord,
   orderRecordSchema,
   type StateRecord,
   type WorkerRecord,
-} from "../../model/records.ts";
+} from "../../shared/model/records.ts";
 import {
   agentFeatures,
   type WorkerSpec,
   type WorkerSpecInput,
   workerSpecSchema,
-} from "../../model/worker-spec.ts";
-import { recordOf } from "../../store/record.ts";
-import type { Store } from "../../store/store.ts";
-import { MemoryStore } from "../../store/testing/memory-store.ts";
-import type { WorkerView } from "../../transfer/api.ts";
-import { workerView } from "../../view/worker-view.ts";
-import { ClusterState, clusterStatePrefixes } from "../cluster-state.ts";
-import { type Action, explain, type Plan, plan } from "../plan.ts";
+} from "../../shared/model/worker-spec.ts";
+import { recordOf } from "../../shared/store/record.ts";
+import type { Store } from "../../shared/store/store.ts";
+import { MemoryStore } from "../../shared/store/testing/memory-store.ts";
+import { type Action, explain, type Plan, plan } from "../plan/plan.ts";
+import { ClusterState, clusterStatePrefixes } from "../state/cluster-state.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;
 /**

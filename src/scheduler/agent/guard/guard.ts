@@ -1,0 +1,171 @@
+// The guard is a small, separate process that stops an agent's workers in time when the agent has
+// been killed, paused or has hung. It relies only on the deadline in the data directory, and reads
+// it again before every action. It exits when the agent is gone and nothing needs guarding, and
+// the next agent replaces it. While the only member is down, it extends the deadline on
+// behalf of an agent that is restarting (see lease-watchdog.ts).
+
+import { join } from "node:path";
+import { systemDisk } from "../../../io/disk/disk.ts";
+import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
+import { systemProcesses } from "../../../io/process/processes.ts";
+import { systemClock } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
+import { uptimeMs } from "../../../io/time/suspend-aware-clock.ts";
+import { findCompanion, signalCompanion } from "../companion/companion.ts";
+import { killAll, readRuns, treeOf } from "../directory/orphan-reaper.ts";
+import type { ProcessTree } from "../instance/process-tree.ts";
+import {
+  agentProcessFileName,
+  type Deadline,
+  deadlineFileName,
+  isAlive,
+  type MemberWatch,
+  parseDeadline,
+  parseIdentity,
+  workDeadline,
+} from "../lease/deadline.ts";
+import { isDown } from "../lease/member-probe.ts";
+
+/** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */
+const pollMs = 2_000;
+/** Poll interval once the stop deadline has passed, or after an error. */
+const fastPollMs = 250;
+/** How long the deadline is extended without any agent process. Portal was then stopped for good. */
+const maxUnattendedMs = 300_000;
+
+const processes = systemProcesses();
+const machine = { disk: systemDisk, processes };
+
+/** Guards the workers of a data directory. Resolves when the guard is no longer needed. */
+export async function guard(dataFolder: string): Promise<void> {
+  const trees: Trees = new Map();
+  const done = new AbortController();
+  // The probes run beside the loop below, so that a slow one cannot delay a kill.
+  const extending = extendDuringOutages(dataFolder, done.signal);
+  for (;;) {
+    let waitMs: number | undefined;
+    try {
+      waitMs = await enforceDeadline(dataFolder, trees);
+    } catch {
+      // File descriptors may be exhausted, the disk may fail, or the file may be half written.
+      // Workers may still be alive, so retry.
+      waitMs = fastPollMs;
+    }
+    if (waitMs === undefined) break;
+    await delay(systemClock, waitMs);
+  }
+  done.abort();
+  await extending;
+}
+
+async function extendDuringOutages(dataFolder: string, signal: AbortSignal): Promise<void> {
+  let attendedAtMs = uptimeMs();
+  while (!signal.aborted) {
+    let waitMs = pollMs;
+    try {
+      const deadline = await readDeadline(dataFolder);
+      if (deadline?.member) {
+        waitMs = Math.min(pollMs, deadline.member.ttlMs / 12);
+        const isAgentAlive = await isAlive(deadline.agent, processes);
+        if (isAgentAlive || (await isAgentStarting(dataFolder))) attendedAtMs = uptimeMs();
+        const isAttended = uptimeMs() < attendedAtMs + maxUnattendedMs;
+        if (!isAgentAlive && isAttended) await extendIfDown(dataFolder, deadline.member);
+      }
+    } catch {
+      // The current deadline stays in force.
+    }
+    await delay(systemClock, waitMs, signal);
+  }
+}
+
+async function extendIfDown(dataFolder: string, { addresses, ttlMs }: MemberWatch): Promise<void> {
+  const extended = workDeadline(uptimeMs() + ttlMs, ttlMs);
+  if (!(await isDown(addresses))) return;
+  const current = await readDeadline(dataFolder);
+  if (!current || uptimeMs() >= current.stopAtMs) return;
+  const text = `${JSON.stringify({ ...current, ...extended })}\n`;
+  await writeTextFile(systemDisk, join(dataFolder, deadlineFileName), text);
+}
+
+/** Whether a successor of the agent that wrote the deadline is running. */
+async function isAgentStarting(dataFolder: string): Promise<boolean> {
+  const text = await readTextFile(systemDisk, join(dataFolder, agentProcessFileName));
+  return isAlive(parseIdentity(text), processes);
+}
+
+/**
+ * Process trees by session leader. They are kept between polls, because they remember which
+ * processes were already signalled.
+ */
+type Trees = Map<string, ProcessTree>;
+
+/**
+ * Enforces the deadline once. Returns the delay until the next poll, or undefined if nothing is
+ * left to guard.
+ */
+async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number | undefined> {
+  const deadline = await readDeadline(dataFolder);
+  if (deadline === undefined) return undefined;
+  const { agent, stopAtMs, killAtMs } = deadline;
+  const isAgentAlive = await isAlive(agent, processes);
+  const now = uptimeMs();
+  if (isAgentAlive && now < killAtMs) {
+    trees.clear();
+    return Math.min(pollMs, killAtMs - now);
+  }
+  const living = await findAlive(dataFolder, trees);
+  const hasAgent = isAgentAlive || (await isAgentStarting(dataFolder));
+  const isServing =
+    !hasAgent && (await closeFrontDoor(dataFolder, now >= stopAtMs).catch(() => true));
+  if (!hasAgent && !isServing && living.length === 0) return undefined;
+  const mustStop = living
+    .filter(({ whenCutOff }) => whenCutOff === "stop" || (whenCutOff === "pinned" && !hasAgent))
+    .map(({ tree }) => tree);
+  if (now >= killAtMs) {
+    const isDone = await killAll(mustStop, systemClock);
+    // Any remaining workers have `whenCutOff: run-on` and need no guard.
+    if (isDone && !hasAgent && !isServing) return undefined;
+  } else if (now >= stopAtMs) {
+    await Promise.all(mustStop.map((tree) => tree.end(now, killAtMs)));
+  }
+  const nextMs = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? Number.POSITIVE_INFINITY;
+  return Math.min(now < stopAtMs ? pollMs : fastPollMs, nextMs - now);
+}
+
+async function findAlive(dataFolder: string, trees: Trees) {
+  const runs = (await readRuns(systemDisk, dataFolder)).map((run) => {
+    const leader = `${run.pid} ${run.startTime}`;
+    return {
+      leader: leader,
+      whenCutOff: run.whenCutOff,
+      tree: trees.get(leader) ?? treeOf(run, machine),
+    };
+  });
+  trees.clear();
+  for (const { leader, tree } of runs) trees.set(leader, tree);
+  const living = await Promise.all(runs.map(({ tree }) => tree.find()));
+  return runs.filter((_, at) => living[at]?.length);
+}
+
+/**
+ * Reads the deadline. Returns undefined if the agent has shut down cleanly or the machine has
+ * rebooted.
+ */
+async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
+  const text = await readTextFile(systemDisk, join(dataFolder, deadlineFileName));
+  if (text === undefined) return undefined;
+  const deadline = parseDeadline(text);
+  if (deadline === undefined) throw new Error("The deadline file is incomplete or invalid");
+  return deadline.bootId === (await processes.bootId()) ? deadline : undefined;
+}
+
+/**
+ * Does the part of a missing agent: it stops the forwarder when its routes are too old, and Caddy
+ * when the forwarder has exited. Returns true if either is still alive.
+ */
+async function closeFrontDoor(dataFolder: string, isDue: boolean): Promise<boolean> {
+  const forwarder = await findCompanion(join(dataFolder, "forwarder"), machine);
+  const next = forwarder ?? (await findCompanion(join(dataFolder, "caddy"), machine));
+  if (isDue || !forwarder) await signalCompanion(next, "SIGTERM", processes);
+  return next !== undefined;
+}

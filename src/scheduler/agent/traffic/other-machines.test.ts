@@ -1,0 +1,201 @@
+// Traffic between two machines: its tunnels, and the loss of the instance's machine.
+
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { createServer, type RequestListener } from "node:http";
+import net from "node:net";
+import { buffer, text } from "node:stream/consumers";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import {
+  allWays,
+  Forwarding,
+  handshake,
+  host,
+  listen,
+  readUntil,
+  until,
+} from "../../../../test/support/forwarding.ts";
+import { freePorts } from "../../../../test/support/free-ports.mjs";
+import { silentLogger as log } from "../../../base/log/logger.ts";
+import { systemNetwork as network } from "../../../io/net/network.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { type EndpointRecord, placeholderRecord } from "../../shared/model/endpoint-records.ts";
+import { AddressTable } from "../forwarder/address-table.ts";
+
+/** The address 127.0.0.1 would mark a machine as unreachable. */
+const there = { machine: "there", host: "localhost" };
+const newKey = () => randomBytes(32).toString("base64");
+
+/** Runs `server` behind the forwarder of another machine, and returns the fields of its record. */
+async function remote(server: net.Server, more: Partial<EndpointRecord> = {}) {
+  const port = await listen(server);
+  const tunnel = { port: (await freePorts(1))[0] as number, key: newKey() };
+  const clock = new ManualClock();
+  const table = new AddressTable("there", { network, clock, log, onReport() {} });
+  const fields = { ...there, ...more, tunnel };
+  const record = { ...placeholderRecord, state: "ready" as const, site: {}, port, ...fields };
+  table.update([{ id: "far", agent: "far", worker: "web", record, modRevision: 1 }]);
+  onTestFinished(async () => void (await Promise.all([table.close(), clock.pass(3_000)])));
+  const connects = () => network.connect({ host: there.host, port: tunnel.port });
+  await until(() =>
+    connects().then(
+      (it) => it.destroy() ?? true,
+      () => false,
+    ),
+  );
+  return { port, fields, table, clock };
+}
+
+async function addRemote(door: Forwarding, listener: RequestListener | net.Server) {
+  const far = await remote(listener instanceof net.Server ? listener : createServer(listener));
+  door.set("far", far.port, far.fields);
+  return far;
+}
+
+/** Makes new connections to the other machine hang, until the result is called. */
+function silence(): () => void {
+  const connect = network.connect;
+  const spy = vi.spyOn(network, "connect").mockImplementation(async (options) => {
+    if (options.host !== there.host) return connect(options);
+    await once(options.signal as AbortSignal, "abort");
+    throw new Error("timed out");
+  });
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
+}
+
+describe.each(allWays)("through a %s", (way) => {
+  test("large bodies pass a tunnel intact, and are not readable on the wire", async () => {
+    const door = await Forwarding.open(way);
+    const { port, fields } = await remote(
+      createServer(async (sent, reply) => reply.end(await buffer(sent))),
+    );
+    let wire = "";
+    const tap = net.createServer((client) => {
+      const server = net.connect(fields.tunnel.port, there.host);
+      for (const side of [client, server])
+        side.on("error", () => {}).on("data", (chunk) => (wire += chunk.toString("latin1")));
+      client.pipe(server).pipe(client);
+    });
+    door.set("far", port, { ...fields, tunnel: { ...fields.tunnel, port: await listen(tap) } });
+    const body = `secret${randomBytes(1_000_000).toString("hex")}`;
+    for (const _ of ["new", "reused"])
+      expect((await door.ask({ method: "POST" }, body)) === body).toBe(true);
+    expect([wire.length > 4 * body.length, wire.includes("secret")]).toEqual([true, false]);
+  });
+
+  test("a POST skips a tunnel with another key, and one whose instance refuses", async () => {
+    const door = await Forwarding.open(way);
+    const wrong = await remote(createServer((_, reply) => reply.end("wrong")));
+    const tunnel = { ...wrong.fields.tunnel, key: newKey() };
+    door.set("wrong", wrong.port, { ...wrong.fields, tunnel });
+    const closed = createServer();
+    await addRemote(door, closed);
+    closed.close();
+    await door.add("good");
+    for (let i = 0; i < 3; i++) expect(await door.ask({ method: "POST" }, "x")).toBe("good");
+  });
+
+  test("an instance without a tunnel is reached directly, as on an agent of 0.3.0", async () => {
+    const door = await Forwarding.open(way);
+    door.set("old", await listen(createServer((_, reply) => reply.end("old"))), there);
+    expect(await door.ask()).toBe("old");
+  });
+
+  test("an early response survives an instance that closes without reading the upload", async () => {
+    const door = await Forwarding.open(way);
+    const refusal = "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\nConnection: close\r\n\r\nno";
+    await addRemote(
+      door,
+      net.createServer((socket) =>
+        socket.once("data", () => socket.write(refusal, () => socket.destroy())),
+      ),
+    );
+    const sent = door.begin({ method: "POST" }).on("error", () => {});
+    sent.write(Buffer.alloc(4_000_000));
+    expect(await text((await once(sent, "response"))[0])).toBe("no");
+  });
+
+  test("within four seconds of a machine's loss, a GET moves and a POST fails", async () => {
+    const door = await Forwarding.open(way);
+    let [received, isUp] = [0, true];
+    await addRemote(door, (_, reply) => (isUp ? reply.end("far") : received++));
+    expect(await door.ask()).toBe("far");
+    isUp = false;
+    const get = door.ask();
+    const post = door.start({ method: "POST" }).then((it) => `${it.statusCode}`, String);
+    await until(() => received === 2);
+    const heal = silence();
+    await door.add("near");
+    await door.clock.pass(4_000);
+    expect(await get).toBe("near");
+    expect(await post).toMatch(/^502$|hang up|ECONNRESET/);
+    // No later request waits for the lost machine, however long its lease lasts.
+    await door.clock.pass(60_000);
+    for (let i = 0; i < 3; i++) expect(await door.ask()).toBe("near");
+    heal();
+    isUp = true;
+    await until(() => door.clock.pass(500).then(async () => (await door.ask()) === "far"));
+  });
+});
+
+test("a WebSocket to a lost machine closes, so that its client reconnects", async () => {
+  const door = await Forwarding.open("site port");
+  const accept = "HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
+  await addRemote(
+    door,
+    net.createServer((socket) =>
+      socket.on("error", () => {}).once("data", () => socket.write(accept)),
+    ),
+  );
+  const socket = door.raw(handshake);
+  await readUntil(socket, /101/);
+  silence();
+  await Promise.all([once(socket.resume(), "end"), door.clock.pass(4_000)]);
+});
+
+test("another protocol speaks first, survives a partition and half-closes", async () => {
+  const door = await Forwarding.open("plain port");
+  const server = net.createServer({ allowHalfOpen: true }, (socket) => {
+    let received = "";
+    socket.on("data", (chunk) => (received += chunk)).on("end", () => socket.end(received));
+    socket.write("hello");
+  });
+  const { table } = await addRemote(door, server);
+  const socket = door.raw("");
+  await readUntil(socket, /hello/);
+  const heal = silence();
+  await door.clock.pass(20_000);
+  heal();
+  // A forwarder that has been replaced stays until its tunnels have closed.
+  expect(table.shedConnections()).toBeGreaterThan(0);
+  expect(await text(socket.end("bye"))).toBe("bye");
+  await until(() => table.shedConnections() === 0);
+});
+
+test("a tunnel serves no client without TLS", async () => {
+  const server = createServer((_, reply) => reply.end("served"));
+  const { fields } = await remote(server);
+  const socket = net.connect(fields.tunnel.port, there.host).end("GET / HTTP/1.0\r\n\r\n");
+  expect(await text(socket).catch(() => "")).not.toContain("served");
+});
+
+test("static files come through a tunnel, from any machine that has the serving copy", async () => {
+  const site = { sticky: false, static: { "/static": "out" } };
+  const door = await Forwarding.open("site port", site);
+  const add = async (id: string, files: string, generation: number) => {
+    const caddy = createServer((sent, reply) => reply.end(`${id} ${sent.headers.host}`));
+    const filesAt = { host, port: await listen(caddy) };
+    const far = await remote(
+      createServer((_, reply) => reply.end("app")),
+      { files, filesAt },
+    );
+    door.set(id, far.port, { ...far.fields, generation });
+    return caddy;
+  };
+  await add("old", "one", 1);
+  (await add("closed", "two", 2)).close();
+  await add("new", "two", 2);
+  for (let i = 0; i < 3; i++) expect(await door.ask({ path: "/static/a" })).toBe("new two.invalid");
+  expect(await door.ask({ path: "/page" })).toBe("app");
+});

@@ -1,0 +1,80 @@
+// The log routes of a worker. Log text is streamed to the client with backpressure.
+
+import { Readable } from "node:stream";
+import { logSourceListSchema, logsQuerySchema } from "../../commands/api/api.ts";
+import { findAppLogs } from "../../commands/monitoring/find-app-logs.ts";
+import { rangeOf } from "../../commands/monitoring/log-range.ts";
+import { findLogs, logSourceList, readLogSources } from "../../commands/monitoring/log-sources.ts";
+import { readWorkerLogs } from "../../commands/monitoring/worker-logs.ts";
+import {
+  namedParams,
+  type RouteContext,
+  replies,
+  type TransferServer,
+  textReply,
+} from "./route-context.ts";
+
+export function logRoute(server: TransferServer, { route, callers, now }: RouteContext): void {
+  server.get(
+    "/manage/workers/:name/logs",
+    {
+      schema: {
+        tags: ["workers"],
+        operationId: "readLogs",
+        summary: "Read the output of a worker's instances as text",
+        description:
+          "Returns the log of the instance in `slot`, or of all instances in time order with each line prefixed by its instance. With `app`, it includes all processes of the app. With `follow`, streams new lines until the client disconnects.",
+        params: namedParams,
+        querystring: logsQuerySchema,
+        response: textReply("text/plain", "The log lines."),
+      },
+    },
+    async (request, reply) => {
+      const disconnected = new AbortController();
+      reply.raw.on("close", () => disconnected.abort());
+      const { store } = await callers.of(request);
+      const { name } = request.params;
+      const { download: all, app, ...query } = request.query;
+      const range = rangeOf({ ...query, all }, now());
+      const { sources, choice } = app
+        ? await findAppLogs(store, name, { ...query, ...range })
+        : { sources: await findLogs(store, name, query), choice: {} };
+      const logs = readWorkerLogs(store, sources, {
+        ...query,
+        ...choice,
+        ...range,
+        signal: disconnected.signal,
+      });
+      // Read the first chunk before sending the headers, so that an unresponsive agent results in
+      // an error status.
+      const first = await logs.next();
+      const file = [name, query.slot, query.stream].filter(Boolean).join("-");
+      if (all) reply.header("content-disposition", `attachment; filename="${file}.log"`);
+      reply.type("text/plain; charset=utf-8").header("x-content-type-options", "nosniff");
+      // Send the headers now, because an idle log may produce no output for hours.
+      if (query.follow) reply.raw.once("pipe", () => reply.raw.flushHeaders());
+      return reply.send(Readable.from(withFirst(first, logs), { objectMode: false }));
+    },
+  );
+
+  route("GET", "/manage/workers/:name/log-sources", {
+    tags: ["workers"],
+    operationId: "listLogSources",
+    summary: "List a worker's logs, including those of past instances",
+    params: namedParams,
+    response: replies(logSourceListSchema),
+    handle: async ({ store }, request) => {
+      const found = await readLogSources(store, request.params.name);
+      return logSourceList(found);
+    },
+  });
+}
+
+async function* withFirst<Chunk>(
+  first: IteratorResult<Chunk, void>,
+  rest: AsyncIterable<Chunk>,
+): AsyncGenerator<Chunk, void> {
+  if (first.done) return;
+  yield first.value;
+  yield* rest;
+}
