@@ -2,7 +2,7 @@
 // call and its outcome in the history. If a call times out, its outcome is unknown.
 
 import type { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
 import {
   type Action,
   type Call,

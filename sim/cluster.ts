@@ -7,7 +7,7 @@
 // 3. The checkers verify the clients' history.
 
 import { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
 import type { Message } from "../src/store/raft/message.ts";
 import { Administrator } from "./administrator.ts";
 import type { ObservedEvent, Report, Violation } from "./checkers/history.ts";

@@ -7,18 +7,15 @@ import type { Random } from "../src/base/random.ts";
 import { DiskMonitor } from "../src/io/disk/disk-monitor.ts";
 import { monitoredDisk } from "../src/io/disk/monitored-disk.ts";
 import { MemoryDisk } from "../src/io/testing/memory-disk.ts";
+import { RepairStatus } from "../src/store/member/damage/repair-status.ts";
 import type { NamedMember } from "../src/store/member/membership/bootstrap.ts";
 import type {
   MemberDependencies,
   MemberOptions,
   OpenedMember,
 } from "../src/store/member/open-member.ts";
-import { RepairStatus } from "../src/store/member/repair/repair-status.ts";
-import {
-  openRepairingMember,
-  type RepairingMember,
-} from "../src/store/member/repair/repairing-member.ts";
-import type { MemberReplica } from "../src/store/member/replica.ts";
+import { openRepairingMember, type RepairingMember } from "../src/store/member/repairing-member.ts";
+import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
 import { LsmDatabaseFiles } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 import type { EventLog } from "./event-log.ts";

@@ -3,7 +3,7 @@
 // The cluster may reject a change, which is not a violation.
 
 import type { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
 import type { EventLog } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
 import type { EventQueue } from "./world/event-queue.ts";

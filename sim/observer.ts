@@ -1,7 +1,7 @@
 // Inspects every member after each simulated event: its applied state, its leadership and its
 // leases. Passes the observations to the checkers that compare members with each other.
 
-import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
 import type { Message } from "../src/store/raft/message.ts";
 import { MessageType } from "../src/store/raft/message.ts";
 import type { Member } from "../src/wire/generated/rpc.ts";

@@ -2,8 +2,8 @@
 // simulation checks safety under these faults. These tests check that the cluster keeps serving.
 
 import { afterEach, describe, expect, it } from "vitest";
-import { hungDiskError } from "../src/store/member/disk-health.ts";
-import { LogWriter } from "../src/store/member/loop/log-writer.ts";
+import { hungDiskError } from "../src/store/member/disk/disk-health.ts";
+import { LogWriter } from "../src/store/member/log/log-writer.ts";
 import { grantCommand, putCommand } from "../src/store/member/testing/member-world.ts";
 import { byLength } from "../test/support/length.ts";
 import type { Machine } from "./machine.ts";

@@ -3,7 +3,7 @@
 // reading for a while, to exercise backpressure.
 
 import type { Random } from "../src/base/random.ts";
-import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { MemberReplica } from "../src/store/member/replica/member-replica.ts";
 import type { EventRun } from "../src/store/mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../src/store/mvcc/watch/watcher.ts";
 import type { ObservedEvent, ObservedWatch } from "./checkers/history.ts";

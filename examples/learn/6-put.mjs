@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { Portal } from "../../dist/src/portal.js";
 import { ServerUnaryCall } from "../../dist/src/rpc/grpc/server/server-unary-call.js";
 import { StateMachine } from "../../dist/src/store/member/apply/state-machine.js";
-import { MemberReplica } from "../../dist/src/store/member/replica.js";
+import { MemberReplica } from "../../dist/src/store/member/replica/member-replica.js";
 import { WatchHub } from "../../dist/src/store/mvcc/watch/watch-hub.js";
 import { WriteTxn } from "../../dist/src/store/mvcc/write-txn.js";
 import { RawNode } from "../../dist/src/store/raft/raw-node.js";

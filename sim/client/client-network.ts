@@ -19,7 +19,7 @@ import { LongRanges } from "../../src/store/api/limits/long-ranges.ts";
 import { anyCaller } from "../../src/store/api/testing/any-caller.ts";
 import { WatchService } from "../../src/store/api/watch/watch-service.ts";
 import { buildServerConfig } from "../../src/store/config/server-config.ts";
-import type { MemberReplica } from "../../src/store/member/replica.ts";
+import type { MemberReplica } from "../../src/store/member/replica/member-replica.ts";
 import { ClusterDefinition } from "../../src/wire/generated/rpc.ts";
 import type { Machine } from "../machine.ts";
 import type { ScriptedCluster } from "../scripted-cluster.ts";

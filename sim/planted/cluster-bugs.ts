@@ -8,7 +8,7 @@ import { AppliedPoll } from "../../src/store/member/loop/applied-poll.ts";
 import { Proposals } from "../../src/store/member/loop/proposals.ts";
 import { ReadRounds } from "../../src/store/member/loop/read-rounds.ts";
 import type { MemberDependencies } from "../../src/store/member/open-member.ts";
-import { MemberReplica } from "../../src/store/member/replica.ts";
+import { MemberReplica } from "../../src/store/member/replica/member-replica.ts";
 import { MemberSnapshots } from "../../src/store/member/snapshot/member-snapshots.ts";
 import { metaKeys } from "../../src/store/mvcc/tables/meta-table.ts";
 import { WatchHub } from "../../src/store/mvcc/watch/watch-hub.ts";

@@ -4,7 +4,7 @@
 import { Random } from "../../src/base/random.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
 import type { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
-import type { MemberReplica } from "../../src/store/member/replica.ts";
+import type { MemberReplica } from "../../src/store/member/replica/member-replica.ts";
 import type { PeerClient } from "../../src/store/peer/peer-client.ts";
 import type {
   DatabaseOffer,

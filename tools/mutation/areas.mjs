@@ -11,14 +11,22 @@ const authTests = [
   "test/fuzz/auth",
 ];
 
+const repairTests = [
+  "src/store/member/damage/",
+  "src/store/member/repair/",
+  "src/store/member/repairing-member",
+  "src/store/server/replica-host",
+  "sim/repair/",
+];
+
 /** Each folder, with the path prefixes of the tests that run in addition to its own. */
 export const areas = {
   "src/store/auth/": ["src/store/api/auth/", ...authTests],
   "src/store/api/auth/": authTests,
-  "src/store/raft/": ["src/store/member/loop/", "sim/raft/"],
+  "src/store/raft/": ["src/store/member/log/", "src/store/member/loop/", "sim/raft/"],
   "src/store/wal/": [
-    "src/store/member/loop/log-writer",
-    "src/store/member/maintenance/log-release",
+    "src/store/member/log/log-writer",
+    "src/store/member/housekeeping/log-release",
     "src/store/member/membership/force-new-cluster",
     "sim/storage",
     "test/contracts/durable-directories",
@@ -29,9 +37,11 @@ export const areas = {
     "src/store/member/apply/large-entries",
     "src/store/member/apply/state-machine",
     "src/store/member/leases/",
-    "src/store/member/replica",
+    "src/store/member/replica/member-replica",
   ],
-  "src/store/member/repair/": ["src/store/server/replica-host", "sim/repair/"],
+  "src/store/member/damage/": repairTests,
+  "src/store/member/state-transfer/": repairTests,
+  "src/store/member/repair/": repairTests,
   "src/operations/salvage/": ["src/cli/commands/snapshot/snapshot-salvage"],
 };
 

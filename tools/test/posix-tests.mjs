@@ -34,7 +34,7 @@ export const posixTests = {
     ["src/rpc/grpc/schema/load-proto.", "names a missing or malformed file"],
     ["src/scheduler/agent/directory/orphan-reaper.", "kills a process that left"],
     ["src/scheduler/agent/assignment/worker-channel.", "ignores invalid messages"],
-    ["src/store/member/disk-health."],
+    ["src/store/member/disk/disk-health."],
     ["src/store/member/snapshot/snapshot.", "a crash at any step", "that no database holds"],
     ["src/store/storage/lsm/lsm-backend.", "detects a flipped bit"],
     ["src/store/wal/wal.", "reports a truncated or missing segment"],

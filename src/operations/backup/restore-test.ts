@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { systemClock } from "../../io/time/clock.ts";
 import { TimeSlicer } from "../../io/time/time-slicer.ts";
 import { databasePath } from "../../store/member/snapshot/database-swap.ts";
-import { HashWalk } from "../../store/mvcc/hash-walk.ts";
+import { HashWalk } from "../../store/mvcc/hash/hash-walk.ts";
 import { Store } from "../../store/mvcc/store.ts";
 import { LsmDatabaseFiles } from "../../store/storage/lsm/lsm-database-files.ts";
 import { BackupError } from "./backup-errors.ts";

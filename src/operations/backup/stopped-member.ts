@@ -23,7 +23,7 @@ import { oldHeapBytes } from "../../io/runtime/process-stats.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
 import { appliedTermOf } from "../../store/member/apply/state-machine.ts";
 import { refuseOlderMember } from "../../store/member/compat/format-one.ts";
-import { lastSegmentIn, lockMemberFolders } from "../../store/member/member-folders.ts";
+import { lastSegmentIn, lockMemberFolders } from "../../store/member/disk/member-folders.ts";
 import { adoptEtcdData, isUsedByEtcd } from "../../store/member/snapshot/adopt-etcd-data.ts";
 import {
   databasePath,

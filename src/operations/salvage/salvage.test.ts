@@ -2,8 +2,8 @@
 // it saves is right.
 
 import { expect, test } from "vitest";
+import { writeVoteRecord } from "../../store/member/log/vote-record.ts";
 import { addDoubt } from "../../store/member/repair/log/doubt-marker.ts";
-import { writeVoteRecord } from "../../store/member/repair/log/vote-record.ts";
 import type { TableName } from "../../store/storage/backend.ts";
 import { keysOf, Scenario } from "./testing/scenario.ts";
 

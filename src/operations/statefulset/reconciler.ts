@@ -9,7 +9,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
-import type { Replica } from "../../store/member/replica-types.ts";
+import type { Replica } from "../../store/member/replica/replica.ts";
 import type { PeerNetwork } from "../../store/server/peer-network.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
 import type { ClusterRecord, ControlPlane } from "./kubernetes-api.ts";

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { silentLogger } from "../../base/log/logger.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { LeaderTracker } from "../member/leadership/leader-tracker.ts";
-import { MemberMetrics } from "../member/member-metrics.ts";
+import { MemberMetrics } from "../member/metrics/member-metrics.ts";
 import { ClusterGuard } from "./cluster-guard.ts";
 
 function createWorld() {

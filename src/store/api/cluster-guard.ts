@@ -7,7 +7,7 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ServerCallBase } from "../../rpc/grpc/server/server-call.ts";
 import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
-import type { Replica } from "../member/replica-types.ts";
+import type { Replica } from "../member/replica/replica.ts";
 import { rpcMethods } from "./rpc-methods.ts";
 
 export interface ClusterGuardDependencies {

@@ -10,10 +10,10 @@ import { encodeUint64 } from "../../base/bytes.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk, systemError } from "../../io/testing/memory-disk.ts";
+import { NoTransport } from "../peer/no-peers.ts";
 import { BboltWriter } from "../storage/bbolt/bbolt-writer.ts";
 import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { openWal } from "../wal/testing/open-wal.ts";
-import { NoTransport } from "./no-peers.ts";
 import { type MemberDependencies, type MemberOptions, openMember } from "./open-member.ts";
 import { dump, putCommand, testOptions, turns } from "./testing/member-world.ts";
 

@@ -16,6 +16,7 @@ import type { DirectoryLock } from "../../io/lock/directory-lock.ts";
 import { AuthStore } from "../auth/auth-store.ts";
 import { Lessor } from "../lease/lessor.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
+import { NoTransport, noPeerClient, noSnapshotFiles } from "../peer/no-peers.ts";
 import type { Transport } from "../peer/types.ts";
 import { noAbsences } from "../raft/doubt/absences.ts";
 import { LogStorage } from "../raft/log-storage.ts";
@@ -24,35 +25,38 @@ import type { LogPosition } from "../raft/raft-log.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { logDiscard } from "../wal/log-discard.ts";
 import { confStateOfStore, MetaKey, StateMachine } from "./apply/state-machine.ts";
-import { DiskHeadroom } from "./disk-headroom.ts";
-import { DiskProbe } from "./disk-probe.ts";
-import { CatchUps } from "./loop/catch-ups.ts";
-import { WatchDelivery } from "./maintenance/watch-delivery.ts";
-import { lockMemberFolders } from "./member-folders.ts";
-import { MemberMetrics } from "./member-metrics.ts";
-import type { MemberDependencies, MemberOptions } from "./member-options.ts";
-import { Membership } from "./membership/membership.ts";
-import { peerCallsOver } from "./membership/peer-calls.ts";
-import { NoTransport, noPeerClient, noSnapshotFiles } from "./no-peers.ts";
-import { type OpenedState, openState } from "./open-state.ts";
+import { peerCallsOver } from "./cluster/peer-calls.ts";
 import {
   DamageContainment,
   type DamageContainmentDependencies,
-} from "./repair/damage-containment.ts";
-import { DonorSearch } from "./repair/database/donor-search.ts";
+} from "./damage/damage-containment.ts";
+import { RepairStatus } from "./damage/repair-status.ts";
+import { Scrubber } from "./damage/scrubber.ts";
+import { DiskHeadroom } from "./disk/disk-headroom.ts";
+import { DiskProbe } from "./disk/disk-probe.ts";
+import { lockMemberFolders } from "./disk/member-folders.ts";
+import { CatchUps } from "./log/catch-ups.ts";
+import { WatchDelivery } from "./loop/watch-delivery.ts";
+import { Membership } from "./membership/membership.ts";
+import { MemberMetrics } from "./metrics/member-metrics.ts";
+import { type OpenedState, openState } from "./open-state.ts";
 import { connectMissingVoters } from "./repair/log/missing-voters.ts";
-import { RepairStatus } from "./repair/repair-status.ts";
-import { Scrubber } from "./repair/scrub/scrubber.ts";
-import { MemberReplica } from "./replica.ts";
+import type { MemberDependencies, MemberOptions } from "./replica/member-options.ts";
+import { MemberReplica } from "./replica/member-replica.ts";
 import { DatabaseDownload } from "./snapshot/database-download.ts";
 import { ensurePlaceholder } from "./snapshot/db-placeholder.ts";
 import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
-import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
-import { SnapshotPuller } from "./snapshot/snapshot-puller.ts";
-import { writeAtStop } from "./snapshot/write-at-stop.ts";
+import { DonorSearch } from "./state-transfer/donor-search.ts";
+import { SnapshotExchange } from "./state-transfer/snapshot-exchange.ts";
+import { SnapshotPuller } from "./state-transfer/snapshot-puller.ts";
+import { writeAtStop } from "./write-at-stop.ts";
 
-export type { MemberDependencies, MemberOptions, TransportIdentity } from "./member-options.ts";
+export type {
+  MemberDependencies,
+  MemberOptions,
+  TransportIdentity,
+} from "./replica/member-options.ts";
 
 /** A running member, together with the store and the lock that `close` releases. */
 export interface OpenedMember {

@@ -12,6 +12,7 @@ import type { Member } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import type { StoreOptions } from "../mvcc/store-options.ts";
 import { readMetadata } from "../mvcc/tables/meta-table.ts";
+import { noPeerClient, unreachable } from "../peer/no-peers.ts";
 import type { Absences } from "../raft/doubt/absences.ts";
 import type { LogDoubt } from "../raft/doubt/doubt.ts";
 import type { Entry, HardState } from "../raft/types.ts";
@@ -25,16 +26,14 @@ import { finishRebuild } from "../wal/create-log.ts";
 import { logDiscard } from "../wal/log-discard.ts";
 import { listSegments } from "../wal/recover.ts";
 import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.ts";
-import { type Log, MemoryLog } from "./loop/log.ts";
-import { lastSegmentIn } from "./member-folders.ts";
-import type { MemberDependencies, MemberOptions } from "./member-options.ts";
-import { etcdServerVersion } from "./member-status.ts";
+import { lastSegmentIn } from "./disk/member-folders.ts";
+import { type Log, MemoryLog } from "./log/log.ts";
+import { canReplayTo } from "./log/log-reach.ts";
 import { type BootstrapState, bootstrapMember } from "./membership/bootstrap.ts";
 import { forceNewCluster } from "./membership/force-new-cluster.ts";
 import { Membership } from "./membership/membership.ts";
-import { noPeerClient, unreachable } from "./no-peers.ts";
-import { correctManifest } from "./repair/correct-manifest.ts";
-import { canReplayTo } from "./repair/database/log-reach.ts";
+import { correctManifest } from "./repair/database/correct-manifest.ts";
+import { rebuildDerivedTables } from "./repair/database/rebuild-derived-tables.ts";
 import type { GuardedLog } from "./repair/log/guarded-log.ts";
 import {
   checkOwnLog,
@@ -46,7 +45,8 @@ import {
   openMemberLog,
 } from "./repair/log/member-log.ts";
 import { createGuardedLog } from "./repair/log/open-log.ts";
-import { rebuildDerivedTables } from "./repair/rebuild-derived-tables.ts";
+import type { MemberDependencies, MemberOptions } from "./replica/member-options.ts";
+import { etcdServerVersion } from "./replica/member-status.ts";
 import { adoptEtcdData, type Takeover, TakeoverLog } from "./snapshot/adopt-etcd-data.ts";
 import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/database-swap.ts";
 import {

@@ -14,7 +14,7 @@ import type { Backend } from "../storage/backend.ts";
 import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
-import { copyInto } from "./reader.ts";
+import { copyInto } from "./state/reader.ts";
 import { Store } from "./store.ts";
 import { checkTables } from "./tables/check-tables.ts";
 import { type ModelOperation, type ModelRange, StoreModel } from "./testing/store-model.ts";

@@ -4,7 +4,7 @@
 //
 // The WAL makes changes durable, so a crash may lose the memtables. The member then replays the log
 // from the index that the last flush recorded. store-state.ts describes the data layout,
-// memtable/flush.ts the flush protocol and write-txn.ts paused transactions.
+// flush/flush.ts the flush protocol and write-txn.ts paused transactions.
 
 import { assert } from "../../base/assert.ts";
 import { runSteps, type Steps } from "../../base/async/steps.ts";
@@ -12,17 +12,15 @@ import { asBuffer, encodeUint64, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import { MvccCompactor } from "./compaction/mvcc-compactor.ts";
-import { HashWalk, HashWalks } from "./hash-walk.ts";
-import { type EventsResult, eventsSince } from "./history.ts";
+import { Flusher, type FlusherDependencies } from "./flush/flusher.ts";
+import { HashWalk, HashWalks } from "./hash/hash-walk.ts";
 import {
   type HashFailure,
   type HashSource,
   hashStoredHistory,
   type KeyValueHash,
-} from "./history-hash.ts";
+} from "./hash/history-hash.ts";
 import type { Change, EventBatch } from "./memtable/change.ts";
-import { Flusher, type FlusherDependencies } from "./memtable/flusher.ts";
-import type { Prefetcher } from "./prefetcher.ts";
 import type {
   RangeFailure,
   RangeOptions,
@@ -31,12 +29,14 @@ import type {
   ReadPoint,
 } from "./range/range.ts";
 import { RangeScan } from "./range/range-scan.ts";
-import { type BytesVisitor, copyInto } from "./reader.ts";
+import { type EventsResult, eventsSince } from "./state/history.ts";
+import type { Prefetcher } from "./state/prefetcher.ts";
+import { type BytesVisitor, copyInto } from "./state/reader.ts";
+import { type LeaseChangeListener, StoreState } from "./state/store-state.ts";
+import type { UnappliedWrites } from "./state/unapplied-writes.ts";
 import { type StoreOptions, withDefaults } from "./store-options.ts";
-import { type LeaseChangeListener, StoreState } from "./store-state.ts";
 import { rowNameOf } from "./tables/folded-keys.ts";
 import { metaKeys, readMetadata, type StoreMetadata } from "./tables/meta-table.ts";
-import type { UnappliedWrites } from "./unapplied-writes.ts";
 import { WriteTxn } from "./write-txn.ts";
 
 export interface StoreDependencies {

@@ -42,14 +42,14 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/async/steps.ts";
-import { type KeySpan, spanOf } from "./key-span.ts";
 import type { Change } from "./memtable/change.ts";
-import { prefetchedValues } from "./prefetcher.ts";
 import { stepBytes } from "./range/range-scan.ts";
-import { ZoneMap } from "./range/zone-map.ts";
-import type { BytesVisitor, Page } from "./reader.ts";
-import type { StoreState } from "./store-state.ts";
+import { prefetchedValues } from "./state/prefetcher.ts";
+import type { BytesVisitor, Page } from "./state/reader.ts";
+import type { StoreState } from "./state/store-state.ts";
+import { ZoneMap } from "./state/zone-map.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
+import { type KeySpan, spanOf } from "./tables/key-span.ts";
 import type { KeyMeta } from "./tables/row-codec.ts";
 
 const noChanges: readonly Change[] = [];

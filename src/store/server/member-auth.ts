@@ -15,7 +15,7 @@ import { SimpleTokenProvider } from "../api/auth/simple-token-provider.ts";
 import { noTokenProvider, type TokenProvider } from "../api/auth/token-provider.ts";
 import { type JwtSettings, readJwtKeys } from "../config/auth-token.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import type { MemberReplica } from "../member/replica.ts";
+import type { MemberReplica } from "../member/replica/member-replica.ts";
 import { reportMissingAddon } from "./missing-addon.ts";
 
 const logLinesPerSecond = 10;

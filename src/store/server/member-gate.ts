@@ -28,7 +28,7 @@
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { describeDamage, repairReportPath } from "../../wire/repair-report.ts";
-import { RepairStatus } from "../member/repair/repair-status.ts";
+import { RepairStatus } from "../member/damage/repair-status.ts";
 
 export type RequestKind =
   /** /livez, /readyz, /health and the repair report. A starting member is alive and not ready. */

@@ -5,21 +5,21 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { MetricRegistry } from "../../base/metrics/metric-registry.ts";
 import type { DiskMonitor } from "../../io/disk/disk-monitor.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import { adminEndpoints } from "../api/auth/admin-endpoint.ts";
 import type { Callers } from "../api/auth/callers.ts";
 import type { CrossSiteGuard } from "../api/cross-site/cross-site-guard.ts";
 import { Gateway } from "../api/gateway/gateway.ts";
+import { adminEndpoints } from "../api/http/admin-endpoint.ts";
 import { debugVarsEndpoint, debugVarsPath } from "../api/http/debug-vars.ts";
 import { healthSourceOf, openingHealth } from "../api/http/health-source.ts";
 import { HttpRouter, type Versions } from "../api/http/http-router.ts";
 import { logLevelEndpoint, logLevelPath } from "../api/http/log-level-endpoint.ts";
+import type { MetricsHistory } from "../api/http/metrics-history.ts";
 import { profileEndpoints } from "../api/http/profile-endpoints.ts";
 import { registerDiskStall } from "../api/metrics/member-metrics.ts";
-import type { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { loggableArguments } from "../config/flags/loggable-settings.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import type { MemberReplica } from "../member/replica.ts";
+import type { MemberReplica } from "../member/replica/member-replica.ts";
 import type { MemberGate } from "./member-gate.ts";
 
 export interface MemberHttpDependencies {

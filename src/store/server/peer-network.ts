@@ -16,7 +16,7 @@ import type { ServerConfig } from "../config/server-config.ts";
 import { PeerTls } from "../config/tls/peer-tls.ts";
 import { validityWarning } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
-import type { Replica } from "../member/replica-types.ts";
+import type { Replica } from "../member/replica/replica.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
 import { PeerDialer } from "../peer/peer-dialer.ts";
 import {

@@ -22,7 +22,7 @@ import { testIo } from "../../cli/testing/test-io.ts";
 import { Client } from "../../client/client.ts";
 import { ClusterMonitor } from "../../dashboard/server/cluster-monitor.ts";
 import { buildServerConfig } from "../config/server-config.ts";
-import type { MemberReplica } from "../member/replica.ts";
+import type { MemberReplica } from "../member/replica/member-replica.ts";
 import { httpGetText } from "../proxy/fetch-metrics.ts";
 import { DatabaseDamagedError } from "../storage/errors.ts";
 import { plainGet, RawPeer } from "./native/testing/raw-peer.ts";

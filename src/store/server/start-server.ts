@@ -30,7 +30,7 @@ import { ServerTls } from "../config/tls/server-tls.ts";
 import { refuseOlderMember } from "../member/compat/format-one.ts";
 import type { Registry } from "../member/membership/discovery.ts";
 import type { MemberDependencies, MemberOptions } from "../member/open-member.ts";
-import { openRepairingMember, type RepairingMember } from "../member/repair/repairing-member.ts";
+import { openRepairingMember, type RepairingMember } from "../member/repairing-member.ts";
 import { withBootstrapLookups } from "./bootstrap-lookups.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { DatabaseFileLock } from "./database-file-lock.ts";

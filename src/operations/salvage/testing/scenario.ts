@@ -8,7 +8,7 @@ import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { encodeCommand } from "../../../store/member/apply/command.ts";
 import { MetaKey } from "../../../store/member/apply/state-machine.ts";
-import { CommandField } from "../../../store/member/replica-types.ts";
+import { CommandField } from "../../../store/member/replica/replica.ts";
 import { buildDatabase } from "../../../store/member/snapshot/build-database.ts";
 import { appendHash, verifyFileHash } from "../../../store/member/snapshot/file-hash.ts";
 import { writeDatabaseFile } from "../../../store/member/snapshot/write-database-file.ts";

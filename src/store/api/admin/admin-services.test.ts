@@ -4,7 +4,7 @@ import { StatusError } from "../../../base/status.ts";
 import type { CallContext } from "../../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse } from "../../../wire/generated/rpc.ts";
-import { type Alarm, CommandField, type Replica } from "../../member/replica-types.ts";
+import { type Alarm, CommandField, type Replica } from "../../member/replica/replica.ts";
 import { anyCaller } from "../testing/any-caller.ts";
 import { ClusterService } from "./cluster-service.ts";
 import { MaintenanceService } from "./maintenance-service.ts";

@@ -4,7 +4,7 @@
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { ClusterDefinition } from "../../../wire/generated/rpc.ts";
 import { parseMemberUrls } from "../../../wire/peer-urls.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { type CallerSource, tokenOf } from "../auth/callers.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 

@@ -19,13 +19,13 @@ import {
 import { archiveMetadata } from "../../../wire/snapshot-format.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
-import { reportedAlarms } from "../../member/member-status.ts";
 import {
   clusterVersionOf,
   downgradeTargetOf,
   isTooOld,
 } from "../../member/membership/cluster-version.ts";
-import { CommandField, type Replica } from "../../member/replica-types.ts";
+import { reportedAlarms } from "../../member/replica/member-status.ts";
+import { CommandField, type Replica } from "../../member/replica/replica.ts";
 import type { SnapshotFormat, SnapshotReader } from "../../member/snapshot/snapshot-files.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 

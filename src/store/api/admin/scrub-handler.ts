@@ -5,7 +5,7 @@ import { listenForAbort } from "../../../base/async/abort.ts";
 import type { RawUnaryHandler } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { ScrubResponse } from "../../../wire/generated/rpc.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { failWith, refuse } from "../failed-calls.ts";
 
 /** `ended` aborts when the member stops serving from `replica`, with any failure as its reason. */

@@ -8,7 +8,7 @@ import type { CallContext, MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
-import { CommandField, type Replica } from "../../member/replica-types.ts";
+import { CommandField, type Replica } from "../../member/replica/replica.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 import type { CallerSource } from "./callers.ts";
 import { senderOf } from "./fair-queue.ts";

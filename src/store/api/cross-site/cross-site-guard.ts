@@ -24,7 +24,7 @@ import type {
 } from "../../../rpc/grpc/types.ts";
 import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { type Call, type CallerSource, tokenOf } from "../auth/callers.ts";
 import { failWith } from "../failed-calls.ts";
 import { metadataOf } from "../gateway/gateway-metadata.ts";

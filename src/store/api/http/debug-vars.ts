@@ -3,7 +3,7 @@
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { readProcessStats } from "../../../io/runtime/process-stats.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { type Endpoint, getOnly, reply } from "./endpoint.ts";
 
 export const debugVarsPath = "/debug/vars";

@@ -2,7 +2,7 @@
 
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { AlarmType } from "../../../wire/generated/rpc.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { HealthSource } from "./health-endpoints.ts";
 
 const alarmNames = new Map<number, string>([

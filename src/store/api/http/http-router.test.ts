@@ -3,7 +3,7 @@ import { silentLogger } from "../../../base/log/logger.ts";
 import { Histogram } from "../../../base/metrics/instruments.ts";
 import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
-import { RepairStatus } from "../../member/repair/repair-status.ts";
+import { RepairStatus } from "../../member/damage/repair-status.ts";
 import type { HealthSource } from "./health-endpoints.ts";
 import { HttpRouter } from "./http-router.ts";
 

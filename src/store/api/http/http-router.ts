@@ -6,7 +6,7 @@ import { type MetricRegistry, metricsContentType } from "../../../base/metrics/m
 import { hostOf } from "../../../base/text/address.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { repairReportPath } from "../../../wire/repair-report.ts";
-import type { RepairStatus } from "../../member/repair/repair-status.ts";
+import type { RepairStatus } from "../../member/damage/repair-status.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
 import { registerRepairMetrics } from "../metrics/repair-metrics.ts";

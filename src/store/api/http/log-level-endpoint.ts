@@ -3,8 +3,8 @@
 // 3.4.
 
 import { isLogLevel, type Logger, logLevels } from "../../../base/log/logger.ts";
-import { adminEndpoint } from "../auth/admin-endpoint.ts";
 import type { CallerSource } from "../auth/callers.ts";
+import { adminEndpoint } from "./admin-endpoint.ts";
 import { type Endpoint, reply, textReply } from "./endpoint.ts";
 
 export const logLevelPath = "/config/local/log";

@@ -6,7 +6,7 @@ import { StatusError } from "../../../base/status.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { LeaseInternalRequest, LeaseInternalResponse } from "../../../wire/generated/lease.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { HttpPeerClient } from "../../peer/peer-client.ts";
 import { PeerDialer } from "../../peer/peer-dialer.ts";
 import { PeerListener } from "../../peer/peer-listener.ts";

@@ -17,7 +17,7 @@ import { memberJson } from "../../../wire/member-json.ts";
 import { AlarmType } from "../../member/apply/alarm-set.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { PeerHttpReply, PeerHttpRequest } from "../../peer/peer-listener.ts";
 import type { CallerSource } from "../auth/callers.ts";
 import { encodeLeaseKeys } from "../lease/lease-key-list.ts";

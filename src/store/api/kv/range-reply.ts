@@ -21,9 +21,9 @@ import {
   ReplyWriter,
 } from "../../../wire/reply-writer.ts";
 import { rangeErrorOf } from "../../member/apply/range-options.ts";
-import type { PendingLoad } from "../../mvcc/prefetcher.ts";
 import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
+import type { PendingLoad } from "../../mvcc/state/prefetcher.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { refuse } from "../failed-calls.ts";
 import { clientOf } from "../limits/in-flight.ts";

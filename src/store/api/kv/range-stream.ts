@@ -16,7 +16,7 @@ import {
   writeRangeBody,
 } from "../../../wire/reply-writer.ts";
 import { rangeErrorOf, rangeOptionsOf } from "../../member/apply/range-options.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { CallerSource } from "../auth/callers.ts";
 import type { FairTaskQueue } from "../limits/fair-task-queue.ts";

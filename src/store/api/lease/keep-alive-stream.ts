@@ -16,7 +16,7 @@ import {
 import { RenewResult } from "../../lease/lessor.ts";
 import { checkLease } from "../../member/apply/auth-gate.ts";
 import { isUnfinished } from "../../member/apply/outcome.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { CallerSource, StreamCaller } from "../auth/callers.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
 

@@ -19,7 +19,7 @@ import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { LeaseIdGenerator } from "../../lease/lease-id.ts";
 import type { LeaseTimes } from "../../lease/lessor.ts";
-import { CommandField, type Replica } from "../../member/replica-types.ts";
+import { CommandField, type Replica } from "../../member/replica/replica.ts";
 import type { CallerSource } from "../auth/callers.ts";
 import { checkLeasesReadable } from "../auth/lease-keys.ts";
 import { failWith } from "../failed-calls.ts";

@@ -2,7 +2,7 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { WatchService } from "../watch/watch-service.ts";
 import { registerClusterMetrics } from "./cluster-metrics.ts";
 

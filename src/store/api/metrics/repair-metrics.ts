@@ -2,7 +2,7 @@
 // also served during a repair.
 
 import type { MetricRegistry, Sample } from "../../../base/metrics/metric-registry.ts";
-import type { DamageKind, RepairStatus } from "../../member/repair/repair-status.ts";
+import type { DamageKind, RepairStatus } from "../../member/damage/repair-status.ts";
 
 export function registerRepairMetrics(registry: MetricRegistry, status: RepairStatus): void {
   const byKind = (read: (kind: DamageKind) => number) => () =>

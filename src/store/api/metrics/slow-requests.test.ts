@@ -4,7 +4,7 @@ import { Status } from "../../../base/status.ts";
 import { recordingLogger } from "../../../base/testing/recording-logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { ServerCall } from "../../../rpc/grpc/types.ts";
-import { Pauses } from "../../member/pauses.ts";
+import { Pauses } from "../../member/metrics/pauses.ts";
 import { SlowRequests } from "./slow-requests.ts";
 
 const call = { peer: { address: "127.0.0.1:1" }, method: { path: "/etcdserverpb.KV/Put" } };

@@ -13,7 +13,7 @@ import { eventLoopProbe, observeCollections } from "../../../io/runtime/process-
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type { ServerCall } from "../../../rpc/grpc/types.ts";
-import { type PauseCause, type Pauses, pauseCauses } from "../../member/pauses.ts";
+import { type PauseCause, type Pauses, pauseCauses } from "../../member/metrics/pauses.ts";
 
 export interface SlowRequestsDependencies {
   readonly pauses: Pauses;

@@ -8,7 +8,7 @@ import type { RawStreamCall } from "../../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { WatchDefinition } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import {
   CallerRefusedError,

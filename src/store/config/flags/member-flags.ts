@@ -3,7 +3,7 @@
 
 import { formatDuration } from "../../../base/text/durations.ts";
 import type { PeriodicMaintenanceOptions } from "../../member/maintenance/periodic-maintenance.ts";
-import type { MemberOptions } from "../../member/member-options.ts";
+import type { MemberOptions } from "../../member/replica/member-options.ts";
 import { parseInitialCluster } from "../initial-cluster.ts";
 import {
   advertisedUrls,

@@ -1,7 +1,7 @@
 // The cluster's active alarms, each a member id and an alarm type. Only applied commands change the
 // set. It is stored as one row of the meta table.
 
-import type { Alarm } from "../replica-types.ts";
+import type { Alarm } from "../replica/replica.ts";
 
 export const AlarmType = { none: 0, noSpace: 1, corrupt: 2 } as const;
 

@@ -8,7 +8,7 @@ import { Permission_Type } from "../../../wire/generated/auth.ts";
 import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";
 import { AuthInfo } from "../../auth/auth-info.ts";
-import { CommandField } from "../replica-types.ts";
+import { CommandField } from "../replica/replica.ts";
 import {
   bytes,
   type Command,

@@ -6,7 +6,7 @@ import { copyRange } from "../../../base/bytes.ts";
 import type { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
 import { FieldReader, varintSize, WireType, writeVarint } from "../../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { RequestIdReader, requestIdSize, writeRequestId } from "../loop/request-id.ts";
+import { RequestIdReader, requestIdSize, writeRequestId } from "./request-id.ts";
 
 const headerField = 100;
 const headerTag = headerField * 8 + WireType.bytes;

@@ -5,9 +5,9 @@
 import { asBuffer } from "../../../base/bytes.ts";
 import { FlatTxnView } from "../../../wire/flat-txn.ts";
 import { PutView } from "../../../wire/kv-requests.ts";
-import { allOf, type PendingLoad, type Prefetcher } from "../../mvcc/prefetcher.ts";
+import { allOf, type PendingLoad, type Prefetcher } from "../../mvcc/state/prefetcher.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
-import { CommandField } from "../replica-types.ts";
+import { CommandField } from "../replica/replica.ts";
 import { CommandView } from "./command.ts";
 
 /** One call examines no further entry once it has seen this many entries or keys. */

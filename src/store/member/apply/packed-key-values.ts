@@ -4,7 +4,7 @@
 import { copyRange, emptyBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
 import { bytesFieldSize } from "../../../wire/reply-writer.ts";
-import type { BytesVisitor } from "../../mvcc/reader.ts";
+import type { BytesVisitor } from "../../mvcc/state/reader.ts";
 
 /** Tags of RangeResponse.kvs and DeleteRangeResponse.prev_kvs. */
 export const KeyValuesTag = { range: 0x12, deleted: 0x1a } as const;

@@ -6,7 +6,7 @@ import { runSteps } from "../../../base/async/steps.ts";
 import { Status } from "../../../base/status.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse, TxnRequest } from "../../../wire/generated/rpc.ts";
-import { CommandField } from "../replica-types.ts";
+import { CommandField } from "../replica/replica.ts";
 import {
   bytes,
   MemberWorld,

@@ -18,9 +18,9 @@ import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import { anonymous } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Lessor } from "../../lease/lessor.ts";
-import { keyOrSpanOf } from "../../mvcc/key-span.ts";
+import type { UnappliedWrites } from "../../mvcc/state/unapplied-writes.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { UnappliedWrites } from "../../mvcc/unapplied-writes.ts";
+import { keyOrSpanOf } from "../../mvcc/tables/key-span.ts";
 import {
   decodeMembershipChange,
   type MembershipChange,
@@ -28,11 +28,11 @@ import {
 } from "../../raft/confchange/conf-change.ts";
 import type { ConfState } from "../../raft/message.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
-import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState, storedConfState } from "../membership/conf-state.ts";
 import type { Membership, MembershipEffect } from "../membership/membership.ts";
 import { applyV2Request } from "../membership/v2-store.ts";
-import { type Alarm, CommandField } from "../replica-types.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
+import { type Alarm, CommandField } from "../replica/replica.ts";
 import { AlarmSet, AlarmType } from "./alarm-set.ts";
 import { AuthApplier } from "./apply-auth.ts";
 import { KvApplier } from "./apply-kv.ts";

@@ -7,7 +7,7 @@ import { withResolvers } from "../../../base/async/with-resolvers.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { Role, SoftState } from "../../raft/ready.ts";
-import type { ReplicaDependencies } from "../replica-options.ts";
+import type { ReplicaDependencies } from "../replica/replica-options.ts";
 
 export interface LeaderTrackerDependencies
   extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics" | "logger"> {

@@ -31,7 +31,7 @@
 import { emptyBytes } from "../../../base/bytes.ts";
 import type { DiskMonitor } from "../../../io/disk/disk-monitor.ts";
 import { EntryType } from "../../raft/types.ts";
-import type { ReplicaDependencies } from "../replica-options.ts";
+import type { ReplicaDependencies } from "../replica/replica-options.ts";
 
 export interface SlowDiskHandoverOptions {
   readonly heartbeatMs: number;

@@ -7,8 +7,8 @@ import type { PeerHealth } from "../../peer/types.ts";
 import { makeMessage } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { ReplicaDependencies } from "../replica-options.ts";
-import type { TransportBridge } from "../transport-bridge.ts";
+import type { ReplicaDependencies } from "../replica/replica-options.ts";
+import type { TransportBridge } from "../replica/transport-bridge.ts";
 
 export interface TransferLeadershipDependencies {
   readonly clock: Clock;

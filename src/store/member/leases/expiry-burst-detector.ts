@@ -4,7 +4,7 @@
 // followers.
 
 import { Quota } from "../apply/quota.ts";
-import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
 
 /**
  * A burst is `burstLeases` revokes within `burstMs`. It is considered active for another `burstMs`.

@@ -3,11 +3,11 @@ import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { type Lessor, RenewResult } from "../../lease/lessor.ts";
+import { noPeerClient } from "../../peer/no-peers.ts";
+import { peerCallsOver } from "../cluster/peer-calls.ts";
 import { LeaderTracker, type LeaderTrackerDependencies } from "../leadership/leader-tracker.ts";
-import { MemberMetrics } from "../member-metrics.ts";
 import { Membership } from "../membership/membership.ts";
-import { peerCallsOver } from "../membership/peer-calls.ts";
-import { noPeerClient } from "../no-peers.ts";
+import { MemberMetrics } from "../metrics/member-metrics.ts";
 import { LeaseCalls, type LeaseCallsDependencies } from "./lease-calls.ts";
 
 function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> = {}): LeaseCalls {

@@ -9,10 +9,10 @@ import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts"
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
 import { type LeaseTimes, RenewResult } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
-import { hungDiskError } from "../disk-health.ts";
+import { hungDiskError } from "../disk/disk-health.ts";
 import type { LeaderTracker } from "../leadership/leader-tracker.ts";
-import type { ReplicaDependencies } from "../replica-options.ts";
-import { CommandField, type Replica } from "../replica-types.ts";
+import { CommandField, type Replica } from "../replica/replica.ts";
+import type { ReplicaDependencies } from "../replica/replica-options.ts";
 
 export interface LeaseCallsDependencies
   extends Pick<ReplicaDependencies, "clock" | "lessor" | "membership" | "metrics" | "calls"> {

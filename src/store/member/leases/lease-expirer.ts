@@ -29,8 +29,8 @@
 import { emptyBytes } from "../../../base/bytes.ts";
 import { writeVarintBig } from "../../../base/encoding/varint.ts";
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
-import type { ReplicaDependencies } from "../replica-options.ts";
-import { CommandField, type Replica } from "../replica-types.ts";
+import { CommandField, type Replica } from "../replica/replica.ts";
+import type { ReplicaDependencies } from "../replica/replica-options.ts";
 
 /**
  * Maximum number of revokes in flight, which bounds how long a client's write waits behind them.

@@ -3,10 +3,10 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { Message } from "../../raft/message.ts";
-import { MemberMetrics } from "../member-metrics.ts";
+import { RequestIds } from "../apply/request-id.ts";
+import { MemberMetrics } from "../metrics/member-metrics.ts";
 import { AppliedPoll } from "./applied-poll.ts";
 import { ReadRounds } from "./read-rounds.ts";
-import { RequestIds } from "./request-id.ts";
 
 const confState = {
   voters: [1n, 2n],

@@ -40,9 +40,9 @@ import type { Transport } from "../../peer/types.ts";
 import { makeMessage, noBytes } from "../../raft/make-message.ts";
 import { type Message, MessageType } from "../../raft/message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { RequestIds } from "../apply/request-id.ts";
 import type { Applier } from "./applier.ts";
 import type { ReadRounds } from "./read-rounds.ts";
-import type { RequestIds } from "./request-id.ts";
 
 export interface AppliedPollDependencies {
   readonly clock: Pick<Clock, "now">;

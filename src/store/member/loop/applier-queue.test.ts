@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { InternalRaftRequest } from "../../../wire/generated/raft_internal.ts";
 import { EntryType } from "../../raft/types.ts";
-import { MemberMetrics } from "../member-metrics.ts";
+import { MemberMetrics } from "../metrics/member-metrics.ts";
 import { bytes, turns } from "../testing/member-world.ts";
 import { Applier } from "./applier.ts";
 

@@ -33,23 +33,23 @@
 // followers and during the replay at startup.
 //
 // While the database is cold, the applier also waits for the blocks that an entry needs, either
-// before the entry or in a pause (see mvcc/prefetcher.ts).
+// before the entry or in a pause (see mvcc/state/prefetcher.ts).
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { sliceMsAfter } from "../../../io/time/time-slicer.ts";
-import type { PendingLoad } from "../../mvcc/prefetcher.ts";
+import type { PendingLoad } from "../../mvcc/state/prefetcher.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Entry } from "../../raft/types.ts";
 import { EntryPrefetch } from "../apply/entry-prefetch.ts";
 import { isUnfinished, type Outcome } from "../apply/outcome.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
-import type { WatchDelivery } from "../maintenance/watch-delivery.ts";
-import type { MemberMetrics } from "../member-metrics.ts";
-import { minPauseMs, type PauseCause } from "../pauses.ts";
-import type { DamageContainment } from "../repair/damage-containment.ts";
+import type { DamageContainment } from "../damage/damage-containment.ts";
+import type { MemberMetrics } from "../metrics/member-metrics.ts";
+import { minPauseMs, type PauseCause } from "../metrics/pauses.ts";
 import type { Proposals } from "./proposals.ts";
+import type { WatchDelivery } from "./watch-delivery.ts";
 
 export interface ApplierOptions {
   /**

@@ -4,8 +4,8 @@ import { scaled } from "../../../../test/support/length.ts";
 import { Counter } from "../../../base/metrics/instruments.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { CommandView } from "../apply/command.ts";
+import { RequestIds } from "../apply/request-id.ts";
 import { Proposals, type Proposer } from "./proposals.ts";
-import { RequestIds } from "./request-id.ts";
 
 const limits = { maxRequestBytes: 1000, maxPendingProposals: 10_000, maxPendingBytes: 1000 };
 const newProposer = (): Proposer => ({ reply() {}, fail() {} });

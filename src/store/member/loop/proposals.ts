@@ -14,7 +14,7 @@ import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { EntryType, type Proposal } from "../../raft/types.ts";
 import { encodeCommand } from "../apply/command.ts";
-import { countersBetween, type RequestIds } from "./request-id.ts";
+import { countersBetween, type RequestIds } from "../apply/request-id.ts";
 
 /**
  * Receives the result of a proposal. The server's call objects implement this interface directly.

@@ -8,7 +8,7 @@
 import type { Counter } from "../../../base/metrics/instruments.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
-import type { RequestIds } from "./request-id.ts";
+import type { RequestIds } from "../apply/request-id.ts";
 
 /** A caller that waits for a linearizable read. Exactly one of its methods is called, once. */
 export interface Reader {

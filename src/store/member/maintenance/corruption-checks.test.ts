@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { KeyValueHash } from "../../mvcc/hash/history-hash.ts";
 import { CorruptionChecks, type CorruptionChecksDependencies } from "./corruption-checks.ts";
 
 const requestTimeoutMs = 7000;

@@ -12,13 +12,13 @@ import { formatDuration } from "../../../base/text/durations.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts";
-import type { HashSource, KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { HashSource, KeyValueHash } from "../../mvcc/hash/history-hash.ts";
+import { noPeerClient } from "../../peer/no-peers.ts";
 import type { PeerClient, RemoteHash } from "../../peer/peer-client.ts";
 import { formatId } from "../../peer/peer-protocol.ts";
 import { isDataLoss } from "../../storage/backend.ts";
 import { rangeErrorOf } from "../apply/range-options.ts";
-import { noPeerClient } from "../no-peers.ts";
-import type { Replica } from "../replica-types.ts";
+import type { Replica } from "../replica/replica.ts";
 import {
   agreeingMajority,
   compareCompactionHashes,

@@ -2,7 +2,7 @@
 // functions are pure, and corruption-checks.ts supplies the hashes.
 
 import type { Member } from "../../../wire/generated/rpc.ts";
-import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { KeyValueHash } from "../../mvcc/hash/history-hash.ts";
 import type { RemoteHash } from "../../peer/peer-client.ts";
 
 /** The result of asking a peer for its hash. `answer` is undefined if the request failed. */

@@ -1,7 +1,7 @@
 // Hashes the store's history in small steps, so that the member keeps serving in between.
 
-import { HashWalk } from "../../mvcc/hash-walk.ts";
-import type { HashFailure, HashSource, KeyValueHash } from "../../mvcc/history-hash.ts";
+import { HashWalk } from "../../mvcc/hash/hash-walk.ts";
+import type { HashFailure, HashSource, KeyValueHash } from "../../mvcc/hash/history-hash.ts";
 import type { Store } from "../../mvcc/store.ts";
 
 /**

@@ -3,8 +3,8 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createLogger } from "../../../base/log/logger.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { noPeerClient } from "../../peer/no-peers.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
-import { noPeerClient } from "../no-peers.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { PeriodicMaintenance, type PeriodicMaintenanceOptions } from "./periodic-maintenance.ts";
 

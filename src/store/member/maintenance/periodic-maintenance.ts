@@ -9,7 +9,7 @@ import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest, CompactionRequest } from "../../../wire/generated/rpc.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
-import { type Alarm, CommandField, type Replica, type ReplicaStatus } from "../replica-types.ts";
+import { type Alarm, CommandField, type Replica, type ReplicaStatus } from "../replica/replica.ts";
 import type { AutoCompactionSettings } from "./auto-compaction.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
 import { CorruptionChecks } from "./corruption-checks.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Member } from "../../../wire/generated/rpc.ts";
+import { noPeerClient } from "../../peer/no-peers.ts";
 import type { PeerClient, RemoteCluster, RemoteVersions } from "../../peer/peer-client.ts";
-import { noPeerClient } from "../no-peers.ts";
 import { type BootstrapOptions, bootstrapMember } from "./bootstrap.ts";
 import { sameUrls } from "./same-urls.ts";
 

@@ -12,7 +12,7 @@ import { EntryType, type Proposal } from "../../raft/types.ts";
 import { listSegments } from "../../wal/recover.ts";
 import { Wal } from "../../wal/wal.ts";
 import { encodeCommand } from "../apply/command.ts";
-import type { MemberOptions } from "../member-options.ts";
+import type { MemberOptions } from "../replica/member-options.ts";
 import { MemberWorld, putCommand } from "../testing/member-world.ts";
 import { NotVoterError } from "./force-new-cluster.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
-import { noPeerClient } from "../no-peers.ts";
+import { noPeerClient } from "../../peer/no-peers.ts";
 import { type BootstrapOptions, bootstrapMember, type NamedMember } from "./bootstrap.ts";
 import { membersFromSrv } from "./srv-discovery.ts";
 

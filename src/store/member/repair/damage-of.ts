@@ -5,8 +5,8 @@ import { LogLostError } from "../../raft/errors.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { WalCorruptError, WalFailedError } from "../../wal/errors.ts";
 import { DataInconsistencyError } from "../maintenance/corruption-checks.ts";
+import type { LogDamage } from "../member-states.ts";
 import type { DatabaseDamage } from "./database/replacement.ts";
-import type { LogDamage } from "./member-states.ts";
 
 export function databaseDamageOf(error: unknown): DatabaseDamage | undefined {
   if (error instanceof DatabaseDamagedError)

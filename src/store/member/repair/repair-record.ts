@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { writeTextFile } from "../../../io/disk/text-file.ts";
-import type { MemberDependencies, MemberOptions } from "../member-options.ts";
+import { encodeChecked, readChecked } from "../disk/checked-file.ts";
 import { Membership } from "../membership/membership.ts";
-import { encodeChecked, readChecked } from "./checked-file.ts";
+import type { MemberDependencies, MemberOptions } from "../replica/member-options.ts";
 
 interface RepairFacts {
   /** The encoded membership. It is absent until the member has had a peer. */

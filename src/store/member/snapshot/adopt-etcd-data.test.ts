@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { noAbsences } from "../../raft/doubt/absences.ts";
-import { type Log, MemoryLog } from "../loop/log.ts";
+import { type Log, MemoryLog } from "../log/log.ts";
 import { TakeoverLog } from "./adopt-etcd-data.ts";
 
 test("the log of a takeover stores absences, or a returning voter would never count", async () => {

@@ -15,10 +15,10 @@ import { readMetadata } from "../../mvcc/tables/meta-table.ts";
 import { EntryType } from "../../raft/types.ts";
 import { type Backend, WriteBatch } from "../../storage/backend.ts";
 import { MetaKey } from "../apply/state-machine.ts";
+import { readLogAfter } from "../log/log-reach.ts";
 import { confStateOf, encodeConfState } from "../membership/conf-state.ts";
 import { Membership } from "../membership/membership.ts";
 import { decodeV2Store } from "../membership/v2-store.ts";
-import { readLogAfter } from "../repair/database/log-reach.ts";
 
 /** Changes nothing if the .snap file or the log after it is missing or unreadable. */
 export async function adoptV2Members(

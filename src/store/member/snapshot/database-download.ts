@@ -22,7 +22,7 @@ import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { DatabaseDamagedError } from "../../storage/errors.ts";
 import { openDelta, streamName, verifiedChunks } from "../../storage/lsm/archive.ts";
 import { tablesFolderOf, writeDurably } from "../../storage/lsm/version-set.ts";
-import { encodeChecked, readChecked } from "../repair/checked-file.ts";
+import { encodeChecked, readChecked } from "../disk/checked-file.ts";
 import { databasePath } from "./database-swap.ts";
 import type { SnapshotPoint } from "./snapshot-files.ts";
 import { pointOf } from "./write-database-file.ts";

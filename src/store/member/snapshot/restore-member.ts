@@ -18,6 +18,13 @@ import { EntryType } from "../../raft/types.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { Wal, type WalEntry } from "../../wal/wal.ts";
 import {
+  findStaging,
+  type StagingDependencies,
+  stagingBeside,
+  stagingName,
+  withStaging,
+} from "../disk/restore-staging.ts";
+import {
   type BootstrapState,
   type NewClusterOptions,
   newClusterState,
@@ -27,13 +34,6 @@ import { buildDatabase, type DatabaseEdit } from "./build-database.ts";
 import { buildNextDatabase, installNextDatabase } from "./database-swap.ts";
 import { ensurePlaceholder, isPlaceholder } from "./db-placeholder.ts";
 import { restoreArchive } from "./restore-archive.ts";
-import {
-  findStaging,
-  type StagingDependencies,
-  stagingBeside,
-  stagingName,
-  withStaging,
-} from "./restore-staging.ts";
 import { snapshotFormatOf } from "./snapshot-format.ts";
 
 /** Resolves to the path of a snapshot in either format, which it may write into `scratchFolder`. */

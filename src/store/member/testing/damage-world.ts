@@ -6,7 +6,7 @@ import { filterBytesFor } from "../../storage/lsm/format/bloom-filter.ts";
 import type { LsmBackend } from "../../storage/lsm/lsm-backend.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import type { Tuning } from "../../storage/lsm/tuning.ts";
-import type { MemberReplica } from "../replica.ts";
+import type { MemberReplica } from "../replica/member-replica.ts";
 import { MemberWorld } from "./member-world.ts";
 
 export interface Block {

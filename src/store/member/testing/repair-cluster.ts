@@ -6,7 +6,8 @@ import { Random } from "../../../base/random.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { ManualClock, settle } from "../../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
-import type { KeyValueHash } from "../../mvcc/history-hash.ts";
+import type { KeyValueHash } from "../../mvcc/hash/history-hash.ts";
+import { noPeerClient, unreachable } from "../../peer/no-peers.ts";
 import type { PeerClient } from "../../peer/peer-client.ts";
 import type {
   DatabaseOffer,
@@ -16,11 +17,10 @@ import type {
 } from "../../peer/types.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../../storage/testing/tiny-tuning.ts";
-import type { MemberDependencies, MemberOptions } from "../member-options.ts";
-import { noPeerClient, unreachable } from "../no-peers.ts";
-import { RepairStatus } from "../repair/repair-status.ts";
-import { openRepairingMember, type RepairingMember } from "../repair/repairing-member.ts";
-import type { MemberReplica } from "../replica.ts";
+import { RepairStatus } from "../damage/repair-status.ts";
+import { openRepairingMember, type RepairingMember } from "../repairing-member.ts";
+import type { MemberDependencies, MemberOptions } from "../replica/member-options.ts";
+import type { MemberReplica } from "../replica/member-replica.ts";
 import { putCommand, testOptions } from "./member-world.ts";
 
 export class RepairCluster {

@@ -6,7 +6,7 @@ import { scaled } from "../../../../test/support/length.ts";
 import { encodeUint64 } from "../../../base/bytes.ts";
 import { WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import type { HashWalk } from "../hash-walk.ts";
+import type { HashWalk } from "../hash/hash-walk.ts";
 import { Store } from "../store.ts";
 import { maxPageChunks, readSummaries } from "../tables/chunk-digests.ts";
 import { metaKeys } from "../tables/meta-table.ts";

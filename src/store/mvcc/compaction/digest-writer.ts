@@ -13,8 +13,8 @@ import {
   type PageSummary,
   readSummaries,
 } from "../tables/chunk-digests.ts";
+import { byRevision } from "../tables/garbage-list.ts";
 import type { Location } from "../tables/row-codec.ts";
-import { byRevision } from "./garbage-list.ts";
 import type { RemovalBatcher, Work } from "./removal-batcher.ts";
 
 export class DigestWriter {

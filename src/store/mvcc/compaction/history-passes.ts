@@ -8,17 +8,17 @@
 
 import { copyRange } from "../../../base/bytes.ts";
 import type { Backend } from "../../storage/backend.ts";
-import { HistoryHasher } from "../history-hash.ts";
-import { prefetchedValues } from "../prefetcher.ts";
-import type { StoreState } from "../store-state.ts";
+import { HistoryHasher } from "../hash/history-hash.ts";
+import { prefetchedValues } from "../state/prefetcher.ts";
+import type { StoreState } from "../state/store-state.ts";
 import { concatDigests, type Digest, type DigestPage } from "../tables/chunk-digests.ts";
+import { byRevision, GarbageList } from "../tables/garbage-list.ts";
 import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
 import { chunkKeyOf, walkChunks } from "../tables/history-table.ts";
 import { isWorthPacking, packChunk, unpackChunk } from "../tables/packed-chunk.ts";
 import { type Location, revisionKey } from "../tables/row-codec.ts";
 import { versionAt } from "../tables/versions-table.ts";
 import type { DigestWriter } from "./digest-writer.ts";
-import { byRevision, GarbageList } from "./garbage-list.ts";
 import type { RemovalBatcher, Work } from "./removal-batcher.ts";
 
 export interface CompactedSpan {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { isShort } from "../../../../test/support/length.ts";
 import type { Backend, TableName, WriteBatch } from "../../storage/backend.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import type { KeyValueHash } from "../history-hash.ts";
+import type { KeyValueHash } from "../hash/history-hash.ts";
 import { Store } from "../store.ts";
 import { foldedKeyBytes } from "../tables/folded-keys.ts";
 

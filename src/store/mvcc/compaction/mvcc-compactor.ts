@@ -10,7 +10,6 @@
 import { encodeUint64 } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
-import { type PastChange, walkHistory } from "../history.ts";
 import {
   addChanges,
   addDigests,
@@ -19,8 +18,9 @@ import {
   isAnyLive,
   type KeyValueHash,
   startOfHistory,
-} from "../history-hash.ts";
-import type { StoreState } from "../store-state.ts";
+} from "../hash/history-hash.ts";
+import { type PastChange, walkHistory } from "../state/history.ts";
+import type { StoreState } from "../state/store-state.ts";
 import { hasDigestsAt } from "../tables/chunk-digests.ts";
 import { metaKeys, readMetadata } from "../tables/meta-table.ts";
 import { DigestWriter } from "./digest-writer.ts";

@@ -5,11 +5,11 @@
 // Invariant: all rows with the same row name change in one commit. Removing a tombstone before the
 // put that precedes it would resurrect that put.
 
-import type { Reader } from "../reader.ts";
+import type { Reader } from "../state/reader.ts";
 import { isFolded } from "../tables/folded-keys.ts";
+import { byRevision } from "../tables/garbage-list.ts";
 import { RowArena } from "../tables/row-codec.ts";
 import type { KeyVersion, VersionRows, VersionSection } from "../tables/versions-table.ts";
-import { byRevision } from "./garbage-list.ts";
 import type { RemovalBatcher, Work } from "./removal-batcher.ts";
 
 /** Each step seeks in every sorted run, which costs as much as reading dozens of rows. */

@@ -15,13 +15,13 @@ import { sharedBytes, writeLatin1 } from "../../../base/bytes.ts";
 import { partitionPoint } from "../../../base/collections/sorted-keys.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
 import { keyValueSize, writeKeyValueStart } from "../../../wire/key-value.ts";
-import { isBelow } from "../key-span.ts";
 import {
   type Chunk,
   maxChangeHeaderBytes,
   maxChunkBytes,
   writeChangeHeader,
 } from "../tables/history-chunk.ts";
+import { isBelow } from "../tables/key-span.ts";
 import { compareRevisions, type Location, RowArena, RowReader } from "../tables/row-codec.ts";
 import type { KeyVersion } from "../tables/versions-table.ts";
 

@@ -12,10 +12,10 @@
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import { type ChangeVisitor, walkHistory } from "../history.ts";
-import { isBelow, type KeySpan } from "../key-span.ts";
-import type { Page } from "../reader.ts";
-import type { StoreState } from "../store-state.ts";
+import { type ChangeVisitor, walkHistory } from "../state/history.ts";
+import type { Page } from "../state/reader.ts";
+import type { StoreState } from "../state/store-state.ts";
+import { isBelow, type KeySpan } from "../tables/key-span.ts";
 
 /** One step of `countDelta` reads this many bytes of history for each key of a usual step. */
 const historyBytesPerKey = 512;

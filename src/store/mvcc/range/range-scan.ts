@@ -5,15 +5,15 @@
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
-import { type KeySpan, keyOrSpanOf, spanOf } from "../key-span.ts";
-import { type PendingLoad, prefetchedValues } from "../prefetcher.ts";
-import type { BytesVisitor, LiveVersion, Page, Reader } from "../reader.ts";
-import type { StoreState } from "../store-state.ts";
+import { type PendingLoad, prefetchedValues } from "../state/prefetcher.ts";
+import type { BytesVisitor, LiveVersion, Page, Reader } from "../state/reader.ts";
+import type { StoreState } from "../state/store-state.ts";
+import { ValueBatch } from "../state/value-batch.ts";
 import { successor } from "../tables/folded-keys.ts";
+import { type KeySpan, keyOrSpanOf, spanOf } from "../tables/key-span.ts";
 import { hasFilters, mayPass, type RangeFailure, type RangeOptions, SortOrder } from "./range.ts";
 import { countKeys } from "./range-count.ts";
 import { RangeSort } from "./range-sort.ts";
-import { ValueBatch } from "./value-batch.ts";
 
 /** Size of the KeyValues that one step passes to the visitor. */
 export const stepBytes = 64 * 1024;

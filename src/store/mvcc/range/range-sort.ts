@@ -5,13 +5,13 @@
 import { type Steps, sortInSteps } from "../../../base/async/steps.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import type { KeySpan } from "../key-span.ts";
-import { prefetchedValues } from "../prefetcher.ts";
-import type { LiveVersion, Page } from "../reader.ts";
-import type { StoreState } from "../store-state.ts";
+import { prefetchedValues } from "../state/prefetcher.ts";
+import type { LiveVersion, Page } from "../state/reader.ts";
+import type { StoreState } from "../state/store-state.ts";
+import { type KeyNumbers, unknownZone, type Zone } from "../state/zone-map.ts";
+import type { KeySpan } from "../tables/key-span.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
 import { mayPass, type RangeOptions, SortOrder, SortTarget } from "./range.ts";
-import { type KeyNumbers, unknownZone, type Zone } from "./zone-map.ts";
 
 /** A position in the sort order: the value of the sort target, with the key to break ties. */
 interface Rank {

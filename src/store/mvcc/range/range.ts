@@ -1,6 +1,6 @@
 // The options and results of a range request, in etcd's terms.
 
-import type { KeyNumbers } from "./zone-map.ts";
+import type { KeyNumbers } from "../state/zone-map.ts";
 
 /** The values of RangeRequest's enums. */
 export const SortOrder = { none: 0, ascend: 1, descend: 2 } as const;

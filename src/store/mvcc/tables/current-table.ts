@@ -10,7 +10,6 @@
 import { emptyBytes, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
 import { locate, type ReadableTables, type ScanRange, scanRows } from "../../storage/backend.ts";
-import { isBelow, type KeySpan } from "../key-span.ts";
 import {
   afterRow,
   foldedKeyBytes,
@@ -20,6 +19,7 @@ import {
   rowNameOf,
 } from "./folded-keys.ts";
 import { FoldedRow } from "./folded-row.ts";
+import { isBelow, type KeySpan } from "./key-span.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 
 export const maxMetaBytes = 80;

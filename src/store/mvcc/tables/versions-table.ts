@@ -20,8 +20,8 @@ import {
   scanRows,
   type WriteBatch,
 } from "../../storage/backend.ts";
-import { isBelow, type KeySpan } from "../key-span.ts";
 import { afterRow, isFolded, maxPageBytes, rowBound, rowNameOf, successor } from "./folded-keys.ts";
+import { isBelow, type KeySpan } from "./key-span.ts";
 import {
   compareRevisions,
   type Location,

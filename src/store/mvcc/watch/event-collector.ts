@@ -6,7 +6,7 @@
 // its run gets none of them, and the group is listed in `large` instead.
 
 import type { Steps } from "../../../base/async/steps.ts";
-import { type Prefetcher, prefetchedValues } from "../prefetcher.ts";
+import { type Prefetcher, prefetchedValues } from "../state/prefetcher.ts";
 import type { EventRun, RunPool } from "./event-run.ts";
 import { LargeRevision } from "./large-revision.ts";
 import {

@@ -2,7 +2,7 @@
 // history. They are structural types, so that the hub can be tested against a plain array.
 
 import { isDataLoss } from "../../storage/backend.ts";
-import type { Prefetcher } from "../prefetcher.ts";
+import type { Prefetcher } from "../state/prefetcher.ts";
 
 /** One change to one key. */
 export interface WatchableEvent {

@@ -9,7 +9,7 @@ import { RequestView } from "../../../rpc/native/request-view.ts";
 import { MessageType } from "../../../wire/generated/portal.ts";
 import { anyCaller } from "../../api/testing/any-caller.ts";
 import type { Reader } from "../../member/loop/read-rounds.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { GetQueue } from "./get-queue.ts";
 import { type KvSession, NativeKv } from "./native-kv.ts";
 import { field } from "./testing/raw-peer.ts";

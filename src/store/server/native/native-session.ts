@@ -25,7 +25,7 @@ import { LocalCall, LocalSession } from "../../api/gateway/local-call.ts";
 import type { InFlight } from "../../api/limits/in-flight.ts";
 import { rpcMethods } from "../../api/rpc-methods.ts";
 import { fragmentAboveName } from "../../api/watch/watch-service.ts";
-import type { Replica } from "../../member/replica-types.ts";
+import type { Replica } from "../../member/replica/replica.ts";
 import { GetQueue } from "./get-queue.ts";
 import { type BeginStream, NativeKeepAlive } from "./native-keep-alive.ts";
 import type { KvSession, NativeKv } from "./native-kv.ts";

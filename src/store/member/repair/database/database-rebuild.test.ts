@@ -13,9 +13,9 @@ import type { TableName } from "../../../storage/backend.ts";
 import { LsmDatabaseFiles } from "../../../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../../storage/memory-backend.ts";
 import { tinyTuning } from "../../../storage/testing/tiny-tuning.ts";
+import { offerHistory, readable, receiveHistory } from "../../state-transfer/history-exchange.ts";
 import { blocksOf, zeroBlock } from "../../testing/damage-world.ts";
 import { DatabaseRebuild } from "./database-rebuild.ts";
-import { offerHistory, readable, receiveHistory } from "./history-exchange.ts";
 
 const clock = new ManualClock();
 const { signal } = new AbortController();

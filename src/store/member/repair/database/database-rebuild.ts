@@ -20,7 +20,7 @@ import { writeUint64 } from "../../../../base/bytes.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import type { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import { LeaseKeyRows } from "../../../lease/lease-key-rows.ts";
-import { HistoryHasher } from "../../../mvcc/history-hash.ts";
+import { HistoryHasher } from "../../../mvcc/hash/history-hash.ts";
 import { tombstoneMark } from "../../../mvcc/import-export/history-export.ts";
 import {
   changesOf,
@@ -29,16 +29,16 @@ import {
   type HistorySpan,
 } from "../../../mvcc/import-export/history-pages.ts";
 import { StoreImporter } from "../../../mvcc/import-export/store-importer.ts";
-import { minEnd } from "../../../mvcc/key-span.ts";
 import { hasDigestsAt, readSummaries } from "../../../mvcc/tables/chunk-digests.ts";
 import { CurrentTable, type KeyPage } from "../../../mvcc/tables/current-table.ts";
 import { KeyCounts } from "../../../mvcc/tables/key-counts.ts";
+import { minEnd } from "../../../mvcc/tables/key-span.ts";
 import { readMetadata } from "../../../mvcc/tables/meta-table.ts";
 import { compareRevisions, type Revision } from "../../../mvcc/tables/row-codec.ts";
 import { VersionsTable } from "../../../mvcc/tables/versions-table.ts";
 import { type Backend, isDataLoss } from "../../../storage/backend.ts";
 import { encodeRevision } from "../../snapshot/schema.ts";
-import { type PeerPage, tryToRead } from "./history-exchange.ts";
+import { type PeerPage, tryToRead } from "../../state-transfer/history-exchange.ts";
 import type { PinnedState } from "./pinned-state.ts";
 
 export interface DatabaseRebuildDependencies {

@@ -15,6 +15,7 @@ import type { Logger } from "../../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
 import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
+import { NoTransport } from "../../../peer/no-peers.ts";
 import type { DatabaseOffer, DatabaseRequest } from "../../../peer/types.ts";
 import { majorityOf } from "../../../raft/quorum/quorum.ts";
 import type { LogPosition } from "../../../raft/raft-log.ts";
@@ -24,27 +25,30 @@ import { finishRebuild } from "../../../wal/create-log.ts";
 import { toRefusedError, WalCorruptError } from "../../../wal/errors.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
 import { scanLog } from "../../../wal/scan-log.ts";
-import { mebibytesToFree } from "../../disk-health.ts";
-import { logFolderOf } from "../../member-folders.ts";
-import type { MemberDependencies, MemberOptions, TransportIdentity } from "../../member-options.ts";
+import type { Damage } from "../../damage/repair-status.ts";
+import { verifyTableFile } from "../../damage/verify-files.ts";
+import { mebibytesToFree } from "../../disk/disk-health.ts";
+import { logFolderOf } from "../../disk/member-folders.ts";
+import { canReplayTo, lastSnapshotRecord, oldestStart, readLogAfter } from "../../log/log-reach.ts";
+import { readVoteRecord, writeVoteRecord } from "../../log/vote-record.ts";
 import { encodeConfState } from "../../membership/conf-state.ts";
-import { NoTransport } from "../../no-peers.ts";
 import { appliedOf } from "../../open-state.ts";
+import type {
+  MemberDependencies,
+  MemberOptions,
+  TransportIdentity,
+} from "../../replica/member-options.ts";
 import { DatabaseDownload, maxReservedBytes } from "../../snapshot/database-download.ts";
 import { databasePath } from "../../snapshot/database-swap.ts";
 import { pointOf } from "../../snapshot/write-database-file.ts";
+import { adviceFor, type Candidate, DonorSearch } from "../../state-transfer/donor-search.ts";
+import { offerHistory } from "../../state-transfer/history-exchange.ts";
+import { unavailable } from "../../state-transfer/unavailable.ts";
 import { type OpenedLog, openLog } from "../log/open-log.ts";
 import { findOwnMember } from "../log/rejoin.ts";
-import { readVoteRecord, writeVoteRecord } from "../log/vote-record.ts";
 import type { RepairRecord } from "../repair-record.ts";
-import type { Damage } from "../repair-status.ts";
-import { verifyTableFile } from "../scrub/verify-files.ts";
-import { adviceFor, type Candidate, DonorSearch } from "./donor-search.ts";
 import { findContradiction } from "./find-contradiction.ts";
-import { offerHistory } from "./history-exchange.ts";
-import { canReplayTo, lastSnapshotRecord, oldestStart, readLogAfter } from "./log-reach.ts";
 import type { DatabaseDamage, Replacement } from "./replacement.ts";
-import { unavailable } from "./unavailable.ts";
 import { Witness } from "./witness.ts";
 
 export interface DatabaseRepairDependencies extends MemberDependencies {

@@ -11,7 +11,7 @@ import type { ChunkReader } from "../../../mvcc/tables/history-chunk.ts";
 import { readMetadata } from "../../../mvcc/tables/meta-table.ts";
 import { compareRevisions } from "../../../mvcc/tables/row-codec.ts";
 import type { ReadableTables } from "../../../storage/backend.ts";
-import { tryToRead } from "./history-exchange.ts";
+import { tryToRead } from "../../state-transfer/history-exchange.ts";
 
 /** Resolves to the first revision at which the databases hold different changes, if there is one. */
 export async function findContradiction(

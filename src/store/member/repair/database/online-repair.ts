@@ -20,21 +20,21 @@ import { delay } from "../../../../io/time/delay.ts";
 import { TimeSlicer } from "../../../../io/time/time-slicer.ts";
 import type { HistorySpan } from "../../../mvcc/import-export/history-pages.ts";
 import type { DatabaseFiles } from "../../../storage/database-files.ts";
-import { lacksSpace, mebibytesToFree } from "../../disk-health.ts";
-import { logFolderOf } from "../../member-folders.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
-import type { MemberReplica } from "../../replica.ts";
+import { maxSalvageLogBytes } from "../../damage/damage-containment.ts";
+import { lacksSpace, mebibytesToFree } from "../../disk/disk-health.ts";
+import { logFolderOf } from "../../disk/member-folders.ts";
+import { isContinuedByLog } from "../../log/log-reach.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
+import type { MemberReplica } from "../../replica/member-replica.ts";
 import { maxReservedBytes } from "../../snapshot/database-download.ts";
 import { buildNextDatabase, installNextDatabase } from "../../snapshot/database-swap.ts";
-import { maxSalvageLogBytes } from "../damage-containment.ts";
+import { adviceFor, type Candidate, DonorSearch } from "../../state-transfer/donor-search.ts";
+import { type PeerPage, receiveHistory } from "../../state-transfer/history-exchange.ts";
+import { unavailable } from "../../state-transfer/unavailable.ts";
 import type { RepairRecord } from "../repair-record.ts";
 import { DatabaseRebuild } from "./database-rebuild.ts";
-import { adviceFor, type Candidate, DonorSearch } from "./donor-search.ts";
-import { type PeerPage, receiveHistory } from "./history-exchange.ts";
-import { isContinuedByLog } from "./log-reach.ts";
 import { type PinnedState, withPinnedState } from "./pinned-state.ts";
 import type { Replacement } from "./replacement.ts";
-import { unavailable } from "./unavailable.ts";
 
 /**
  * `download` and `install` return to the damaged database if they fail. `wait` does not, because that

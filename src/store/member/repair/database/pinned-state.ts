@@ -14,9 +14,9 @@ import { readMetadata, type StoreMetadata } from "../../../mvcc/tables/meta-tabl
 import { isDataLoss, type ReadableTables, type TableName } from "../../../storage/backend.ts";
 import { MetaKey } from "../../apply/state-machine.ts";
 import { encodeConfState } from "../../membership/conf-state.ts";
-import type { MemberReplica } from "../../replica.ts";
+import type { MemberReplica } from "../../replica/member-replica.ts";
 import { authTables } from "../../snapshot/schema.ts";
-import { readable } from "./history-exchange.ts";
+import { readable } from "../../state-transfer/history-exchange.ts";
 
 export type PlainRow = readonly [table: TableName, key: Uint8Array, value: Uint8Array];
 

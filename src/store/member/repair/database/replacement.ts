@@ -15,8 +15,8 @@ import { assert } from "../../../../base/assert.ts";
 import type { Disk } from "../../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../../io/disk/durable-folder.ts";
 import { withFile } from "../../../../io/disk/with-file.ts";
+import { encodeChecked, readChecked } from "../../disk/checked-file.ts";
 import { downloadFolderName } from "../../snapshot/database-download.ts";
-import { encodeChecked, readChecked } from "../checked-file.ts";
 
 export interface DatabaseDamage {
   readonly kind: "database" | "hash";

@@ -19,13 +19,13 @@ import type { LogPosition } from "../../../raft/raft-log.ts";
 import { RawNode } from "../../../raft/raw-node.ts";
 import type { HardState } from "../../../raft/types.ts";
 import type { WalSnapshot } from "../../../wal/format.ts";
-import type { Log } from "../../loop/log.ts";
-import { LogWriter } from "../../loop/log-writer.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
+import type { Log } from "../../log/log.ts";
+import { LogWriter } from "../../log/log-writer.ts";
 import { coreConfig } from "../../open-member.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
+import type { DonorSearch } from "../../state-transfer/donor-search.ts";
+import { damagedToo } from "../../state-transfer/unavailable.ts";
 import type { OpenedLog } from "../log/open-log.ts";
-import type { DonorSearch } from "./donor-search.ts";
-import { damagedToo } from "./unavailable.ts";
 
 export interface WitnessDependencies extends MemberDependencies {
   /** The log after `start`. The witness closes it and the transport. */

@@ -8,15 +8,15 @@ import type { LogDoubt } from "../../../raft/doubt/doubt.ts";
 import type { Entry, HardState } from "../../../raft/types.ts";
 import type { WalMetadata, WalSnapshot } from "../../../wal/format.ts";
 import type { Wal, WalExtent } from "../../../wal/wal.ts";
-import type { Log, LogReader } from "../../loop/log.ts";
-import { writeAbsences } from "./absence-files.ts";
-import { removeDoubt } from "./doubt-marker.ts";
+import type { Log, LogReader } from "../../log/log.ts";
 import {
   creationTime,
   refreshVoteRecord,
   type VoteRecord,
   writeVoteRecord,
-} from "./vote-record.ts";
+} from "../../log/vote-record.ts";
+import { writeAbsences } from "./absence-files.ts";
+import { removeDoubt } from "./doubt-marker.ts";
 
 export interface GuardedLogOptions {
   readonly folder: string;

@@ -12,14 +12,14 @@ import { WalCorruptError } from "../../../wal/errors.ts";
 import { type SegmentName, segmentFileName, type WalMetadata } from "../../../wal/format.ts";
 import { listSegments, recover, type WalContents } from "../../../wal/recover.ts";
 import { type LogScan, scanLog } from "../../../wal/scan-log.ts";
-import type { DoubtFacts } from "./doubt-marker.ts";
-import type { LogFacts } from "./log-decision.ts";
 import {
   type FoundVoteRecord,
   isAnotherFile,
   readVoteRecord,
   voteRecordPath,
-} from "./vote-record.ts";
+} from "../../log/vote-record.ts";
+import type { DoubtFacts } from "./doubt-marker.ts";
+import type { LogFacts } from "./log-decision.ts";
 
 export interface Inspection {
   /** The log's contents, or the reason why it cannot be opened as it is. */

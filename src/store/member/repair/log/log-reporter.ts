@@ -6,8 +6,8 @@ import { formatDuration } from "../../../../base/text/durations.ts";
 import type { Member } from "../../../../wire/generated/rpc.ts";
 import { formatId } from "../../../peer/peer-protocol.ts";
 import type { HarmlessCause, LogDoubt, Verdict } from "../../../raft/doubt/doubt.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
-import { type Damage, RepairStatus } from "../repair-status.ts";
+import { type Damage, RepairStatus } from "../../damage/repair-status.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 
 export interface LogReporterOptions extends Pick<MemberOptions, "absentVoterTimeoutMs"> {
   /** Returns what is known of a member, so that messages can name it. */

@@ -10,15 +10,15 @@ import type { LogPosition } from "../../../raft/raft-log.ts";
 import { type Entry, EntryType } from "../../../raft/types.ts";
 import type { Backend } from "../../../storage/backend.ts";
 import { MetaKey } from "../../apply/state-machine.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
+import { checkNotOutdated } from "../../log/log-reach.ts";
+import { readVoteRecord } from "../../log/vote-record.ts";
 import { Membership } from "../../membership/membership.ts";
 import { sameUrlTexts } from "../../membership/same-urls.ts";
-import { checkNotOutdated } from "../database/log-reach.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import { RepairRecord } from "../repair-record.ts";
 import { readDoubt } from "./doubt-marker.ts";
 import { type OpenedLog, openLog } from "./open-log.ts";
 import { findOwnMember } from "./rejoin.ts";
-import { readVoteRecord } from "./vote-record.ts";
 
 export interface MemberLogSource {
   /** The WAL directory. */

@@ -5,7 +5,7 @@
 import type { Member } from "../../../../wire/generated/rpc.ts";
 import type { Transport } from "../../../peer/types.ts";
 import type { LogDoubt } from "../../../raft/doubt/doubt.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import { askPeers, listPeerUrls } from "./rejoin.ts";
 
 export function connectMissingVoters(

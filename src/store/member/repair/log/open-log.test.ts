@@ -8,10 +8,10 @@ import { describeDamage } from "../../../../wire/repair-report.ts";
 import { finishRebuild } from "../../../wal/create-log.ts";
 import { WalCorruptError } from "../../../wal/errors.ts";
 import { RecordEncoder } from "../../../wal/record-encoder.ts";
-import { RepairStatus } from "../repair-status.ts";
+import { RepairStatus } from "../../damage/repair-status.ts";
+import { readVoteRecord } from "../../log/vote-record.ts";
 import { inspectLog } from "./inspect-log.ts";
 import { createGuardedLog, type OpenLogOptions, openLog } from "./open-log.ts";
-import { readVoteRecord } from "./vote-record.ts";
 
 const folder = "/wal";
 const vote = `${folder}/vote`;

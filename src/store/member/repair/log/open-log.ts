@@ -9,7 +9,7 @@ import { WalCorruptError } from "../../../wal/errors.ts";
 import type { WalMetadata } from "../../../wal/format.ts";
 import { scanLog } from "../../../wal/scan-log.ts";
 import { Wal, type WalRecovered } from "../../../wal/wal.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import { readAbsences, writeAbsences } from "./absence-files.ts";
 import { readDoubt, removeDoubt } from "./doubt-marker.ts";
 import { GuardedLog } from "./guarded-log.ts";

@@ -5,11 +5,11 @@ import { firstMatch } from "../../../../base/async/concurrently.ts";
 import { Status, StatusError } from "../../../../base/status.ts";
 import { delay } from "../../../../io/time/delay.ts";
 import type { Member } from "../../../../wire/generated/rpc.ts";
+import { noPeerClient, unreachable } from "../../../peer/no-peers.ts";
 import type { RemoteCluster } from "../../../peer/peer-client.ts";
-import type { MemberDependencies, MemberOptions } from "../../member-options.ts";
 import type { BootstrapState } from "../../membership/bootstrap.ts";
 import { sameUrls, sameUrlTexts } from "../../membership/same-urls.ts";
-import { noPeerClient, unreachable } from "../../no-peers.ts";
+import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 import { RepairRecord } from "../repair-record.ts";
 
 const timeoutMs = 2000;

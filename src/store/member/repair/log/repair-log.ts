@@ -13,7 +13,7 @@ import { brokenSuffix, rebuildLog } from "../../../wal/create-log.ts";
 import { toRefusedError, WalCorruptError } from "../../../wal/errors.ts";
 import type { WalMetadata } from "../../../wal/format.ts";
 import { recover, type WalContents } from "../../../wal/recover.ts";
-import type { MemberOptions } from "../../member-options.ts";
+import type { MemberOptions } from "../../replica/member-options.ts";
 import { addDoubt, readDoubt } from "./doubt-marker.ts";
 import { findRemains, type Inspection } from "./inspect-log.ts";
 import { decideLogRepair, isAlone, type LogFacts } from "./log-decision.ts";

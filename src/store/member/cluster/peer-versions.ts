@@ -1,0 +1,73 @@
+// Keeps Portal's log entries away from etcd 3.4, which panics on them at every start from then on.
+//
+// The transport exchanges no messages with etcd 3.4, so a Portal leader cannot harm it. A leader that
+// runs etcd 3.5 would forward the entries, however. A starting member therefore proposes nothing, and
+// serves no client, until it has ruled that out. No later check is needed, because an old member
+// cannot join a cluster whose version is newer than its own.
+
+import { Status, StatusError } from "../../../base/status.ts";
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import type { Member } from "../../../wire/generated/rpc.ts";
+import { minClusterVersion } from "../../peer/peer-protocol.ts";
+import type { LeaderTracker } from "../leadership/leader-tracker.ts";
+import { compareVersions, isTooOld } from "../membership/cluster-version.ts";
+import type { Replica } from "../replica/replica.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "../replica/replica-options.ts";
+
+export interface PeerVersionsDependencies
+  extends Pick<ReplicaDependencies, "membership" | "knownMembers" | "calls" | "logger"> {
+  readonly replica: Pick<Replica, "memberId" | "isStopped">;
+  readonly timeouts: Pick<ReplicaOptions, "electionTimeoutMs">;
+  readonly leadership: Pick<LeaderTracker, "leader" | "changed">;
+}
+
+/**
+ * Resolves when this member may propose entries. Rejects if a peer runs an etcd before 3.5, or if the
+ * member stops. It sends no request if the member knows the cluster version to be 3.5 or later.
+ */
+export async function checkPeerVersions(dependencies: PeerVersionsDependencies): Promise<void> {
+  const { replica, membership, knownMembers, calls, leadership, logger, timeouts } = dependencies;
+  const isSupported = (version = "") => (compareVersions(version, minClusterVersion) ?? -1) >= 0;
+  for (let hasWarned = false; !isSupported(membership.clusterVersion); ) {
+    if (replica.isStopped) throw toStatusError(EtcdErrors.stopped);
+    const { leader } = leadership;
+    const known = knownMembers.filter(({ ID }) => !membership.get(ID) && !membership.isRemoved(ID));
+    const others = [...membership.list(), ...known].filter(({ ID }) => ID !== replica.memberId);
+    const answers = await Promise.all(
+      others.map(({ peerURLs }) => calls.versions(peerURLs, timeouts.electionTimeoutMs)),
+    );
+    refuseOldMembers(others, answers);
+    if (answers.some((one) => isSupported(one?.cluster))) return;
+    // A silent member of a 3.4 cluster may be old. In a new cluster, it may not have started yet.
+    const clusters = [membership.clusterVersion, ...answers.map((one) => one?.cluster)];
+    const mayForward = answers.some((one) => one?.server.startsWith("3.5."));
+    const isAtRisk = mayForward && clusters.includes("3.4.0");
+    const silent = others.filter((_, i) => isAtRisk && !answers[i]).map(nameOf);
+    const isLeaderKnown =
+      leader === replica.memberId || others.some(({ ID }, i) => ID === leader && answers[i]);
+    if (isLeaderKnown && silent.length === 0) return;
+    if (silent.length > 0 && !hasWarned) {
+      const text = `waiting for ${silent.join(", ")}, which may run etcd 3.4 and would then crash on Portal's log entries; start it with etcd 3.5 or Portal, or remove it with \`etcdctl member remove\``;
+      logger.named("version/monitor").warn(text);
+      hasWarned = true;
+    }
+    if (leader === leadership.leader) await leadership.changed(timeouts.electionTimeoutMs);
+  }
+}
+
+/** Throws if one of the `members` has answered with a server version before 3.5. */
+export function refuseOldMembers(
+  members: readonly Member[],
+  answers: readonly ({ readonly server: string } | undefined)[],
+): void {
+  const at = answers.findIndex((one) => isTooOld(one?.server));
+  if (at < 0) return;
+  throw new StatusError(
+    Status.FAILED_PRECONDITION,
+    `Cannot join the cluster: ${nameOf(members[at] as Member)} runs etcd ${answers[at]?.server}, which would crash on Portal's log entries. If you added this member, remove it with \`etcdctl member remove\`, or start etcd in its place if the cluster needs its vote. Then upgrade every member to etcd 3.5 or later, or stop all members and convert them in place.`,
+  );
+}
+
+function nameOf({ ID, name }: Member): string {
+  return `member ${name || ID.toString(16)}`;
+}

@@ -1,0 +1,71 @@
+// Creates the services that a member runs on top of replication: membership changes, lease renewals
+// and the cluster version monitor.
+
+import type { LoggedCommand } from "../apply/state-machine.ts";
+import { type ConfChangeRequest, Reconfigurer } from "../cluster/reconfigurer.ts";
+import type { LeaderTracker } from "../leadership/leader-tracker.ts";
+import { LeaseCalls } from "../leases/lease-calls.ts";
+import { VersionMonitor } from "../membership/cluster-version.ts";
+import { etcdServerVersion } from "./member-status.ts";
+import type { Replica } from "./replica.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
+
+/**
+ * Election timeouts that a lease call waits for a quorum. By then the other members have replaced a
+ * leader that they cannot reach.
+ */
+const electionTimeoutsToConfirm = 2;
+
+export interface ClusterServices {
+  readonly reconfigurer: Reconfigurer;
+  readonly leases: LeaseCalls;
+  readonly versions: VersionMonitor;
+}
+
+/** The parts of the replica that the services use. */
+export interface ClusterServicesHost {
+  readonly replica: Replica;
+  readonly leadership: LeaderTracker;
+  /** Resolves when the change is applied on this member. Rejects with a StatusError. */
+  proposeConfChange(change: ConfChangeRequest): Promise<void>;
+  transferTo(id: bigint): void;
+}
+
+export function createClusterServices(
+  options: ReplicaOptions,
+  dependencies: ReplicaDependencies,
+  { replica, leadership, proposeConfChange, transferTo }: ClusterServicesHost,
+): ClusterServices {
+  const { calls, stateMachine } = dependencies;
+  const propose = ([field, message]: LoggedCommand) => replica.proposeAsync(field, message);
+  const reconfigurer = new Reconfigurer(
+    { ...options, strict: options.strictReconfigCheck },
+    {
+      ...dependencies,
+      health: () => replica.peers(),
+      raftStatus: () => replica.raftStatus(),
+      propose: proposeConfChange,
+      transferLeader: transferTo,
+      promoteAt: calls.promote,
+    },
+  );
+  const { requestTimeoutMs, electionTimeoutMs } = options;
+  const confirmMs = Math.min(requestTimeoutMs, electionTimeoutsToConfirm * electionTimeoutMs);
+  const leases = new LeaseCalls({
+    ...dependencies,
+    leadership,
+    replica,
+    requestTimeoutMs,
+    confirmMs,
+  });
+  const versions = new VersionMonitor({
+    ...dependencies,
+    memberId: options.memberId,
+    version: etcdServerVersion,
+    isLeader: () => replica.isLeader,
+    versionsOf: (member) => calls.versions(member.peerURLs),
+    setClusterVersion: (version) => propose(stateMachine.versionCommand(version)),
+    endDowngrade: () => propose(stateMachine.downgradeCommand(false, "")),
+  });
+  return { reconfigurer, leases, versions };
+}

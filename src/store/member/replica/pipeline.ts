@@ -1,0 +1,99 @@
+// Creates the components that carry a request from submission to result, and connects them to each
+// other. raft-loop.ts describes how a write moves through them.
+
+import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
+import { RequestIds } from "../apply/request-id.ts";
+import { SlowDiskHandover } from "../leadership/slow-disk-handover.ts";
+import { AppliedPoll } from "../loop/applied-poll.ts";
+import { Applier, type ApplierDependencies } from "../loop/applier.ts";
+import { ProposalDrain } from "../loop/proposal-drain.ts";
+import { Proposals } from "../loop/proposals.ts";
+import { RaftLoop, type RaftLoopHandler } from "../loop/raft-loop.ts";
+import { ReadRounds } from "../loop/read-rounds.ts";
+import { Ticker } from "../loop/ticker.ts";
+import { minPauseMs } from "../metrics/pauses.ts";
+import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
+
+export interface Pipeline {
+  readonly proposals: Proposals;
+  readonly reads: ReadRounds;
+  readonly poll: AppliedPoll;
+  readonly applier: Applier;
+  readonly loop: RaftLoop;
+  readonly drain: ProposalDrain;
+  readonly ticker: Ticker;
+}
+
+/** The events of the loop and the applier that the replica handles. */
+export type PipelineHandler = Omit<
+  RaftLoopHandler,
+  "sendSnapshot" | "onLogWritten" | "onRunDone" | "onReceive"
+> &
+  Pick<ApplierDependencies, "onApplied"> & {
+    /** Called whenever the timer for ticks has woken the member. */
+    onTimer(): void;
+  };
+
+export function createPipeline(
+  options: ReplicaOptions,
+  dependencies: ReplicaDependencies,
+  handler: PipelineHandler,
+): Pipeline {
+  const { clock, metrics, snapshots, store } = dependencies;
+  const ids = new RequestIds(options.memberId, clock.wallNow());
+  const proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
+  const reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
+  const applier: Applier = new Applier(options, {
+    ...dependencies,
+    proposals,
+    onApplied: handler.onApplied,
+    hasReadersBefore: (index) => poll.hasReadersBefore(index),
+    guard: (slice) => loop.withCore(slice),
+  });
+  const poll = new AppliedPoll({ ...dependencies, ids, applier, reads });
+  const handover = new SlowDiskHandover(options, dependencies);
+  const loop: RaftLoop = new RaftLoop({
+    ...dependencies,
+    retention: options,
+    pauses: metrics.pauses,
+    proposals,
+    reads,
+    poll,
+    applier,
+    handler: {
+      ...handler,
+      onReceive: () => ticker.catchUp(),
+      onTick: (hasTimedOut) => {
+        handover.onTick();
+        handler.onTick(hasTimedOut);
+      },
+      onSoftState: (state) => {
+        ticker.wakeAtNextTick();
+        handler.onSoftState(state);
+      },
+      sendSnapshot: (message) => snapshots.send(message),
+      onLogWritten: (ms, bytes) => {
+        metrics.onLogWritten(ms, bytes);
+        if (ms >= minPauseMs) metrics.pauses.mark("wal-sync", clock.now() - ms, clock.now());
+        if (bytes > 0) store.backend.noteLatency?.(ms);
+      },
+      onRunDone: () => drain.check(),
+    },
+  });
+  dependencies.headroom.pendingBytes = () => proposals.pendingBytes;
+  store.flushRefusal = () =>
+    loop.isElectionUnwritten ? toStatusError(EtcdErrors.noSpace) : undefined;
+  const drain = new ProposalDrain(options, { clock, loop, proposals });
+  const ticker = new Ticker(options.heartbeatMs, {
+    clock,
+    ticksUntilWork: () => dependencies.raw.ticksUntilWork,
+    tick: () => loop.tick(),
+    onTimer: (dueMs, nowMs) => {
+      // Unlike the counters of the event loop, this also reveals a process that got no CPU time.
+      metrics.pauses.record("event-loop", dueMs, nowMs);
+      loop.run();
+      handler.onTimer();
+    },
+  });
+  return { proposals, reads, poll, applier, loop, drain, ticker };
+}
