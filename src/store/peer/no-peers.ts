@@ -1,8 +1,6 @@
-// Null implementations of the peer network and of snapshot files, for members that run without
-// peers or without a disk.
+// Null implementations of the transport and the peer client, for a member that runs without peers.
 
 import { Status, StatusError } from "../../base/status.ts";
-import type { SnapshotFiles } from "../member/snapshot/snapshot-files.ts";
 import type { PeerClient } from "./peer-client.ts";
 import type { PeerHealth, Transport } from "./types.ts";
 
@@ -30,19 +28,4 @@ export const noPeerClient: PeerClient = {
   renewLease: unreachable,
   leaseTimeToLive: unreachable,
   hashKv: unreachable,
-};
-
-const noDisk = (): Promise<never> =>
-  Promise.reject(
-    new StatusError(Status.FAILED_PRECONDITION, "an in-memory member cannot create snapshots"),
-  );
-
-/** The SnapshotFiles of a member without a data directory. */
-export const noSnapshotFiles: SnapshotFiles = {
-  write: noDisk,
-  prepare: noDisk,
-  install: noDisk,
-  open: noDisk,
-  defragment: () => Promise.resolve(),
-  close: () => Promise.resolve(),
 };

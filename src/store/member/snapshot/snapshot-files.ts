@@ -2,6 +2,7 @@
 // implements, and the removal of the files that a crash leaves behind.
 
 import { join } from "node:path";
+import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Message, SnapshotMetadata } from "../../raft/message.ts";
 
@@ -71,6 +72,21 @@ export interface SnapshotReader {
   read(buffer: Uint8Array, position: number): Promise<number>;
   close(): Promise<void>;
 }
+
+const noDisk = (): Promise<never> =>
+  Promise.reject(
+    new StatusError(Status.FAILED_PRECONDITION, "an in-memory member cannot create snapshots"),
+  );
+
+/** The SnapshotFiles of a member without a data directory. */
+export const noSnapshotFiles: SnapshotFiles = {
+  write: noDisk,
+  prepare: noDisk,
+  install: noDisk,
+  open: noDisk,
+  defragment: () => Promise.resolve(),
+  close: () => Promise.resolve(),
+};
 
 /** Matches the files that are useless after a restart. */
 const leftover = /\.(tmp|part|snap\.db)$/;
