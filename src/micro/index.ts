@@ -9,7 +9,6 @@ export { Status, type StatusCode, StatusError } from "../base/status.ts";
 export type { AuthOptions } from "./auth/account-auth.ts";
 export { type AsAccountOptions, asAccount } from "./auth/as-account.ts";
 export type {
-  Account,
   AccountOptions,
   Auth,
   Credentials,
@@ -33,7 +32,7 @@ export { HttpBroker, type HttpBrokerOptions } from "./broker/http-broker.ts";
 export { MemoryBroker } from "./broker/memory-broker.ts";
 export { PortalBroker, type PortalBrokerOptions } from "./broker/portal-broker.ts";
 export type { EventHandler } from "./broker/topic-broker.ts";
-export { type Call, currentCall, detached } from "./call/call.ts";
+export { type Account, type Call, currentCall, detached } from "./call/call.ts";
 export { type Middleware, untilEnded } from "./call/middleware.ts";
 export type { BreakerOptions } from "./client/circuit-breakers.ts";
 export type {

@@ -8,7 +8,7 @@ import { appViews, readApp } from "../../scheduler/commands/view/app-view.ts";
 import { readSpaceProblems } from "../../scheduler/commands/view/space-problems.ts";
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { plainTable } from "../output/plain-table.ts";
+import { plainTable, type Screen } from "../output/plain-table.ts";
 import {
   age,
   colorStatus,
@@ -17,7 +17,6 @@ import {
   factLines,
   instanceTable,
   lastOutputText,
-  type Screen,
 } from "../worker/describe.ts";
 import { onlyName, withAuthor } from "../worker/scheduler-run.ts";
 import { type AppFlags, appNameOf, findAppFile } from "./find-app.ts";

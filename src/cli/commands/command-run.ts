@@ -13,11 +13,11 @@ import {
   readLines,
   writeOut,
 } from "../cli-io.ts";
+import type { Screen } from "../output/plain-table.ts";
 import { createPrinter, type Printer } from "../output/printer.ts";
 import type { Output, View } from "../output/view.ts";
 import { withAdminLogin } from "../setup/admin-login.ts";
 import { spellCommands } from "../tool-name.ts";
-import type { Screen } from "../worker/describe.ts";
 import { addGlobalFlags, type GlobalOptions, resolveGlobalOptions } from "./global-options.ts";
 
 export class Cli {

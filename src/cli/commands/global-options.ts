@@ -5,11 +5,10 @@ import { type Command, Option } from "commander";
 import { type OperationError, UsageError } from "../../base/operation-error.ts";
 import { findStrayVariable } from "../../base/options/stray-address.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
+import { type OutputFormat, outputFormats } from "../output/printer.ts";
 import { parseDurationMs } from "../text/parse-number.ts";
 
 const defaultEndpoint = "127.0.0.1:2379";
-const outputFormats = ["simple", "json", "fields", "table"] as const;
-export type OutputFormat = (typeof outputFormats)[number];
 
 export interface GlobalOptions {
   readonly endpoints: readonly string[];

@@ -3,6 +3,14 @@
 import { escapeLine } from "../../base/text/escape-controls.ts";
 import type { Colors } from "../cli-io.ts";
 
+/** The terminal for which tables are formatted, and the time from which they compute ages. */
+export interface Screen {
+  readonly colors: Colors;
+  /** The terminal's width in columns, or undefined if lines need not be truncated. */
+  readonly width: number | undefined;
+  readonly now: number;
+}
+
 /** Formats each row as one line. The last column is truncated to the remainder of `width`. */
 export function plainTable(
   columns: readonly string[],

@@ -1,9 +1,11 @@
 // Renders views in the output format that the user has selected.
 
 import { escapeControls } from "../../base/text/escape-controls.ts";
-import type { OutputFormat } from "../commands/global-options.ts";
 import { goJson } from "./go-json.ts";
 import type { Output, Style, TableStyle, View } from "./view.ts";
+
+export const outputFormats = ["simple", "json", "fields", "table"] as const;
+export type OutputFormat = (typeof outputFormats)[number];
 
 export type Printer = (view: View) => Output;
 

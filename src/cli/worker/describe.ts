@@ -15,14 +15,7 @@ import type {
 import { releaseId } from "../../scheduler/shared/model/artifact.ts";
 import { stableAddress } from "../../scheduler/shared/model/ports.ts";
 import type { Colors } from "../cli-io.ts";
-import { plainTable } from "../output/plain-table.ts";
-
-export interface Screen {
-  readonly colors: Colors;
-  /** The terminal's width in columns, or undefined if lines need not be truncated. */
-  readonly width: number | undefined;
-  readonly now: number;
-}
+import { plainTable, type Screen } from "../output/plain-table.ts";
 
 export function workerTable(workers: readonly WorkerView[], screen: Screen): string {
   const hasAddress = workers.some(({ spec }) => stableAddress(spec));

@@ -20,8 +20,7 @@ import { check } from "../../scheduler/shared/model/check.ts";
 import type { UsageSpan } from "../../scheduler/shared/model/records.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { plainTable } from "../output/plain-table.ts";
-import type { Screen } from "./describe.ts";
+import { plainTable, type Screen } from "../output/plain-table.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 
 const barCharacters = "▁▂▃▄▅▆▇█";

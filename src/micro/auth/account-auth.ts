@@ -5,9 +5,9 @@ import { type KeyObject, randomBytes } from "node:crypto";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import type { Account } from "../call/call.ts";
 import { AccountTokens, type TokenTimes } from "./account-tokens.ts";
 import type {
-  Account,
   AccountOptions,
   Auth,
   Credentials,

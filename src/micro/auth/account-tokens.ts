@@ -5,7 +5,8 @@ import { LRUCache } from "lru-cache";
 import { Jwt, type JwtKeys } from "../../base/jwt.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import type { Account, Token } from "./auth.ts";
+import type { Account } from "../call/call.ts";
+import type { Token } from "./auth.ts";
 import { accountSchema } from "./auth-schemas.ts";
 
 export interface TokenTimes {

@@ -2,12 +2,7 @@
 // scopes may call which endpoints. Tokens are signed, so a service needs only the key to identify a
 // caller.
 
-export interface Account {
-  readonly id: string;
-  /** The scopes that rules match against, such as "admin". */
-  readonly scopes: readonly string[];
-  readonly metadata: Readonly<Record<string, string>>;
-}
+import type { Account } from "../call/call.ts";
 
 export interface AccountOptions {
   /** The account's secret, 8 to 72 bytes long. Default: a random secret. */

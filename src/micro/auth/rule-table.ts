@@ -2,7 +2,8 @@
 // are cached.
 
 import { LRUCache } from "lru-cache";
-import type { Account, Resource, Rule } from "./auth.ts";
+import type { Account } from "../call/call.ts";
+import type { Resource, Rule } from "./auth.ts";
 
 /** Maximum number of endpoints whose matching rules are cached. */
 const maxEndpoints = 1_000;

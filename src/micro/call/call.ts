@@ -4,7 +4,6 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { MethodKind } from "../../rpc/grpc/types.ts";
-import type { Account } from "../auth/auth.ts";
 
 export interface Call {
   /**
@@ -38,6 +37,14 @@ export interface Call {
   peer: string;
   /** The caller's account, once `requireAccount` has authenticated it. */
   account?: Account | undefined;
+}
+
+/** The identity of an authenticated caller. */
+export interface Account {
+  readonly id: string;
+  /** The scopes that rules match against, such as "admin". */
+  readonly scopes: readonly string[];
+  readonly metadata: Readonly<Record<string, string>>;
 }
 
 /**

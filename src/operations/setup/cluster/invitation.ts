@@ -34,11 +34,11 @@ const quorumAdvice = `If the cluster has no quorum, ${lostQuorumHint}`;
 /** `text` is a join token, or a join file of version 0.3.0. Rejects with an OperationError. */
 export async function fetchInvitation(
   text: string,
-  dependencies: ClusterDependencies,
+  { host, connect, probe }: ClusterDependencies,
 ): Promise<Invitation> {
   const token = parseToken(text);
   using transfer = token && new TokenClient(token);
-  const reply = await (transfer?.join() ?? redeemJoinFile(text, dependencies)).catch((error) => {
+  const reply = await (transfer?.join() ?? redeemJoinFile(text, host, connect)).catch((error) => {
     const hints = [error.hint, error.code === "unavailable" && quorumAdvice].filter(Boolean);
     throw new OperationError(`Cannot join: ${error.message}`, hints.join(". ") || undefined);
   });
@@ -53,7 +53,7 @@ export async function fetchInvitation(
       "upgrade Portal there, and run `sudo portal setup`",
     );
   const addresses = reply.servers.filter((it) => !it.isRemoved).map(({ address }) => address);
-  const answers = await Promise.all(addresses.map((ip) => dependencies.probe(ip, peerPort)));
+  const answers = await Promise.all(addresses.map((ip) => probe(ip, peerPort)));
   const members = addresses.filter((_, index) => answers[index]);
   const ownAddress = answers.find(Boolean);
   if (ownAddress) return { ...JSON.parse(reply.credentials), members, ownAddress };

@@ -5,12 +5,12 @@
 
 import { randomBytes, X509Certificate } from "node:crypto";
 import { OperationError } from "../../../base/operation-error.ts";
+import type { Client, ClientOptions } from "../../../client/client.ts";
 import type { Host } from "../../../io/process/system-host.ts";
 import { parseSystemdEnvFile } from "../../../scheduler/commands/import/env-file.ts";
 import { serverKeys } from "../../../scheduler/shared/model/keys.ts";
 import { ClientStore } from "../../../scheduler/shared/store/client-store.ts";
 import { readServers } from "../../../scheduler/shared/store/server-records.ts";
-import type { ClusterDependencies } from "../cluster/roster.ts";
 import { certificatePath, keyPath, settingsPath, setupFolder, trustedPath } from "../layout.ts";
 import type { SettingsFile } from "../settings-file.ts";
 
@@ -20,7 +20,11 @@ export const pinnedPath = `${setupFolder}/member.pem`;
  * Reads the cluster's credentials with the login in a join file, or in the agent.env of a machine that
  * has joined with one. Returns undefined if the text is neither.
  */
-export async function redeemJoinFile(text: string, { host, connect }: ClusterDependencies) {
+export async function redeemJoinFile(
+  text: string,
+  host: Host,
+  connect: (options: ClientOptions) => Client,
+) {
   const variables = parseSystemdEnvFile(text);
   const { PORTAL_ENDPOINTS: endpoints, PORTAL_USER: name, PORTAL_PASSWORD: password } = variables;
   const ca = variables.CERTIFICATE ?? (await host.read(variables.PORTAL_CACERT ?? pinnedPath));
