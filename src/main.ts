@@ -2,8 +2,8 @@
 // plain values and passes them to the requested command. It imports only the code that the command
 // needs.
 
+import { toolName } from "./cli/context/tool-name.ts";
 import type { ServerExit, ServerIo, StartServer } from "./cli/server/server-command.ts";
-import { toolName } from "./cli/tool-name.ts";
 import { installation } from "./io/installation.ts";
 import { platform } from "./io/platform/platform.ts";
 import { closeDeadTerminalsOnExit, ignoresHangups } from "./io/runtime/hangup.ts";

@@ -3,8 +3,8 @@
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { Status, StatusError } from "../src/base/status.ts";
 import { Client, KeptKeys } from "../src/client/index.ts";
-import { PortalTopics } from "../src/micro/events/portal/portal-topics.ts";
 import { PortalStore } from "../src/micro/store/portal-store.ts";
+import { PortalTopics } from "../src/micro/topics/portal/portal-topics.ts";
 import { StoreTarget } from "../src/operations/key-files/store-target.ts";
 import { mirror } from "../src/operations/mirror/mirror.ts";
 import { putServer } from "../src/operations/setup/cluster/converge.ts";

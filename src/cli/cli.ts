@@ -6,12 +6,12 @@ import { OperationError } from "../base/operation-error.ts";
 import { escapeControls } from "../base/text/escape-controls.ts";
 import type { LogOutputs } from "../io/log/log-outputs.ts";
 import { normalizeArguments } from "./arguments.ts";
-import type { CliIo } from "./cli-io.ts";
-import { Cli } from "./commands/command-run.ts";
-import { commandNameOf } from "./commands/global-options.ts";
-import { ExitCode, exitCodeFor } from "./exit-code.ts";
+import { Cli } from "./context/command-run.ts";
+import { commandNameOf } from "./context/global-options.ts";
+import { spellQuotedCommands } from "./context/tool-name.ts";
 import { mainCommand } from "./main-command.ts";
-import { spellQuotedCommands } from "./tool-name.ts";
+import type { CliIo } from "./terminal/cli-io.ts";
+import { ExitCode, exitCodeFor } from "./terminal/exit-code.ts";
 
 /**
  * Runs `argv`, which excludes the program name, and exits the process with the command's exit code.

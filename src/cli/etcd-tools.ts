@@ -3,9 +3,9 @@
 
 import { OperationError } from "../base/operation-error.ts";
 import { serverVersion } from "../base/versions.ts";
-import type { CliIo } from "./cli-io.ts";
-import { commandNameOf } from "./commands/global-options.ts";
-import { apiVersion } from "./versions.ts";
+import { commandNameOf } from "./context/global-options.ts";
+import { apiVersion } from "./context/versions.ts";
+import type { CliIo } from "./terminal/cli-io.ts";
 
 /** Either the `portal` command to run, or the whole output. */
 export type Translation =

@@ -2,8 +2,8 @@
 
 import { Command } from "commander";
 import { UsageError } from "../base/operation-error.ts";
-import type { Cli } from "./commands/command-run.ts";
-import { addGlobalFlags, commandNameOf } from "./commands/global-options.ts";
+import type { Cli } from "./context/command-run.ts";
+import { addGlobalFlags, commandNameOf } from "./context/global-options.ts";
 
 const servingSummaries = {
   server: "Run a cluster member",

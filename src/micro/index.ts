@@ -63,7 +63,6 @@ export {
 } from "./contract/contract.ts";
 export { Debug, type DebugOptions } from "./debug/debug.ts";
 export { type DebugSpan, type DebugStats, debugContract } from "./debug/debug-contract.ts";
-export type { ConsumerOptions, Delivery, EventsDependencies } from "./events/consumer.ts";
 export type {
   ConsumedEvent,
   ConsumeHandler,
@@ -72,9 +71,6 @@ export type {
   RunOptions,
 } from "./events/event-stream.ts";
 export { Events } from "./events/events.ts";
-export { MemoryTopics, type MemoryTopicsOptions } from "./events/memory-topics.ts";
-export { PortalTopics, type PortalTopicsOptions } from "./events/portal/portal-topics.ts";
-export type { StartAt, StoredMessage } from "./events/topics.ts";
 export { Gateway, type GatewayOptions } from "./gateway/gateway.ts";
 export { createTestClient, LocalClient, type LocalClientOptions } from "./local/local-client.ts";
 export { LocalServer, type LocalServerOptions } from "./local/local-server.ts";
@@ -101,6 +97,10 @@ export type { ListOptions, Store, StoreOptions, StoreRecord, WriteOptions } from
 export { MemorySync } from "./sync/memory-sync.ts";
 export { PortalSync, type PortalSyncOptions } from "./sync/portal-sync.ts";
 export type { Sync, SyncLeadership, SyncLock, SyncOptions } from "./sync/sync.ts";
+export type { ConsumerOptions, Delivery, EventsDependencies } from "./topics/consumer.ts";
+export { MemoryTopics, type MemoryTopicsOptions } from "./topics/memory-topics.ts";
+export { PortalTopics, type PortalTopicsOptions } from "./topics/portal/portal-topics.ts";
+export type { StartAt, StoredMessage } from "./topics/topics.ts";
 export { GrpcTransport } from "./transport/grpc-transport.ts";
 export { HttpTransport } from "./transport/http-transport.ts";
 export { MemoryTransport } from "./transport/memory-transport.ts";
@@ -145,16 +145,6 @@ export type {
   TypesOfSpecs,
 } from "./contract/contract.ts";
 export type { LogRequest } from "./debug/debug-contract.ts";
-export type { PortalTopicsDependencies } from "./events/portal/portal-topics.ts";
-export type {
-  PublishOptions as TopicPublishOptions,
-  ReaderOptions,
-  ReadPageOptions,
-  TakenMessage,
-  TopicMessage,
-  TopicReader,
-  Topics,
-} from "./events/topics.ts";
 export {
   CachedRegistry,
   type CachedRegistryDependencies,
@@ -185,6 +175,16 @@ export type { Server } from "./server/server.ts";
 export type { ServiceStep } from "./service/service.ts";
 export type { FileStoreDependencies } from "./store/file-store.ts";
 export type { PortalStoreDependencies } from "./store/portal-store.ts";
+export type { PortalTopicsDependencies } from "./topics/portal/portal-topics.ts";
+export type {
+  PublishOptions as TopicPublishOptions,
+  ReaderOptions,
+  ReadPageOptions,
+  TakenMessage,
+  TopicMessage,
+  TopicReader,
+  Topics,
+} from "./topics/topics.ts";
 export type {
   CallContext,
   CallHandler,

@@ -10,8 +10,8 @@ import { HttpBroker } from "../../src/micro/broker/http-broker.ts";
 import { MemoryBroker } from "../../src/micro/broker/memory-broker.ts";
 import { PortalBroker } from "../../src/micro/broker/portal-broker.ts";
 import { type Call, currentCall, runWithin } from "../../src/micro/call/call.ts";
-import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { MemoryRegistry, MemoryServices } from "../../src/micro/registry/memory-registry.ts";
+import { MemoryTopics } from "../../src/micro/topics/memory-topics.ts";
 import { Portal } from "../../src/portal.ts";
 
 interface Fixture {

@@ -13,9 +13,9 @@ import type {
   EventStream,
 } from "../../src/micro/events/event-stream.ts";
 import { Events } from "../../src/micro/events/events.ts";
-import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
-import { PortalTopics } from "../../src/micro/events/portal/portal-topics.ts";
-import type { Topics } from "../../src/micro/events/topics.ts";
+import { MemoryTopics } from "../../src/micro/topics/memory-topics.ts";
+import { PortalTopics } from "../../src/micro/topics/portal/portal-topics.ts";
+import type { Topics } from "../../src/micro/topics/topics.ts";
 import { Portal } from "../../src/portal.ts";
 import { neverMs } from "../support/disable-timeouts.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";

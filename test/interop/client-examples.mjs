@@ -8,7 +8,7 @@ const files = [
   "src/client/connection/call-order.member.test.ts",
   "src/client/kv/update.member.test.ts",
   "src/client/kv/update-batch.member.test.ts",
-  "src/client/lease/ttl-leases.member.test.ts",
+  "src/client/kv/ttl-leases.member.test.ts",
 ];
 const etcd = await startEtcd();
 const env = { PORTAL_TEST_STORE: `http://${etcd.endpoint}` };

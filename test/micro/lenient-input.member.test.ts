@@ -5,8 +5,8 @@ import { logTo } from "../../src/base/log/text-log.ts";
 import { Config } from "../../src/micro/config/config.ts";
 import { fromKeys } from "../../src/micro/config/sources.ts";
 import { Events } from "../../src/micro/events/events.ts";
-import { PortalTopics } from "../../src/micro/events/portal/portal-topics.ts";
 import { PortalStore } from "../../src/micro/store/portal-store.ts";
+import { PortalTopics } from "../../src/micro/topics/portal/portal-topics.ts";
 import { Portal } from "../../src/portal.ts";
 
 async function startClient() {

@@ -17,7 +17,6 @@ import { Config } from "../../src/micro/config/config.ts";
 import { fromEnvironment, fromFile } from "../../src/micro/config/sources.ts";
 import { defineService } from "../../src/micro/contract/contract.ts";
 import { Events } from "../../src/micro/events/events.ts";
-import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { Gateway } from "../../src/micro/gateway/gateway.ts";
 import { defineTopic, NetworkClient } from "../../src/micro/index.ts";
 import { createTestClient } from "../../src/micro/local/local-client.ts";
@@ -26,6 +25,7 @@ import { CachedRegistry } from "../../src/micro/registry/cached-registry.ts";
 import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import { Service } from "../../src/micro/service/service.ts";
 import { FileStore } from "../../src/micro/store/file-store.ts";
+import { MemoryTopics } from "../../src/micro/topics/memory-topics.ts";
 import { KeyValue } from "../../src/wire/generated/kv.ts";
 
 const untyped = (value: unknown) => value as never;

@@ -10,7 +10,6 @@ import { Config } from "../../src/micro/config/config.ts";
 import { fromEnvironment, fromFile } from "../../src/micro/config/sources.ts";
 import { defineService, defineTopic } from "../../src/micro/contract/contract.ts";
 import { Events } from "../../src/micro/events/events.ts";
-import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { rateLimit } from "../../src/micro/middleware/rate-limit.ts";
 import { MemoryRegistry } from "../../src/micro/registry/memory-registry.ts";
 import { PortalRegistry } from "../../src/micro/registry/portal-registry.ts";
@@ -18,6 +17,7 @@ import { Service } from "../../src/micro/service/service.ts";
 import { FileStore } from "../../src/micro/store/file-store.ts";
 import { MemoryStore } from "../../src/micro/store/memory-store.ts";
 import { MemorySync } from "../../src/micro/sync/memory-sync.ts";
+import { MemoryTopics } from "../../src/micro/topics/memory-topics.ts";
 
 const untyped = (value: unknown) => value as never;
 const later = untyped(Promise.resolve({}));

@@ -7,7 +7,7 @@ import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import fastify from "fastify";
 import protobuf from "protobufjs";
-import { Cli } from "../../dist/src/cli/commands/command-run.js";
+import { Cli } from "../../dist/src/cli/context/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { runGateway } from "../../dist/src/cli/server/gateway-command.js";
 import { runGrpcProxy } from "../../dist/src/cli/server/grpc-proxy-command.js";

@@ -1,5 +1,5 @@
 // Generates docs/reference/commands.md from the commander tree and the proxies' flag tables.
-import { Cli } from "../../dist/src/cli/commands/command-run.js";
+import { Cli } from "../../dist/src/cli/context/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { gatewayFlags } from "../../dist/src/cli/server/gateway-command.js";
 import { grpcProxyFlags } from "../../dist/src/cli/server/grpc-proxy-flags.js";

@@ -42,7 +42,7 @@ export const areas = {
   "src/store/member/damage/": repairTests,
   "src/store/member/state-transfer/": repairTests,
   "src/store/member/repair/": repairTests,
-  "src/operations/salvage/": ["src/cli/commands/snapshot/snapshot-salvage"],
+  "src/operations/salvage/": ["src/cli/backup/snapshot-salvage"],
 };
 
 /** Returns an area's sources, except the entry points of threads, which bypass the loader. */

@@ -1,8 +1,8 @@
 // Generates the portal(1) man page from the command tree and the server's flag table, so that it
 // always matches --help.
-import { Cli } from "../../dist/src/cli/commands/command-run.js";
+import { Cli } from "../../dist/src/cli/context/command-run.js";
+import { portalVersion } from "../../dist/src/cli/context/versions.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
-import { portalVersion } from "../../dist/src/cli/versions.js";
 import { flagGroups } from "../../dist/src/store/config/flags/flag-table.js";
 
 export async function manPage() {

@@ -29,7 +29,7 @@ export const posixTests = {
     ["test/micro/no-silent-loss.", "keeps a record that replaces an expired one"],
   ],
   "they expect POSIX paths or commands": [
-    ["src/cli/tool-name.", "finds the command name"],
+    ["src/cli/context/tool-name.", "finds the command name"],
     ["src/cli/worker/import-action."],
     ["src/rpc/grpc/schema/load-proto.", "names a missing or malformed file"],
     ["src/scheduler/agent/directory/orphan-reaper.", "kills a process that left"],

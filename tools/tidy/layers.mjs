@@ -109,13 +109,6 @@ export const insides = {
 
 /** Folders that still contain cycles between subfolders. */
 export const toleratedCycles = [
-  "src/cli",
-  "src/client",
-  "src/dashboard/page",
-  "src/io",
-  "src/micro",
-  "src/operations/setup",
-  "src/rpc/grpc",
   "src/scheduler",
   "src/store/api",
   "src/store/member",

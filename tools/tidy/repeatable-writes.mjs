@@ -19,19 +19,19 @@ export const repeatableWrites = {
   "src/client/recipes/queues.ts": [
     "Changes compare the key's revision. A late entry needs a live lease, and its owner removes it.",
   ],
-  "src/micro/events/portal/group-claims.ts": [
+  "src/micro/topics/portal/group-claims.ts": [
     "A claim compares its mod revision, and the floor that advances when the claim is deleted.",
     "Settling compares the mod revision of the existing claim.",
   ],
-  "src/micro/events/portal/group-reader.ts": [
+  "src/micro/topics/portal/group-reader.ts": [
     "Creating a group compares the create revision of a member key, which is deleted with the group.",
   ],
-  "src/micro/events/portal/portal-topics.ts": ["It deletes a message, whose key is never reused."],
-  "src/micro/events/portal/put-message.ts": [
+  "src/micro/topics/portal/portal-topics.ts": ["It deletes a message, whose key is never reused."],
+  "src/micro/topics/portal/put-message.ts": [
     "The put requires that a marker is missing, which a resend creates on the put's own lease.",
     "The marker never changes, and only the end of its lease deletes it.",
   ],
-  "src/micro/events/portal/retention.ts": [
+  "src/micro/topics/portal/retention.ts": [
     "It deletes messages, whose keys are never reused.",
     "It requires a message without a lease, and attaches one.",
   ],

@@ -10,7 +10,7 @@ const messages = (path, body) => checkFile(path, header + body).map((problem) =>
 
 it("requires a listed reason for each repeatable write", () => {
   const write = "put(key, value, { repeatable: true });\n";
-  const listed = "src/micro/events/portal/portal-topics.ts";
+  const listed = "src/micro/topics/portal/portal-topics.ts";
   expect(messages(listed, write)).toEqual([]);
   for (const body of ["", write + write]) expect(messages(listed, body)).toHaveLength(1);
   for (const path of ["src/micro/a.ts", "examples/a.mjs"]) {

@@ -16,8 +16,8 @@ import {
 import { inStopOrder } from "../../scheduler/shared/changes/apply-workers.ts";
 import { type Author, deleteWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import { appOf } from "../../scheduler/shared/model/names.ts";
-import { readLines } from "../cli-io.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { readLines } from "../terminal/cli-io.ts";
 import { awaitGoal } from "../worker/operation-actions.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";
 import { type AppFlags, appNameOf, rejectArguments } from "./find-app.ts";

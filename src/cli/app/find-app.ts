@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { UsageError } from "../../base/operation-error.ts";
 import { appOf, isName } from "../../scheduler/shared/model/names.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";
 
 export interface AppFlags {

@@ -14,8 +14,8 @@ import { type Fields, ImportError, workerName } from "../../scheduler/commands/i
 import { looksSecret } from "../../scheduler/commands/view/visible-changes.ts";
 import { findWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { spellQuotedCommands } from "../tool-name.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { spellQuotedCommands } from "../context/tool-name.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";
 import { type AppFlags, appFileName, checkAppName, rejectArguments } from "./find-app.ts";
 

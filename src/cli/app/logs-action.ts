@@ -2,7 +2,7 @@
 
 import { UsageError } from "../../base/operation-error.ts";
 import { buildSlot, releaseSlot } from "../../scheduler/shared/model/names.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { type LogFlags, printLogs } from "../worker/observe-actions.ts";
 import { type AppFlags, appNameOf } from "./find-app.ts";
 

@@ -4,7 +4,7 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { requireNewAgents } from "../../scheduler/shared/changes/check-app.ts";
 import { change, findWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";
 import { readFileWith } from "../worker/spec-file.ts";
 import { type AppFlags, appNameOf } from "./find-app.ts";

@@ -26,7 +26,7 @@ import {
   processSpecs,
 } from "../../scheduler/shared/model/processes.ts";
 import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import {
   noteLeftBehind,
   printingObserver,

@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "../../base/operation-error.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { CommandError } from "../exit-code.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { CommandError } from "../terminal/exit-code.ts";
 import { attachConsole } from "../worker/attach-console.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";
 import { type AppFlags, appNameOf } from "./find-app.ts";

@@ -23,8 +23,8 @@ import {
   withCount,
   workerSpecSchema,
 } from "../../scheduler/shared/model/worker-spec.ts";
-import { askSecret } from "../ask-password.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { askSecret } from "../terminal/ask-password.ts";
 import { printViews, type WaitFlags } from "../worker/report-changes.ts";
 import { onlyName, withAuthor } from "../worker/scheduler-run.ts";
 import { readEnvFiles, readFileWith } from "../worker/spec-file.ts";

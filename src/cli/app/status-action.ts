@@ -7,7 +7,7 @@ import { backupProblems } from "../../scheduler/commands/view/agent-view.ts";
 import { appViews, readApp } from "../../scheduler/commands/view/app-view.ts";
 import { readSpaceProblems } from "../../scheduler/commands/view/space-problems.ts";
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { plainTable, type Screen } from "../output/plain-table.ts";
 import {
   age,

@@ -9,7 +9,7 @@ import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
 import { type WorkerRecord, workerRecordSchema } from "../../scheduler/shared/model/records.ts";
 import { recordsUnder } from "../../scheduler/shared/store/record.ts";
 import type { Store } from "../../scheduler/shared/store/store.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { reportChanges, type WaitFlags } from "../worker/report-changes.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";
 import { setStopped } from "../worker/worker-actions.ts";

@@ -28,9 +28,9 @@ import { Sources } from "../../operations/backup/sources.ts";
 import { localStorage } from "../../operations/backup/storage.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
 import type { IncrementBase } from "../../operations/backup/take-increment.ts";
-import { type CommandRun, singleArgument } from "../commands/command-run.ts";
-import { aborted, onInterrupt } from "../interrupt.ts";
-import { withLoggedProgress, withProgress } from "../progress-bar.ts";
+import { type CommandRun, singleArgument } from "../context/command-run.ts";
+import { withLoggedProgress, withProgress } from "../context/progress-bar.ts";
+import { aborted, onInterrupt } from "../terminal/interrupt.ts";
 import { parseDurationMs } from "../text/parse-number.ts";
 import { withStorages } from "./with-storages.ts";
 

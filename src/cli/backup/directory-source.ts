@@ -13,8 +13,8 @@ import { isNoSpace } from "../../io/disk/no-space.ts";
 import type { StoppedMember } from "../../operations/backup/stopped-member.ts";
 import { etcdDatabasePath, isPlaceholder } from "../../store/member/snapshot/db-placeholder.ts";
 import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-files.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 
 export type DirectoryFlags = Omit<StoppedMember, "dataDir">;
 

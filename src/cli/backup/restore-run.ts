@@ -14,14 +14,10 @@ import {
 import type { RestoreTarget, TargetFlags } from "../../operations/backup/restore-target.ts";
 import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
 import type { StorageFlags, Storages } from "../../operations/backup/storages.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import {
-  type RestoreFlags,
-  restoreOptions,
-  skipRepeatedRestore,
-} from "../commands/snapshot/snapshot-restore.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { withLoggedProgress } from "../context/progress-bar.ts";
 import { goJson } from "../output/go-json.ts";
-import { withLoggedProgress } from "../progress-bar.ts";
+import { type RestoreFlags, restoreOptions, skipRepeatedRestore } from "./snapshot-restore.ts";
 import { withStorages } from "./with-storages.ts";
 
 export interface ChainRestoreFlags extends RestoreFlags, TargetFlags, StorageFlags {

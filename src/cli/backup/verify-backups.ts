@@ -15,9 +15,9 @@ import {
 } from "../../operations/backup/chain.ts";
 import type { StorageFlags } from "../../operations/backup/storages.ts";
 import { readAndCheck } from "../../operations/backup/stored-backups.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { withSpinner } from "../context/progress-bar.ts";
 import { goJson } from "../output/go-json.ts";
-import { withSpinner } from "../progress-bar.ts";
 import { withStorages } from "./with-storages.ts";
 
 export async function verifyBackups(

@@ -3,7 +3,7 @@
 import { orAborted } from "../../base/async/abort.ts";
 import { isS3Url } from "../../operations/backup/s3/s3-url.ts";
 import { type StorageFlags, Storages } from "../../operations/backup/storages.ts";
-import { onInterrupt } from "../interrupt.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 
 /**
  * Runs a command that works on `paths`. With `usesScratch`, a signal ends the process only after the

@@ -6,7 +6,7 @@ import { UsageError } from "../../base/operation-error.ts";
 import { bashScript } from "../completion/completion-bash.ts";
 import { describeTree } from "../completion/completion-tree.ts";
 import { zshScript } from "../completion/completion-zsh.ts";
-import { type Cli, singleArgument } from "./command-run.ts";
+import { type Cli, singleArgument } from "../context/command-run.ts";
 
 const shells = ["bash", "zsh"];
 

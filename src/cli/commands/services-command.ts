@@ -2,8 +2,8 @@
 
 import type { Command } from "commander";
 import { UsageError } from "../../base/operation-error.ts";
+import { type Cli, clientCommand, commandGroup } from "../context/command-run.ts";
 import { integerOption, parseDurationMs } from "../text/parse-number.ts";
-import { type Cli, clientCommand, commandGroup } from "./command-run.ts";
 
 export function servicesCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {

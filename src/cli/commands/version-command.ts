@@ -2,8 +2,8 @@
 
 import type { Command } from "commander";
 import { dataFormat } from "../../base/versions.ts";
-import { apiVersion, portalVersion } from "../versions.ts";
-import type { Cli } from "./command-run.ts";
+import type { Cli } from "../context/command-run.ts";
+import { apiVersion, portalVersion } from "../context/versions.ts";
 
 export function versionCommand(cli: Cli, program: Command): Command {
   return program

@@ -9,8 +9,8 @@ import { keyCount } from "../../operations/key-files/import-report.ts";
 import { maxFileBytes, maxFileKeys } from "../../operations/key-files/key-file.ts";
 import { keyText } from "../../operations/key-files/key-text.ts";
 import { saveExport } from "../../operations/key-files/save-export.ts";
-import { type CommandRun, singleArgument } from "../commands/command-run.ts";
-import { ProgressBar } from "../progress-bar.ts";
+import { type CommandRun, singleArgument } from "../context/command-run.ts";
+import { ProgressBar } from "../context/progress-bar.ts";
 
 export interface ExportFlags {
   readonly output?: string;

@@ -27,10 +27,10 @@ import {
 } from "../../operations/key-files/key-import.ts";
 import { SecretKeys } from "../../operations/key-files/secret-keys.ts";
 import { StoreTarget } from "../../operations/key-files/store-target.ts";
-import { type Cli, type CommandRun, confirm, singleArgument } from "../commands/command-run.ts";
-import { CommandError, ExitCode } from "../exit-code.ts";
-import { onInterrupt } from "../interrupt.ts";
-import { withProgress } from "../progress-bar.ts";
+import { type Cli, type CommandRun, confirm, singleArgument } from "../context/command-run.ts";
+import { withProgress } from "../context/progress-bar.ts";
+import { CommandError, ExitCode } from "../terminal/exit-code.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 
 export interface ImportFlags {
   readonly dryRun?: boolean;

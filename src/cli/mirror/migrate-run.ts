@@ -6,12 +6,12 @@ import { awaitCutover } from "../../operations/mirror/cutover.ts";
 import { Migration } from "../../operations/mirror/migration.ts";
 import { canResume } from "../../operations/mirror/resume.ts";
 import { SideError } from "../../operations/mirror/retry-transient.ts";
-import { readLines } from "../cli-io.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { globalFlagNames } from "../commands/global-options.ts";
-import { secondClusterRun } from "../commands/migration/second-cluster.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { globalFlagNames } from "../context/global-options.ts";
+import { readLines } from "../terminal/cli-io.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 import { MigrationView } from "./migration-view.ts";
+import { secondClusterRun } from "./second-cluster.ts";
 
 export interface MigrateFlags {
   readonly from?: string;

@@ -4,7 +4,7 @@
 import type { StoreDigest } from "../../operations/mirror/compare-stores.ts";
 import type { Migration, MigrationEvents } from "../../operations/mirror/migration.ts";
 import type { Side } from "../../operations/mirror/retry-transient.ts";
-import type { Cli } from "../commands/command-run.ts";
+import type { Cli } from "../context/command-run.ts";
 import { type GoJson, goJson } from "../output/go-json.ts";
 
 const redrawMs = 200;

@@ -5,9 +5,9 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import type { Client } from "../../client/client.ts";
 import { mirror } from "../../operations/mirror/mirror.ts";
 import { SideError } from "../../operations/mirror/retry-transient.ts";
-import { type CommandRun, singleArgument } from "../commands/command-run.ts";
-import { secondClusterRun } from "../commands/migration/second-cluster.ts";
-import { onInterrupt } from "../interrupt.ts";
+import { type CommandRun, singleArgument } from "../context/command-run.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
+import { secondClusterRun } from "./second-cluster.ts";
 
 export interface MirrorFlags {
   readonly prefix: string;

@@ -11,7 +11,7 @@ import {
   leaderOf,
 } from "../../operations/check/cluster-report.ts";
 import { describeDamage } from "../../wire/repair-report.ts";
-import type { Colors } from "../cli-io.ts";
+import type { Colors } from "../terminal/cli-io.ts";
 import type { GoJson } from "./go-json.ts";
 import { fieldLines, paragraphs, type View } from "./view.ts";
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { parse } from "yaml";
 import { createLogger } from "../../base/log/logger.ts";
 import { runCommandLine } from "../cli.ts";
-import { Cli, CommandRun } from "../commands/command-run.ts";
+import { Cli, CommandRun } from "../context/command-run.ts";
 import { testIo } from "../testing/test-io.ts";
 import { plainTable } from "./plain-table.ts";
 import { createPrinter } from "./printer.ts";

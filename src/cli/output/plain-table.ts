@@ -1,7 +1,7 @@
 // Formats tables without borders, which suits tools such as grep and cut.
 
 import { escapeLine } from "../../base/text/escape-controls.ts";
-import type { Colors } from "../cli-io.ts";
+import type { Colors } from "../terminal/cli-io.ts";
 
 /** The terminal for which tables are formatted, and the time from which they compute ages. */
 export interface Screen {

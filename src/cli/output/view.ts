@@ -3,7 +3,7 @@
 
 import { escapeLine } from "../../base/text/escape-controls.ts";
 import type { ResponseHeader } from "../../client/kv/results.ts";
-import type { Colors } from "../cli-io.ts";
+import type { Colors } from "../terminal/cli-io.ts";
 import { type GoJson, type GoStruct, omitEmpty } from "./go-json.ts";
 
 /** Control characters in a string are escaped when it is printed. Bytes are printed unchanged. */

@@ -2,7 +2,7 @@
 // some commands to try.
 
 import type { ServerConfig } from "../../store/config/server-config.ts";
-import { shellWord } from "../tool-name.ts";
+import { shellWord } from "../context/tool-name.ts";
 
 export interface BannerOptions {
   readonly config: ServerConfig;

@@ -22,7 +22,7 @@ import {
 import { giveUpOnHungDisk } from "../../store/server/hung-stop.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import type { RunningServer, StartOptions } from "../../store/server/start-server.ts";
-import { spellCommands } from "../tool-name.ts";
+import { spellCommands } from "../context/tool-name.ts";
 import { type LogStreams, openServerLog } from "./server-log.ts";
 
 export type StartServer = (

@@ -14,10 +14,10 @@ import { type Clock, preciseWallClock } from "../../io/time/clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import type { StoreDependencies } from "../../scheduler/shared/store/store.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { aborted, onInterrupt } from "../interrupt.ts";
-import { loadTlsFiles } from "../tls-files.ts";
-import { portalVersion } from "../versions.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { loadTlsFiles } from "../context/tls-files.ts";
+import { portalVersion } from "../context/versions.ts";
+import { aborted, onInterrupt } from "../terminal/interrupt.ts";
 import { accessOf } from "../worker/agent-access.ts";
 import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
 

@@ -13,9 +13,9 @@ import { type DebugSpan, debugContract } from "../../micro/debug/debug-contract.
 import { serviceNotFound } from "../../micro/registry/not-found.ts";
 import type { ServiceNode } from "../../micro/registry/registry.ts";
 import { standardTransports } from "../../micro/transport/transport-rules.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 import { parseHeaders, withRegistry } from "./service-actions.ts";
 
 export interface DebugFlags {

@@ -8,10 +8,10 @@ import { findEndpoint } from "../../micro/client/find-endpoint.ts";
 import { NetworkClient } from "../../micro/client/network-client.ts";
 import { PortalRegistry } from "../../micro/registry/portal-registry.ts";
 import type { Registry, ServiceRecord } from "../../micro/registry/registry.ts";
-import { readLines } from "../cli-io.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { readLines } from "../terminal/cli-io.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 
 export interface CallFlags {
   readonly address?: string;

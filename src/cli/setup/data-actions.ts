@@ -29,7 +29,7 @@ import { settingsPath } from "../../operations/setup/layout.ts";
 import { SettingsFile } from "../../operations/setup/settings-file.ts";
 import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
 import { rejectArguments } from "../app/find-app.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { age } from "../worker/describe.ts";
 import { onlyName, withOperator } from "../worker/scheduler-run.ts";

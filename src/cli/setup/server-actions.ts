@@ -18,7 +18,7 @@ import { settingsPath } from "../../operations/setup/layout.ts";
 import { machineSettings } from "../../operations/setup/machine-settings.ts";
 import { drainAgent } from "../../scheduler/commands/cluster/drain-agent.ts";
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
-import { type CommandRun, confirm } from "../commands/command-run.ts";
+import { type CommandRun, confirm } from "../context/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { awaitGoal } from "../worker/operation-actions.ts";
 import type { WaitFlags } from "../worker/report-changes.ts";

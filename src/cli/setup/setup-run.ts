@@ -18,9 +18,9 @@ import { findProgram } from "../../operations/setup/units.ts";
 import { CaddyAdmin } from "../../scheduler/agent/front-door/caddy-admin.ts";
 import { nameSchema } from "../../scheduler/shared/model/names.ts";
 import { ClientStore } from "../../scheduler/shared/store/client-store.ts";
-import { askPassword } from "../ask-password.ts";
-import { readAll } from "../cli-io.ts";
-import { type CommandRun, confirm } from "../commands/command-run.ts";
+import { type CommandRun, confirm } from "../context/command-run.ts";
+import { askPassword } from "../terminal/ask-password.ts";
+import { readAll } from "../terminal/cli-io.ts";
 import { list } from "./server-actions.ts";
 import {
   type BackupFlags,

@@ -9,7 +9,7 @@ import { systemHost as host } from "../../io/process/system-host.ts";
 import { systemClock as clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { tryAddress } from "../../scheduler/agent/lease/member-probe.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 
 export const connect = (own: ClientOptions) =>
   new Client({ ...own, timeoutMs: 30_000, retry: { attempts: 4 }, holdsProcess: true });

@@ -1,6 +1,6 @@
 // An in-memory CliIo for tests.
 
-import type { CliIo } from "../cli-io.ts";
+import type { CliIo } from "../terminal/cli-io.ts";
 
 export function testIo(options: { stdin?: string; env?: CliIo["env"]; isTTY?: boolean } = {}) {
   const written = { out: [] as Uint8Array[], err: [] as Uint8Array[] };

@@ -3,11 +3,11 @@ import { describe, expect, test } from "vitest";
 import { formatDuration } from "../../base/text/durations.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
 import { Keyspace } from "../../client/kv/keyspace.ts";
-import { resolveGlobalOptions } from "../commands/global-options.ts";
 import { rangeCall } from "../commands/kv/range-flags.ts";
 import { parseCondition, parseStep } from "../commands/kv/txn-syntax.ts";
 import { parseWatchLine, watchCall } from "../commands/kv/watch-arguments.ts";
-import { exitCodeFor } from "../exit-code.ts";
+import { resolveGlobalOptions } from "../context/global-options.ts";
+import { exitCodeFor } from "../terminal/exit-code.ts";
 import { goQuote, goUnquote, splitWords } from "./go-quote.ts";
 import { parseDurationMs } from "./parse-number.ts";
 

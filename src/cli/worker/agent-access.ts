@@ -5,7 +5,7 @@ import { createHash, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { normalizePem } from "../../io/net/pem.ts";
 import type { AgentOptions } from "../../scheduler/agent/agent.ts";
-import type { GlobalOptions } from "../commands/global-options.ts";
+import type { GlobalOptions } from "../context/global-options.ts";
 
 export async function accessOf(
   globals: GlobalOptions,

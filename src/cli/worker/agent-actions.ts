@@ -14,7 +14,7 @@ import {
   agentViews,
 } from "../../scheduler/commands/view/agent-view.ts";
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { awaitGoal } from "./operation-actions.ts";
 import type { WaitFlags } from "./report-changes.ts";

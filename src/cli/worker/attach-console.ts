@@ -13,9 +13,9 @@ import {
   ConsoleChannel,
   maxPayloadBytes,
 } from "../../scheduler/shared/protocols/console-channel.ts";
-import { type CliIo, writeOut } from "../cli-io.ts";
-import type { Cli } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { Cli } from "../context/command-run.ts";
+import { type CliIo, writeOut } from "../terminal/cli-io.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 
 export interface ConsoleOptions {
   readonly worker: string;

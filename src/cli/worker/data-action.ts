@@ -4,7 +4,7 @@ import { UsageError } from "../../base/operation-error.ts";
 import { changeData, type DataChange } from "../../scheduler/commands/data/change-data.ts";
 import type { Goal } from "../../scheduler/commands/view/wait-for-goal.ts";
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { dataText } from "./describe.ts";
 import { awaitGoal } from "./operation-actions.ts";
 import { withAuthor } from "./scheduler-run.ts";

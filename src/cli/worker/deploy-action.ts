@@ -15,7 +15,7 @@ import type { Author, Changed } from "../../scheduler/shared/changes/worker-chan
 import type { Artifact } from "../../scheduler/shared/model/artifact.ts";
 import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
 import type { WorkerRecord } from "../../scheduler/shared/model/records.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { printingObserver, printViews } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { parseSpecChange, type SetFlags, splitCommand } from "./set-action.ts";

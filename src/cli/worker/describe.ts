@@ -14,8 +14,8 @@ import type {
 } from "../../scheduler/commands/api/api.ts";
 import { releaseId } from "../../scheduler/shared/model/artifact.ts";
 import { stableAddress } from "../../scheduler/shared/model/ports.ts";
-import type { Colors } from "../cli-io.ts";
 import { plainTable, type Screen } from "../output/plain-table.ts";
+import type { Colors } from "../terminal/cli-io.ts";
 
 export function workerTable(workers: readonly WorkerView[], screen: Screen): string {
   const hasAddress = workers.some(({ spec }) => stableAddress(spec));

@@ -17,8 +17,8 @@ import {
 import { inherit } from "../../scheduler/agent/instance/create-instances.ts";
 import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { CommandError } from "../exit-code.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { CommandError } from "../terminal/exit-code.ts";
 import { attachConsole, isTerminal } from "./attach-console.ts";
 import { withAuthor } from "./scheduler-run.ts";
 

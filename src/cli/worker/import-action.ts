@@ -18,8 +18,8 @@ import {
 } from "../../scheduler/shared/changes/apply-workers.ts";
 import { type Author, matchesSpec } from "../../scheduler/shared/changes/worker-changes.ts";
 import { withCount } from "../../scheduler/shared/model/worker-spec.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { spellQuotedCommands } from "../tool-name.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { spellQuotedCommands } from "../context/tool-name.ts";
 import { commandOf } from "./describe.ts";
 import {
   appliedText,

@@ -18,9 +18,9 @@ import { readAgentUsage, readWorkerUsage } from "../../scheduler/commands/monito
 import { readWorkerLogs } from "../../scheduler/commands/monitoring/worker-logs.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
 import type { UsageSpan } from "../../scheduler/shared/model/records.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { plainTable, type Screen } from "../output/plain-table.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 
 const barCharacters = "▁▂▃▄▅▆▇█";

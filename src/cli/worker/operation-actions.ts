@@ -9,8 +9,8 @@ import { signalWorker } from "../../scheduler/commands/workers/signal-worker.ts"
 import { readClusterState } from "../../scheduler/planner/state/cluster-state.ts";
 import { instanceId } from "../../scheduler/shared/model/names.ts";
 import type { Store } from "../../scheduler/shared/store/store.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { onInterrupt } from "../interrupt.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 import { shouldWait, type WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 

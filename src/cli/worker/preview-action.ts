@@ -6,7 +6,7 @@ import { validateDrafts } from "../../scheduler/commands/import/validate-drafts.
 import { appliedView, previewWorkers } from "../../scheduler/commands/workers/preview-workers.ts";
 import type { WorkerToApply } from "../../scheduler/shared/changes/apply-workers.ts";
 import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import type { ForeignFile } from "./spec-file.ts";
 

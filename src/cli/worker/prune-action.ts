@@ -6,7 +6,7 @@ import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-
 import { keys } from "../../scheduler/shared/model/keys.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";
 import { isAuthError } from "../../scheduler/shared/store/auth-errors.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { withOperator } from "./scheduler-run.ts";
 
 export async function prune(run: CommandRun, names: string[]): Promise<void> {

@@ -4,7 +4,7 @@ import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { UsageError } from "../../base/operation-error.ts";
 import type { TokenClient } from "../../scheduler/commands/tokens/token-client.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 
 /** The order of precedence is --endpoints, PORTAL_TOKEN, PORTAL_ENDPOINTS and the saved login. */
 export async function findTokenClient(run: CommandRun): Promise<TokenClient | undefined> {

@@ -7,7 +7,7 @@ import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
 import { ControlError, needsStoreAccess } from "../../scheduler/shared/model/control-error.ts";
-import { type CommandRun, singleArgument } from "../commands/command-run.ts";
+import { type CommandRun, singleArgument } from "../context/command-run.ts";
 import { findTokenClient } from "./saved-login.ts";
 
 type Action<Result> = (author: Author) => Promise<Result>;

@@ -29,7 +29,7 @@ import {
   withCount,
   workerSpecSchema,
 } from "../../scheduler/shared/model/worker-spec.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { parseDurationMs, parseSize } from "../text/parse-number.ts";
 import { noteLeftBehind, reportChanges, type WaitFlags } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";

@@ -24,8 +24,8 @@ import {
   syntaxErrorOf,
 } from "../../scheduler/commands/import/parse-data.ts";
 import { templateOf } from "../../scheduler/commands/import/systemd-unit.ts";
-import { type CliIo, readAll } from "../cli-io.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { type CliIo, readAll } from "../terminal/cli-io.ts";
 
 export interface ForeignFile extends Imported {
   readonly file: string;

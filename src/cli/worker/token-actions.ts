@@ -13,10 +13,10 @@ import {
 import { archiveSecrets, findRemains } from "../../scheduler/commands/workers/app-remains.ts";
 import { isImportedSecret } from "../../scheduler/shared/changes/import-secrets.ts";
 import type { Store } from "../../scheduler/shared/store/store.ts";
-import { askSecret } from "../ask-password.ts";
-import { readLines } from "../cli-io.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { askSecret } from "../terminal/ask-password.ts";
+import { readLines } from "../terminal/cli-io.ts";
 import { loginPath, tokenClientOf } from "./saved-login.ts";
 import { explainControlError, onlyName, withOperator } from "./scheduler-run.ts";
 

@@ -17,7 +17,7 @@ import { buildSlot, releaseSlot } from "../../scheduler/shared/model/names.ts";
 import { isApp } from "../../scheduler/shared/model/processes.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/shared/model/records.ts";
 import type { Store } from "../../scheduler/shared/store/store.ts";
-import { onInterrupt } from "../interrupt.ts";
+import { onInterrupt } from "../terminal/interrupt.ts";
 import type { CommandOutput } from "./command-output.ts";
 import { lastOutputText } from "./describe.ts";
 

@@ -9,7 +9,7 @@ import {
   testWebhook,
 } from "../../scheduler/commands/monitoring/webhook.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
-import type { CommandRun } from "../commands/command-run.ts";
+import type { CommandRun } from "../context/command-run.ts";
 import { age } from "./describe.ts";
 import { withOperator } from "./scheduler-run.ts";
 

@@ -32,8 +32,8 @@ import { isApp } from "../../scheduler/shared/model/processes.ts";
 import type { WorkerRecord } from "../../scheduler/shared/model/records.ts";
 import { jsonSchemaOf, recordSchemas } from "../../scheduler/shared/model/schemas.ts";
 import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
-import type { CommandRun } from "../commands/command-run.ts";
-import { spellQuotedCommands } from "../tool-name.ts";
+import type { CommandRun } from "../context/command-run.ts";
+import { spellQuotedCommands } from "../context/tool-name.ts";
 import {
   eventLines,
   historyTable,

@@ -17,11 +17,11 @@ import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import type { Keys } from "../connection/lanes.ts";
 import { invalidArgument } from "../errors.ts";
-import type { TtlLeases } from "../lease/ttl-leases.ts";
 import type { Comparison } from "./compare.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { type Operation, type OperationResults, responseBody } from "./operation.ts";
 import { headerOf, type ResponseHeader } from "./results.ts";
+import type { TtlLeases } from "./ttl-leases.ts";
 import { type Put, permanentTxnRules } from "./write-requests.ts";
 
 export type Operations = readonly Operation<unknown>[];

@@ -10,10 +10,10 @@ import { withResolvers } from "../../base/async/with-resolvers.ts";
 import type { Turn } from "../connection/call-order.ts";
 import type { Caller } from "../connection/caller.ts";
 import { cancelled } from "../errors.ts";
-import type { Expiry } from "../lease/ttl-leases.ts";
 import { isInterim } from "./interim-revisions.ts";
 import { KeyValue } from "./key-value.ts";
 import type { Pairs } from "./swap.ts";
+import type { Expiry } from "./ttl-leases.ts";
 
 /** For each key, its new value, null to delete it, or undefined to leave it as it is. */
 export type Changes = readonly (Uint8Array | null | undefined)[];

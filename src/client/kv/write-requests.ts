@@ -8,9 +8,9 @@ import type { PutRequest } from "../../wire/generated/rpc.ts";
 import { type Bytes, toBytes } from "../bytes.ts";
 import { type CallOptions, callKinds, clientOptionRules } from "../call-options.ts";
 import { invalidArgument } from "../errors.ts";
-import type { Expiry } from "../lease/ttl-leases.ts";
 import { rangeAdvice } from "./key-range.ts";
 import type { Keyspace } from "./keyspace.ts";
+import type { Expiry } from "./ttl-leases.ts";
 
 export interface PutOptions extends CallOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. */

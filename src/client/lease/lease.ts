@@ -10,7 +10,7 @@ import type { LeaseKeepAliveResponse } from "../../wire/generated/rpc.ts";
 import type { CallOptions } from "../call-options.ts";
 import { hasReason, LeaseLostError } from "../errors.ts";
 import type { ResponseHeader } from "../kv/results.ts";
-import { ContenderGates } from "../recipes/contender-gates.ts";
+import { ContenderGates } from "./contender-gates.ts";
 
 export interface LeaseRenewal {
   readonly header: ResponseHeader;

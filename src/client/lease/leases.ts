@@ -15,10 +15,10 @@ import type { Caller } from "../connection/caller.ts";
 import { invalidArgument, PortalError } from "../errors.ts";
 import type { Keyspace } from "../kv/keyspace.ts";
 import { headerOf, type ResponseHeader } from "../kv/results.ts";
-import type { ContenderGates } from "../recipes/contender-gates.ts";
+import type { TtlLeases } from "../kv/ttl-leases.ts";
+import type { ContenderGates } from "./contender-gates.ts";
 import type { KeepAlive } from "./keep-alive.ts";
 import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
-import type { TtlLeases } from "./ttl-leases.ts";
 
 export interface GrantOptions extends CallOptions {
   /** The ID of the new lease. By default, the server chooses one. */

@@ -32,11 +32,11 @@ import {
 } from "../key-queue/key-queue.ts";
 import { Keyspace } from "../kv/keyspace.ts";
 import type { KvDependencies } from "../kv/update.ts";
+import { ContenderGates } from "../lease/contender-gates.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Leases } from "../lease/leases.ts";
 import type { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 import { Watcher } from "../watch/watcher.ts";
-import { ContenderGates } from "./contender-gates.ts";
 import type { TurnDependencies } from "./turn.ts";
 
 export interface LockOptions {

@@ -6,9 +6,9 @@ import { TokenSource } from "../connection/credentials.ts";
 import type { Transport } from "../connection/grpc-transport.ts";
 import { KeyspaceClient } from "../keyspace-client.ts";
 import { Keyspace } from "../kv/keyspace.ts";
+import { TtlLeases } from "../kv/ttl-leases.ts";
 import { KeepAlive } from "../lease/keep-alive.ts";
 import { Leases } from "../lease/leases.ts";
-import { TtlLeases } from "../lease/ttl-leases.ts";
 import { Origins } from "../typed/origins.ts";
 import { WatchMultiplexer } from "../watch/watch-multiplexer.ts";
 

@@ -6,8 +6,8 @@
 import { isIP } from "node:net";
 import { canonicalAddress } from "../../base/text/address.ts";
 import { nodeFs, nodeOs } from "../node-modules.ts";
+import { readEnvironment } from "../platform/environment.ts";
 import { platform } from "../platform/platform.ts";
-import { readEnvironment } from "../runtime/environment.ts";
 
 /** The contents of each file, or undefined if it cannot be read. */
 export interface ResolverFiles {

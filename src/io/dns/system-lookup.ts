@@ -8,8 +8,8 @@
 
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
 import { nodeChildProcess, nodeDns, nodeFs } from "../node-modules.ts";
+import { readEnvironment } from "../platform/environment.ts";
 import { platform } from "../platform/platform.ts";
-import { readEnvironment } from "../runtime/environment.ts";
 import type { Clock } from "../time/clock.ts";
 import { type Answer, toAnswer } from "./dns-query.ts";
 

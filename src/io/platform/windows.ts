@@ -1,6 +1,6 @@
 // The Platform for Windows.
 
-import { readEnvironment } from "../runtime/environment.ts";
+import { readEnvironment } from "./environment.ts";
 import type { Platform } from "./types.ts";
 import { shellCommand, shellPath, toSpawn } from "./windows-command.ts";
 

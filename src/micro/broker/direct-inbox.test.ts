@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { systemClock } from "../../io/time/clock.ts";
-import { encodeMessage } from "../events/topics.ts";
+import { encodeMessage } from "../topics/topics.ts";
 import { DirectInbox } from "./direct-inbox.ts";
 import { type DirectSender, directService } from "./direct-sender.ts";
 

@@ -3,9 +3,9 @@
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { Connections } from "../client/connections.ts";
-import { encodeMessage, type TopicMessage } from "../events/topics.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
+import { encodeMessage, type TopicMessage } from "../topics/topics.ts";
+import { Connections } from "../transport/connections.ts";
 import type { Transport, TransportTls } from "../transport/transport.ts";
 
 export interface DirectSenderOptions {

@@ -4,9 +4,9 @@ import type { Logger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { ComponentRules, commonKinds } from "../component-rules.ts";
-import type { ConsumerOptions } from "../events/consumer.ts";
-import { consumerKinds } from "../events/consumer.ts";
-import { MemoryTopics } from "../events/memory-topics.ts";
+import type { ConsumerOptions } from "../topics/consumer.ts";
+import { consumerKinds } from "../topics/consumer.ts";
+import { MemoryTopics } from "../topics/memory-topics.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export interface MemoryBrokerDependencies {

@@ -2,14 +2,14 @@
 
 import type { KeyspaceClient } from "../../client/index.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
-import type { ConsumerOptions } from "../events/consumer.ts";
-import { consumerKinds } from "../events/consumer.ts";
+import type { ConsumerOptions } from "../topics/consumer.ts";
+import { consumerKinds } from "../topics/consumer.ts";
 import {
   PortalTopics,
   type PortalTopicsDependencies,
   type PortalTopicsOptions,
   topicsKinds,
-} from "../events/portal/portal-topics.ts";
+} from "../topics/portal/portal-topics.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export type PortalBrokerOptions = PortalTopicsOptions & ConsumerOptions;

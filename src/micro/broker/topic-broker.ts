@@ -13,8 +13,8 @@ import {
   type ConsumerOptions,
   type Delivery,
   type EventsDependencies,
-} from "../events/consumer.ts";
-import { DeliveryLoop, handling } from "../events/delivery-loop.ts";
+} from "../topics/consumer.ts";
+import { DeliveryLoop, handling } from "../topics/delivery-loop.ts";
 import type {
   Broker,
   BrokerEvent,

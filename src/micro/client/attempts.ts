@@ -13,10 +13,10 @@ import type { CallDeadline } from "../call/call-deadline.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Selector } from "../selector/selector.ts";
 import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
+import type { Connections, Route } from "../transport/connections.ts";
 import { asUsageError } from "../usage-error.ts";
 import type { CircuitBreakers } from "./circuit-breakers.ts";
 import type { StreamOptions } from "./client.ts";
-import type { Connections, Route } from "./connections.ts";
 import type { DirectNodes } from "./direct-nodes.ts";
 
 export interface AttemptsDependencies {

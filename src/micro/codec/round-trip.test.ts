@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { readMessage, writeMessage } from "../broker/typed-messages.ts";
 import { defineTopic } from "../contract/contract.ts";
-import { decodeMessage, encodeMessage } from "../events/topics.ts";
 import { decodeRecord, encodeRecord } from "../registry/record-json.ts";
 import { MemoryStore } from "../store/memory-store.ts";
+import { decodeMessage, encodeMessage } from "../topics/topics.ts";
 import { textCodec } from "./codec.ts";
 
 const text = fc

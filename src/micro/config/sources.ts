@@ -15,7 +15,7 @@ import { decodeTextFile, EncodingError, parseTextFile } from "../../base/text/de
 import { ClientKeySource, type KeyspaceClient, LiveView } from "../../client/index.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readSmallFile } from "../../io/disk/text-file.ts";
-import { readEnvironment } from "../../io/runtime/environment.ts";
+import { readEnvironment } from "../../io/platform/environment.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";

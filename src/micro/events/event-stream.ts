@@ -5,20 +5,20 @@ import { setMaxListeners } from "node:events";
 import { callAbortController } from "../../base/async/call-signal.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Kind, OptionRules, withoutNullish } from "../../base/options/option-rules.ts";
+import { untilSignal } from "../../io/runtime/until-signal.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { checkHandler, reportHandlerError } from "../broker/handler-errors.ts";
 import { readMessage, topicOf } from "../broker/typed-messages.ts";
 import type { Topic } from "../contract/contract.ts";
-import { untilSignal } from "../service/until-signal.ts";
 import {
   Consumer,
   type ConsumerOptions,
   type Delivery,
   type EventsDependencies,
-} from "./consumer.ts";
-import { DeliveryLoop, handling } from "./delivery-loop.ts";
-import type { StartAt } from "./topics.ts";
+} from "../topics/consumer.ts";
+import { DeliveryLoop, handling } from "../topics/delivery-loop.ts";
+import type { StartAt } from "../topics/topics.ts";
 
 export interface ConsumeOptions extends ConsumerOptions {
   /**

@@ -9,12 +9,12 @@ import { topicOf, writeMessage } from "../broker/typed-messages.ts";
 import { bytesCodec } from "../codec/codec.ts";
 import { ComponentRules, commonKinds } from "../component-rules.ts";
 import type { Topic } from "../contract/contract.ts";
+import { consumerKinds, type EventsDependencies } from "../topics/consumer.ts";
+import { replayDeadLetters } from "../topics/dead-letters.ts";
+import { checkName, deadLetterTopic, type StartAt, type StoredMessage } from "../topics/topics.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
-import { consumerKinds, type EventsDependencies } from "./consumer.ts";
-import { replayDeadLetters } from "./dead-letters.ts";
 import { type ConsumeOptions, EventStream } from "./event-stream.ts";
-import { checkName, deadLetterTopic, type StartAt, type StoredMessage } from "./topics.ts";
 
 const consumeRules = new ComponentRules<ConsumeOptions>(
   "consume",

@@ -9,7 +9,7 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { CallDeadline } from "../call/call-deadline.ts";
 import type { Contract } from "../contract/contract.ts";
-import { isPermanent } from "../events/portal/store-errors.ts";
+import { isPermanent } from "../store/store-errors.ts";
 import { describeRegistry } from "./not-found.ts";
 import type { Registry } from "./registry.ts";
 

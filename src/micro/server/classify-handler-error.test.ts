@@ -14,11 +14,11 @@ import { createClient } from "../client/create-client.ts";
 import { Config } from "../config/config.ts";
 import { defineService } from "../contract/contract.ts";
 import { Events } from "../events/events.ts";
-import { MemoryTopics } from "../events/memory-topics.ts";
 import { createTestClient } from "../local/local-client.ts";
 import { MemoryRegistry } from "../registry/memory-registry.ts";
 import { Service } from "../service/service.ts";
 import { MemoryStore } from "../store/memory-store.ts";
+import { MemoryTopics } from "../topics/memory-topics.ts";
 
 const front = defineService("front", { ask: { response: z.string() } });
 const back = defineService("back", {

@@ -4,6 +4,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { insteadOf, Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
+import { untilSignal } from "../../io/runtime/until-signal.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import type { Call } from "../call/call.ts";
@@ -14,7 +15,6 @@ import { checkHandlers, type Handlers } from "../server/handler-table.ts";
 import { NetworkServer, type NetworkServerOptions } from "../server/network-server.ts";
 import type { Server, SubscriberOptions } from "../server/server.ts";
 import { openStatusPages, type StatusPages, type StatusPagesOptions } from "./status-pages.ts";
-import { untilSignal } from "./until-signal.ts";
 
 export type ServiceStep = () => void | Promise<void>;
 

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { freePorts } from "../../../test/support/free-ports.mjs";
 import { runCommandLine } from "../../cli/cli.ts";
-import { colorsFor } from "../../cli/cli-io.ts";
 import { clusterHealthView, clusterStatusView } from "../../cli/output/cluster-views.ts";
 import { createPrinter } from "../../cli/output/printer.ts";
+import { colorsFor } from "../../cli/terminal/cli-io.ts";
 import { testIo } from "../../cli/testing/test-io.ts";
 import { PortalError } from "../../client/errors.ts";
 import type { MemberStatus } from "../../client/maintenance.ts";

@@ -1,7 +1,7 @@
 // Logs the few events that cannot be reported through a call. As in grpc-js, the logger and
 // verbosity are process-wide.
 
-import { readEnvironment } from "../../io/runtime/environment.ts";
+import { readEnvironment } from "../../io/platform/environment.ts";
 import { LogVerbosity } from "./constants.ts";
 
 const named = readEnvironment().GRPC_NODE_VERBOSITY ?? readEnvironment().GRPC_VERBOSITY ?? "";

@@ -2,7 +2,7 @@
 
 import type { SecureContextOptions } from "node:tls";
 import { readFileNow } from "../../io/disk/blocking-disk.ts";
-import { readEnvironment } from "../../io/runtime/environment.ts";
+import { readEnvironment } from "../../io/platform/environment.ts";
 
 /**
  * Returns the trusted root certificates and the cipher suites. `rootCerts` overrides the

@@ -14,15 +14,6 @@ export {
   type WaitOptions,
 } from "./client/channel.ts";
 export { createClient } from "./client/client.ts";
-export type {
-  ConfigDuration,
-  LoadBalancingConfig,
-  MethodConfig,
-  ServiceConfig,
-  StatusName,
-} from "./client/service-config.ts";
-export type { StateChange, StateHistoryStatistics } from "./client/state-history.ts";
-export type { BackoffOptions } from "./client/subchannel.ts";
 export type { SubchannelStatistics } from "./client/subchannels.ts";
 export type { ConnectionStatistics } from "./connection-statistics.ts";
 export type { KeepaliveOptions, PingPolicy } from "./keepalive.ts";
@@ -50,6 +41,15 @@ export {
 export { type GrpcListenOptions, GrpcServer, type GrpcServerOptions } from "./server/server.ts";
 export type { CallCounts, MethodStatistics, ServerStatistics } from "./server/server-statistics.ts";
 export type { SlowCallOptions } from "./server/slow-calls.ts";
+export type {
+  ConfigDuration,
+  LoadBalancingConfig,
+  MethodConfig,
+  ServiceConfig,
+  StatusName,
+} from "./service-config/service-config.ts";
+export type { StateChange, StateHistoryStatistics } from "./subchannel/state-history.ts";
+export type { BackoffOptions } from "./subchannel/subchannel.ts";
 export type {
   BidiStream,
   CallContext,
@@ -100,8 +100,6 @@ export type {
 } from "./balancer/balancer.ts";
 export { type Picker, SpreadBalancer } from "./balancer/spread-balancer.ts";
 export type { ChannelDependencies } from "./client/channel.ts";
-export type { ConnectorOptions } from "./client/connector.ts";
-export type { EndpointTraits, Subchannel } from "./client/subchannel.ts";
 export type {
   Resolution,
   ResolvedEndpoint,
@@ -122,6 +120,8 @@ export type {
 export type { ClientCalls, MethodStats } from "./server/method-table.ts";
 export type { GrpcServerDependencies } from "./server/server.ts";
 export type { ConnectionOptions } from "./server/server-connections.ts";
+export type { ConnectorOptions } from "./subchannel/connector.ts";
+export type { EndpointTraits, Subchannel } from "./subchannel/subchannel.ts";
 export type { Endpoint, TargetUri } from "./target.ts";
 export type {
   AnyClientMethod,

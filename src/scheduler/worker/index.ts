@@ -2,7 +2,7 @@
 
 import { isMainThread, workerData } from "node:worker_threads";
 import { systemNetwork } from "../../io/net/network.ts";
-import { readEnvironment } from "../../io/runtime/environment.ts";
+import { readEnvironment } from "../../io/platform/environment.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { type AgentLink, SocketLink } from "./agent-link.ts";
 import { type ThreadData, ThreadLink, threadDataKey } from "./thread-link.ts";

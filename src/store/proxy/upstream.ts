@@ -7,9 +7,9 @@ import { Status } from "../../base/status.ts";
 import { type Transport, transportOver } from "../../client/connection/grpc-transport.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
-import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import { RpcError } from "../../rpc/grpc/rpc-error.ts";
+import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import type {
   CallOptions,
   ClientCallHandle,

@@ -6,7 +6,7 @@ import { preciseWallClock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { Channel } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
-import { onlyGrpcProxy } from "../../rpc/grpc/client/proxy-choice.ts";
+import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import { TraceServiceDefinition } from "../../wire/generated/otlp.ts";
 import { SpanExporter } from "../api/tracing/span-exporter.ts";
 import { Tracer } from "../api/tracing/tracer.ts";

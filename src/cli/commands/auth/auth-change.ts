@@ -5,8 +5,8 @@ import type { Client } from "../../../client/client.ts";
 import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import type { Revocation } from "../../../scheduler/commands/cluster/lockout-warnings.ts";
+import { type CommandRun, confirm, singleArgument } from "../../context/command-run.ts";
 import { doneView } from "../../output/view.ts";
-import { type CommandRun, confirm, singleArgument } from "../command-run.ts";
 
 export interface YesFlags {
   readonly yes?: boolean | undefined;

@@ -6,8 +6,13 @@ import type { Auth } from "../../../client/auth.ts";
 import type { CallOptions } from "../../../client/call-options.ts";
 import { hasReason } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+} from "../../context/command-run.ts";
 import { authStatusView } from "../../output/auth-views.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { changeAuth, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 export function authCommand(cli: Cli, program: Command): Command {

@@ -4,8 +4,13 @@ import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { PermissionType } from "../../../client/auth.ts";
 import { isOpenEnded, prefixEnd, type WireRange } from "../../../client/kv/key-range.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+} from "../../context/command-run.ts";
 import { nameListView, rolePermissionsView } from "../../output/auth-views.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 interface RangeFlags extends YesFlags {

@@ -3,16 +3,16 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { NewUser } from "../../../client/auth.ts";
-import { askNewPassword } from "../../ask-password.ts";
-import { readLines } from "../../cli-io.ts";
-import { nameListView, rolePermissionsView, userRolesView } from "../../output/auth-views.ts";
 import {
   type Cli,
   type CommandRun,
   clientCommand,
   commandGroup,
   singleArgument,
-} from "../command-run.ts";
+} from "../../context/command-run.ts";
+import { nameListView, rolePermissionsView, userRolesView } from "../../output/auth-views.ts";
+import { askNewPassword } from "../../terminal/ask-password.ts";
+import { readLines } from "../../terminal/cli-io.ts";
 import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 interface PasswordFlags extends YesFlags {

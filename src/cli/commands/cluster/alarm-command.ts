@@ -3,8 +3,13 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Alarm } from "../../../client/maintenance.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+} from "../../context/command-run.ts";
 import { alarmsView } from "../../output/member-views.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 
 export function alarmCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {

@@ -2,7 +2,7 @@
 // of `check perf`.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 
 export function checkCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {

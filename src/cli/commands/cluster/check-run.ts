@@ -14,13 +14,13 @@ import {
   writeSteadily,
 } from "../../../operations/check/write-load.ts";
 import { fetchMetrics } from "../../../store/proxy/fetch-metrics.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
-import { onInterrupt } from "../../interrupt.ts";
+import type { CommandRun } from "../../context/command-run.ts";
+import { withProgress } from "../../context/progress-bar.ts";
+import { loadTls } from "../../context/tls-files.ts";
 import { goJson } from "../../output/go-json.ts";
-import { withProgress } from "../../progress-bar.ts";
+import { CommandError, ExitCode } from "../../terminal/exit-code.ts";
+import { onInterrupt } from "../../terminal/interrupt.ts";
 import { parseDurationMs } from "../../text/parse-number.ts";
-import { loadTls } from "../../tls-files.ts";
-import type { CommandRun } from "../command-run.ts";
 
 interface CheckFlags {
   readonly load: string;

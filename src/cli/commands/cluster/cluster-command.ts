@@ -15,8 +15,13 @@ import {
   leaderOf,
   type QueryEndpoint,
 } from "../../../operations/check/cluster-report.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+} from "../../context/command-run.ts";
 import { clusterHealthView, clusterStatusView } from "../../output/cluster-views.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import { fetchRepairReport } from "./fetch-repair-report.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {

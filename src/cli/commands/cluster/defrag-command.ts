@@ -3,9 +3,14 @@
 import { type Command, Option } from "commander";
 import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
+import {
+  type Cli,
+  type CommandRun,
+  chosenEndpoints,
+  clientCommand,
+} from "../../context/command-run.ts";
+import { withSpinner } from "../../context/progress-bar.ts";
 import { goJson } from "../../output/go-json.ts";
-import { withSpinner } from "../../progress-bar.ts";
-import { type Cli, type CommandRun, chosenEndpoints, clientCommand } from "../command-run.ts";
 
 interface DefragFlags {
   readonly cluster?: boolean;

@@ -2,8 +2,13 @@
 
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+} from "../../context/command-run.ts";
 import { downgradeView } from "../../output/member-views.ts";
-import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 
 type Action = "validate" | "enable" | "cancel";
 

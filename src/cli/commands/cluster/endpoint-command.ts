@@ -8,6 +8,13 @@ import type { Alarm } from "../../../client/maintenance.ts";
 import { healthRead } from "../../../operations/check/cluster-report.ts";
 import { isRepairing } from "../../../wire/repair-report.ts";
 import {
+  type Cli,
+  type CommandRun,
+  chosenEndpoints,
+  clientCommand,
+  commandGroup,
+} from "../../context/command-run.ts";
+import {
   type EndpointHealth,
   endpointHashView,
   endpointHealthView,
@@ -16,13 +23,6 @@ import {
 } from "../../output/status-views.ts";
 import type { View } from "../../output/view.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import {
-  type Cli,
-  type CommandRun,
-  chosenEndpoints,
-  clientCommand,
-  commandGroup,
-} from "../command-run.ts";
 import { fetchRepairReport } from "./fetch-repair-report.ts";
 
 interface EndpointFlags {

@@ -5,7 +5,7 @@ import {
   readRepairReport,
   repairReportPath,
 } from "../../../wire/repair-report.ts";
-import type { CommandRun } from "../command-run.ts";
+import type { CommandRun } from "../../context/command-run.ts";
 
 /** Resolves to undefined if the endpoint is unreachable or has no such report. */
 export async function fetchRepairReport(
@@ -14,7 +14,7 @@ export async function fetchRepairReport(
 ): Promise<RepairReport | undefined> {
   if (globals.endpointsError) throw globals.endpointsError;
   const { fetchMetrics } = await import("../../../store/proxy/fetch-metrics.ts");
-  const { loadTls } = await import("../../tls-files.ts");
+  const { loadTls } = await import("../../context/tls-files.ts");
   const tls = await loadTls(globals, [endpoint]);
   return readRepairReport(fetchMetrics(endpoint, tls, globals.dialTimeoutMs, repairReportPath));
 }

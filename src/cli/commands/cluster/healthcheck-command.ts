@@ -3,7 +3,7 @@
 import type { Command } from "commander";
 import { errorText } from "../../../base/error-text.ts";
 import { OperationError, UsageError } from "../../../base/operation-error.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 
 export function healthcheckCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {

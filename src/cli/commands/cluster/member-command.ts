@@ -4,19 +4,19 @@ import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Cluster, MemberList } from "../../../client/cluster.ts";
 import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+  singleArgument,
+} from "../../context/command-run.ts";
+import {
   type MemberChange,
   memberAddedView,
   memberChangedView,
   memberListView,
 } from "../../output/member-views.ts";
 import { parseHexId } from "../../text/parse-number.ts";
-import {
-  type Cli,
-  type CommandRun,
-  clientCommand,
-  commandGroup,
-  singleArgument,
-} from "../command-run.ts";
 import { isSerializable } from "../kv/range-flags.ts";
 
 interface UrlFlags {

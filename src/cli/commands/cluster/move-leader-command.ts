@@ -3,8 +3,13 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { MemberStatus } from "../../../client/maintenance.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  singleArgument,
+} from "../../context/command-run.ts";
 import { parseHexId } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand, singleArgument } from "../command-run.ts";
 
 export function moveLeaderCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {

@@ -1,9 +1,14 @@
 // Defines `portal compact`.
 
 import type { Command } from "commander";
-import { withSpinner } from "../../progress-bar.ts";
+import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  singleArgument,
+} from "../../context/command-run.ts";
+import { withSpinner } from "../../context/progress-bar.ts";
 import { parseInteger } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand, singleArgument } from "../command-run.ts";
 
 interface CompactFlags {
   readonly physical?: boolean;

@@ -3,10 +3,10 @@
 import type { Command } from "commander";
 import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
+import { withSpinner } from "../../context/progress-bar.ts";
 import { deleteView } from "../../output/kv-views.ts";
-import { withSpinner } from "../../progress-bar.ts";
 import { goQuote } from "../../text/go-quote.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import { keySelector } from "./range-flags.ts";
 
 export interface DelFlags {

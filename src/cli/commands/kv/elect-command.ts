@@ -3,9 +3,9 @@
 import type { Command } from "commander";
 import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
-import { aborted, onInterrupt } from "../../interrupt.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 import { rangeView } from "../../output/kv-views.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+import { aborted, onInterrupt } from "../../terminal/interrupt.ts";
 
 interface ElectFlags {
   readonly listen?: boolean;

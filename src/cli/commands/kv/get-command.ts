@@ -11,9 +11,9 @@ import {
   toWireRange,
 } from "../../../client/kv/key-range.ts";
 import type { RangeResult } from "../../../client/kv/results.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
+import { ProgressBar } from "../../context/progress-bar.ts";
 import { type RangePrintOptions, rangeView } from "../../output/kv-views.ts";
-import { ProgressBar } from "../../progress-bar.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import { addGetFlags, type GetFlags, type RangeCall, rangeCall } from "./range-flags.ts";
 
 /** Maximum number of keys in the first request. The rest of a larger range is streamed. */

@@ -1,8 +1,8 @@
 // Defines `portal import`.
 
 import type { Command } from "commander";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { type Cli, clientCommand } from "../command-run.ts";
 
 export function importCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {

@@ -3,6 +3,13 @@
 import type { Command } from "commander";
 import { hasReason, LeaseLostError } from "../../../client/errors.ts";
 import {
+  type Cli,
+  type CommandRun,
+  clientCommand,
+  commandGroup,
+  singleArgument,
+} from "../../context/command-run.ts";
+import {
   leaseGrantedView,
   leaseListView,
   leaseRenewedView,
@@ -10,13 +17,6 @@ import {
 } from "../../output/lease-views.ts";
 import { doneView, leaseHex } from "../../output/view.ts";
 import { parseHexId, parseInteger } from "../../text/parse-number.ts";
-import {
-  type Cli,
-  type CommandRun,
-  clientCommand,
-  commandGroup,
-  singleArgument,
-} from "../command-run.ts";
 
 export function leaseCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {

@@ -5,11 +5,11 @@ import { OperationError, UsageError } from "../../../base/operation-error.ts";
 import type { Client } from "../../../client/client.ts";
 import type { Lock } from "../../../client/recipes/lock.ts";
 import { spawnForeground } from "../../../io/process/foreground.ts";
-import { CommandError } from "../../exit-code.ts";
-import { aborted, onInterrupt } from "../../interrupt.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 import { rangeView } from "../../output/kv-views.ts";
+import { CommandError } from "../../terminal/exit-code.ts";
+import { aborted, onInterrupt } from "../../terminal/interrupt.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
 interface LockFlags {
   readonly ttl: number;

@@ -4,10 +4,10 @@ import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Bytes } from "../../../client/bytes.ts";
 import type { PutOptions } from "../../../client/kv/write-requests.ts";
-import { readAll } from "../../cli-io.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 import { putView } from "../../output/kv-views.ts";
+import { readAll } from "../../terminal/cli-io.ts";
 import { parseHexId } from "../../text/parse-number.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
 export interface PutFlags {
   readonly lease: string;

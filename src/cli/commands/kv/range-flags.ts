@@ -5,7 +5,7 @@ import { UsageError } from "../../../base/operation-error.ts";
 import type { Bytes } from "../../../client/bytes.ts";
 import type { KeySelector } from "../../../client/kv/key-range.ts";
 import type { RangeOptions, SortOrder, SortTarget } from "../../../client/kv/range-request.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
+import { CommandError, ExitCode } from "../../terminal/exit-code.ts";
 import { integerOption } from "../../text/parse-number.ts";
 
 export interface GetFlags {

@@ -3,9 +3,9 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import type { Operation } from "../../../client/kv/operation.ts";
-import { readLines } from "../../cli-io.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 import { type TxnStep, txnView } from "../../output/kv-views.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+import { readLines } from "../../terminal/cli-io.ts";
 import type { ParsedStep } from "./txn-syntax.ts";
 
 interface TxnFlags {

@@ -7,11 +7,11 @@ import type { Client } from "../../../client/client.ts";
 import type { WatchBatch, WatchEvent } from "../../../client/watch/watch-event.ts";
 import type { Watcher } from "../../../client/watch/watcher.ts";
 import { spawnForeground } from "../../../io/process/foreground.ts";
-import { readLines } from "../../cli-io.ts";
-import { CommandError, ExitCode } from "../../exit-code.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
 import { watchView } from "../../output/kv-views.ts";
+import { readLines } from "../../terminal/cli-io.ts";
+import { CommandError, ExitCode } from "../../terminal/exit-code.ts";
 import { goQuote } from "../../text/go-quote.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import {
   addWatchFlags,
   parseWatchLine,

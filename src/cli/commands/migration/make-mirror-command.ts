@@ -1,9 +1,9 @@
 // Defines `portal make-mirror`, which continuously copies keys from one cluster to another.
 
 import { type Command, Option } from "commander";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
+import { addAccessFlags } from "../../mirror/second-cluster.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { type Cli, clientCommand } from "../command-run.ts";
-import { addAccessFlags } from "./second-cluster.ts";
 
 export function makeMirrorCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {

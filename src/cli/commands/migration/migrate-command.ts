@@ -2,8 +2,8 @@
 // clients cut over.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand } from "../command-run.ts";
-import { addAccessFlags } from "./second-cluster.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
+import { addAccessFlags } from "../../mirror/second-cluster.ts";
 
 export function migrateCommand(cli: Cli, program: Command): Command {
   const command = clientCommand(cli, program, {

@@ -14,11 +14,11 @@ import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
 import type { Agent } from "../../../scheduler/agent/agent.ts";
 import type { FrontDoorFlags } from "../../../scheduler/agent/front-door/front-door-options.ts";
 import type { PortRange } from "../../../scheduler/agent/instance/port-allocator.ts";
-import { aborted, onInterrupt } from "../../interrupt.ts";
+import { type Cli, type CommandRun, clientCommand } from "../../context/command-run.ts";
+import { portalVersion } from "../../context/versions.ts";
+import { aborted, onInterrupt } from "../../terminal/interrupt.ts";
 import { parseDurationMs, sizeOption } from "../../text/parse-number.ts";
-import { portalVersion } from "../../versions.ts";
 import { frontDoorFlags } from "../../worker/front-door-flags.ts";
-import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
 interface AgentFlags extends FrontDoorFlags {
   readonly name?: string;

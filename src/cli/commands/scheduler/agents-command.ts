@@ -1,7 +1,7 @@
 // Defines `portal agents` and its subcommands.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { waitTimeoutOption, withWait } from "./worker-command.ts";
 
 export function agentsCommand(cli: Cli, program: Command): Command {

@@ -1,8 +1,8 @@
 // Defines the commands that create and change apps. The actions are in src/cli/app.
 
 import type { Command } from "commander";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { domains } from "../../worker/spec-flags.ts";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 import { addAppFlags } from "./app-flags.ts";
 import { waitTimeoutOption } from "./worker-command.ts";
 

@@ -1,7 +1,7 @@
 // Defines `portal status` and `portal logs`.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand } from "../command-run.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 import { addAppFlags } from "./app-flags.ts";
 import { addLogFlags } from "./log-flags.ts";
 

@@ -1,7 +1,7 @@
 // Defines `portal data`, which takes, lists, restores and loads the backups of `portal setup --backup`.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 
 const actions = () => import("../../setup/data-actions.ts");
 

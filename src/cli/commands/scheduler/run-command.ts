@@ -1,7 +1,7 @@
 // Defines `portal run`.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand } from "../command-run.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 import { addAppFlags } from "./app-flags.ts";
 
 export function runCommand(cli: Cli, program: Command): Command {

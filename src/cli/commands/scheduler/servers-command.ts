@@ -1,7 +1,7 @@
 // Defines `portal servers` and its subcommands.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { waitTimeoutOption } from "./worker-command.ts";
 
 const actions = () => import("../../setup/server-actions.ts");

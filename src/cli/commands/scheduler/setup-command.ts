@@ -1,7 +1,7 @@
 // Defines `portal setup`, which prepares a server for production sites.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand } from "../command-run.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 
 export function setupCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {

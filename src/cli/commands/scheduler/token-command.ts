@@ -3,7 +3,7 @@
 import type { Command } from "commander";
 import { UsageError } from "../../../base/operation-error.ts";
 import { parseDuration } from "../../../base/text/durations.ts";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 
 const actions = () => import("../../worker/token-actions.ts");
 const maxLifetimeMs = 3650 * 86_400_000;

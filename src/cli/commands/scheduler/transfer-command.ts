@@ -2,7 +2,7 @@
 // receives a signal.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand } from "../command-run.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 
 export function transferCommand(cli: Cli, program: Command): Command {
   return clientCommand(cli, program, {

@@ -2,8 +2,8 @@
 // src/cli/worker.
 
 import { type Command, Option } from "commander";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { addSpecFlags, duration, list as names, pairs } from "../../worker/spec-flags.ts";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 import { addLogFlags } from "./log-flags.ts";
 
 const unsetHelp = "remove environment variables, or reset fields to their defaults";

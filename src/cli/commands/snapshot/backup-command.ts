@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import type { StorageFlags } from "../../../operations/backup/storages.ts";
-import { type Cli, clientCommand } from "../command-run.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 
 const tempDirFlag = [
   "--temp-dir <dir>",

@@ -2,7 +2,7 @@
 // revision that they cover.
 
 import type { Command } from "commander";
-import { type Cli, clientCommand } from "../command-run.ts";
+import { type Cli, clientCommand } from "../../context/command-run.ts";
 import { addRestoreFlags } from "./snapshot-command.ts";
 
 export function restoreCommand(cli: Cli, program: Command): Command {

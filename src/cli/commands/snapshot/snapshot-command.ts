@@ -1,8 +1,8 @@
 // Defines `portal snapshot save`, `status`, `verify`, `restore` and `salvage`.
 
 import { type Command, Option } from "commander";
+import { type Cli, clientCommand, commandGroup } from "../../context/command-run.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 
 export function snapshotCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -21,7 +21,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
       "portal snapshot save backup.portal --archive",
       "portal snapshot save backup.db --data-dir ./stopped.etcd",
     ],
-    load: async () => (await import("./snapshot-save.ts")).saveSnapshot,
+    load: async () => (await import("../../backup/snapshot-save.ts")).saveSnapshot,
   })
     .option(
       "--archive",
@@ -35,7 +35,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     details:
       "The hash covers all records and matches the one that etcdutl prints. For an archive, it is the start of the file's SHA-256.",
     examples: ["portal snapshot status backup.db -w table"],
-    load: async () => (await import("./snapshot-status.ts")).showStatus,
+    load: async () => (await import("../../backup/snapshot-status.ts")).showStatus,
   });
   const verify = clientCommand(cli, group, {
     usage: "verify <file|data-dir>",
@@ -45,7 +45,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
       "leases, users and roles can be decoded. If the file is damaged, prints the location and exits with status 1.",
     ].join(" "),
     examples: ["portal snapshot verify backup.db", "portal snapshot verify ./stopped.etcd"],
-    load: async () => (await import("./snapshot-verify.ts")).verifySnapshot,
+    load: async () => (await import("../../backup/snapshot-verify.ts")).verifySnapshot,
   });
   for (const command of [save, status, verify]) addSourceLogFlags(command, "--wal-dir");
   addSourceLogFlags(addRestore(cli, group), "--from-wal-dir");
@@ -66,7 +66,7 @@ function addSalvage(cli: Cli, group: Command): void {
       "portal snapshot salvage saved.db --data-dir ./damaged.etcd --backup ./backups",
       "portal snapshot salvage saved.db --data-dir ./m1 --backup ./m2 --backup ./m3",
     ],
-    load: async () => (await import("./snapshot-salvage.ts")).salvageSnapshot,
+    load: async () => (await import("../../backup/snapshot-salvage.ts")).salvageSnapshot,
   })
     .option("--data-dir <dir>", "the stopped member's data directory")
     .option("--wal-dir <dir>", "the stopped member's WAL directory, if it ran with --wal-dir")
@@ -102,7 +102,7 @@ function addRestore(cli: Cli, group: Command): Command {
       "portal snapshot restore backup.db --bump-revision 1000000 --mark-compacted",
       "portal snapshot restore ./stopped.etcd --data-dir ./restored",
     ],
-    load: async () => (await import("./snapshot-restore.ts")).restoreSnapshot,
+    load: async () => (await import("../../backup/snapshot-restore.ts")).restoreSnapshot,
   }).option(
     "--skip-hash-check",
     "accept a file without a SHA-256, such as one copied from etcd's data directory",

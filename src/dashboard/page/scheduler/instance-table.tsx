@@ -9,7 +9,7 @@ import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt, showToast } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
-import { workerUrl } from "../workers/change-worker.ts";
+import { workerUrl } from "./change-worker.ts";
 import { phaseLabel, phaseTone } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";

@@ -7,7 +7,7 @@ import { FormDialog } from "../components/dialog.tsx";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { showUndoToast } from "../lib/toasts.ts";
-import { workerUrl } from "./change-worker.ts";
+import { workerUrl } from "../scheduler/change-worker.ts";
 
 export function NewWorker({ onClose }: { readonly onClose: () => void }) {
   const [when, setWhen] = useState("always");

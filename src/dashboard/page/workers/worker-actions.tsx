@@ -7,7 +7,7 @@ import { Confirm } from "../components/dialog.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { attempt, showToast, showUndoToast } from "../lib/toasts.ts";
-import { changeWorker, workerUrl } from "./change-worker.ts";
+import { changeWorker, workerUrl } from "../scheduler/change-worker.ts";
 
 type Action = "restart" | "stop" | "delete";
 

@@ -12,7 +12,7 @@ import { formatAgo, formatDate, formatRelease } from "../lib/format.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { changeWorker, workerUrl } from "./change-worker.ts";
+import { changeWorker, workerUrl } from "../scheduler/change-worker.ts";
 
 export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
   const mayChange = useMayChangeWorker(worker.name) && !worker.spec.partOf;

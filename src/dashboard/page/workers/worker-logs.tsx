@@ -11,8 +11,8 @@ import { formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { goTo, linkTo, type Route } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { workerUrl } from "../scheduler/change-worker.ts";
 import { slotName } from "../scheduler/slot-names.ts";
-import { workerUrl } from "./change-worker.ts";
 import { LogLines } from "./log-lines.tsx";
 import { type Log, useLog } from "./use-log.ts";
 

@@ -5,9 +5,9 @@ import type { WhyView, WorkerView } from "../../../scheduler/commands/api/api.ts
 import { Sentence } from "../components/notice.tsx";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
+import { workerUrl } from "../scheduler/change-worker.ts";
 import { LastLines } from "../scheduler/reason-row.tsx";
 import { reasonsOf } from "../scheduler/worker-health.ts";
-import { workerUrl } from "./change-worker.ts";
 
 const settledStatuses = new Set<WorkerView["status"]>([
   "running",

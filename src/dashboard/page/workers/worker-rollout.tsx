@@ -7,8 +7,8 @@ import { Meter } from "../components/meter.tsx";
 import { formatRelease } from "../lib/format.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
+import { changeWorker } from "../scheduler/change-worker.ts";
 import { currentReady } from "../scheduler/worker-health.ts";
-import { changeWorker } from "./change-worker.ts";
 
 export function WorkerRollout({ worker }: { readonly worker: WorkerView }) {
   const { name, spec, generation, deployment, instances, outdated = [], wanted } = worker;

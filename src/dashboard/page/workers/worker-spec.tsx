@@ -8,7 +8,7 @@ import { JsonText } from "../keys/json-text.tsx";
 import { RequestFailure } from "../lib/request.ts";
 import { useAction } from "../lib/use-action.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
-import { changeWorker } from "./change-worker.ts";
+import { changeWorker } from "../scheduler/change-worker.ts";
 
 export function WorkerSpec({ worker }: { readonly worker: WorkerView }) {
   const [isEditing, setEditing] = useState(false);

@@ -8,7 +8,7 @@
 import type { DetailedPeerCertificate } from "node:tls";
 import { Worker } from "node:worker_threads";
 import { installation } from "../../installation.ts";
-import { readEnvironment } from "../../runtime/environment.ts";
+import { readEnvironment } from "../../platform/environment.ts";
 import {
   type Connection,
   type Network,

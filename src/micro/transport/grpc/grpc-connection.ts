@@ -4,10 +4,10 @@ import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
-import { onlyGrpcProxy } from "../../../rpc/grpc/client/proxy-choice.ts";
 import { UnaryListener } from "../../../rpc/grpc/client/unary-listener.ts";
 import type { Metadata } from "../../../rpc/grpc/metadata.ts";
 import { RpcError } from "../../../rpc/grpc/rpc-error.ts";
+import { onlyGrpcProxy } from "../../../rpc/grpc/subchannel/proxy-choice.ts";
 import type {
   ClientCallHandle,
   ClientCallListener,

@@ -5,7 +5,7 @@ import { Agent, type RequestOptions } from "node:https";
 import type { Duplex } from "node:stream";
 import { systemNetwork } from "../../../io/net/network.ts";
 import { normalizeTlsOptions } from "../../../io/net/tls-trust.ts";
-import { type Environment, ProxyChoice } from "../../../rpc/grpc/client/proxy-choice.ts";
+import { type Environment, ProxyChoice } from "../../../rpc/grpc/subchannel/proxy-choice.ts";
 
 export interface ProxyAgentOptions {
   /** The trusted CAs in PEM, in place of those of Node.js. */

@@ -6,7 +6,7 @@ import { OrcaLoadReport } from "../../../wire/generated/orca.ts";
 import type { BalancerWorld } from "../../grpc/balancer/balancer.ts";
 import { WeightedRoundRobin } from "../../grpc/balancer/pickers.ts";
 import type { Picker } from "../../grpc/balancer/spread-balancer.ts";
-import type { Subchannel } from "../../grpc/client/subchannel.ts";
+import type { Subchannel } from "../../grpc/subchannel/subchannel.ts";
 import { findHeader } from "../../http2/header-rules.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { loadTrailer } from "../server/call-metric-recorder.ts";

@@ -7,7 +7,7 @@
 
 import type { BalancerWorld, PickedCall } from "../../grpc/balancer/balancer.ts";
 import type { Picker } from "../../grpc/balancer/spread-balancer.ts";
-import type { Subchannel } from "../../grpc/client/subchannel.ts";
+import type { Subchannel } from "../../grpc/subchannel/subchannel.ts";
 
 export interface EjectionRule {
   /** The probability, in percent, that an outlier is ejected. */

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { OrcaLoadReport } from "../../../wire/generated/orca.ts";
 import type { Balancer, PickedCall } from "../../grpc/balancer/balancer.ts";
-import type { Subchannel } from "../../grpc/client/subchannel.ts";
+import type { Subchannel } from "../../grpc/subchannel/subchannel.ts";
 import * as layer from "../exports.ts";
 import { callUnary, dial, libraries, start } from "../testing/libraries.ts";
 import { reportLoad } from "./load-weights.ts";

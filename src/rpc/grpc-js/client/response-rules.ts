@@ -4,7 +4,6 @@
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { Outcome, ResponseRules } from "../../grpc/client/outcome.ts";
-import type { Subchannel } from "../../grpc/client/subchannel.ts";
 import { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import {
   codeOfHttpStatus,
@@ -12,6 +11,7 @@ import {
   decodeStatusMessage,
   parseStatusCode,
 } from "../../grpc/status-text.ts";
+import type { Subchannel } from "../../grpc/subchannel/subchannel.ts";
 import { findHeader } from "../../http2/header-rules.ts";
 import { ErrorCode, type HeaderList } from "../../http2/types.ts";
 import { reportLoad } from "../balancers/load-weights.ts";

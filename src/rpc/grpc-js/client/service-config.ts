@@ -1,7 +1,7 @@
 // Converts a grpc-js service config to the standard form. grpc-js accepts more than the
 // specification allows.
 
-import type { ServiceConfig as TransportConfig } from "../../grpc/client/service-config.ts";
+import type { ServiceConfig as TransportConfig } from "../../grpc/service-config/service-config.ts";
 import { isUsablePolicy } from "../balancers/policies.ts";
 import type { Status } from "../constants.ts";
 import type { Untyped } from "../definitions.ts";

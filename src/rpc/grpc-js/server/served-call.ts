@@ -6,7 +6,7 @@
 
 import type { StatusCode } from "../../../base/status.ts";
 import { parseAddress } from "../../../base/text/address.ts";
-import { readEnvironment } from "../../../io/runtime/environment.ts";
+import { readEnvironment } from "../../../io/platform/environment.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import type {

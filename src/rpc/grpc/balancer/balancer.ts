@@ -4,7 +4,7 @@
 // they are written as a `Picker` for `SpreadBalancer`.
 
 import type { Clock } from "../../../io/time/clock.ts";
-import type { Subchannel } from "../client/subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { CallOptions, ChannelState, MethodInfo } from "../types.ts";
 
 /** The call for which a balancer picks a subchannel. */

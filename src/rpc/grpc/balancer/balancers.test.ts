@@ -2,9 +2,9 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { HashRing } from "../../../base/collections/hash-ring.ts";
 import { hashText } from "../../../base/text/hash-text.ts";
 import type { Channel, ChannelOptions } from "../client/channel.ts";
-import type { Subchannel } from "../client/subchannel.ts";
 import { Metadata } from "../metadata.ts";
 import type { ResolvedEndpoint, ResolverListener } from "../resolver/resolver.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import { answerText, ask, MemoryServices, settle } from "../testing/memory-services.ts";
 import { SpreadBalancer } from "./spread-balancer.ts";
 

@@ -2,7 +2,7 @@
 // one of the channel's custom balancers.
 
 import { Status, StatusError } from "../../../base/status.ts";
-import type { LoadBalancingConfig } from "../client/service-config.ts";
+import type { LoadBalancingConfig } from "../service-config/service-config.ts";
 import type { Balancer, BalancerFactory, Balancers, BalancerWorld } from "./balancer.ts";
 import { GuardedBalancer } from "./guarded-balancer.ts";
 import { PickFirst } from "./pick-first.ts";

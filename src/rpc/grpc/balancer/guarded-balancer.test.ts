@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, it } from "vitest";
-import type { Subchannel } from "../client/subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import { openText, serveText } from "../testing/loopback.ts";
 import { type Picker, SpreadBalancer } from "./spread-balancer.ts";
 

@@ -3,7 +3,7 @@
 // succeeds. They would otherwise wait for a connection that the balancer no longer attempts.
 
 import { AsyncResource } from "node:async_hooks";
-import type { Subchannel } from "../client/subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { CallOptions } from "../types.ts";
 import type { Balancer, PickedCall } from "./balancer.ts";
 

@@ -3,7 +3,7 @@
 // over when the selected endpoint loses its connection or leaves the resolver's list.
 
 import type { Timer } from "../../../io/time/clock.ts";
-import type { Subchannel } from "../client/subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { Balancer, BalancerWorld } from "./balancer.ts";
 
 /** How long a connection attempt may take before the next endpoint is tried in parallel. */

@@ -1,6 +1,6 @@
 // The pickers that spread calls over the ready subchannels, regardless of what a call contains.
 
-import type { Subchannel } from "../client/subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { Picker } from "./spread-balancer.ts";
 
 /** The round_robin picker, which picks each ready subchannel in turn. */

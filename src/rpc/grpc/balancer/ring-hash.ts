@@ -5,8 +5,8 @@
 
 import { HashRing } from "../../../base/collections/hash-ring.ts";
 import { hashText } from "../../../base/text/hash-text.ts";
-import type { Subchannel } from "../client/subchannel.ts";
 import type { Metadata } from "../metadata.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { PickedCall } from "./balancer.ts";
 import type { Picker } from "./spread-balancer.ts";
 

@@ -2,7 +2,7 @@
 // picker choose among the connections. It is READY as soon as one subchannel is. Once all
 // subchannels have failed, it stays in TRANSIENT_FAILURE until one connects.
 
-import type { Subchannel } from "../client/subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type { Balancer, PickedCall } from "./balancer.ts";
 
 export interface Picker {

@@ -7,10 +7,10 @@ import {
   type ChannelzDefinition,
 } from "../../../wire/generated/channelz.ts";
 import type { ChannelStatistics } from "../client/channel.ts";
-import type { StateHistoryStatistics } from "../client/state-history.ts";
 import type { SubchannelStatistics } from "../client/subchannels.ts";
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { ServerStatistics } from "../server/server-statistics.ts";
+import type { StateHistoryStatistics } from "../subchannel/state-history.ts";
 import type { ChannelState, MessageInit } from "../types.ts";
 
 type Methods = typeof ChannelzDefinition.methods;

@@ -11,8 +11,8 @@ import { withCallerContext } from "../balancer/guarded-balancer.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { channelClosing, failureOf } from "../failure.ts";
 import { Metadata } from "../metadata.ts";
-import { RetryingCall, type RetryingCallDependencies } from "../retry/retrying-call.ts";
 import { textOf } from "../rpc-error.ts";
+import type { MethodRules, ServiceConfig } from "../service-config/service-config.ts";
 import type {
   CallCredentials,
   CallOptions,
@@ -32,7 +32,7 @@ import { type Connections, tooManyPending } from "./connections.ts";
 import { FinishListener } from "./forwarding-listener.ts";
 import type { ResponseRules } from "./outcome.ts";
 import { RequestHeaders } from "./request-headers.ts";
-import type { MethodRules, ServiceConfig } from "./service-config.ts";
+import { RetryingCall, type RetryingCallDependencies } from "./retrying-call.ts";
 import { type StartedCall, UnresolvedCall } from "./unresolved-call.ts";
 
 export interface ChannelCallsDependencies {

@@ -18,12 +18,12 @@ import {
 } from "../option-kinds.ts";
 import type { DnsResolverOptions } from "../resolver/dns-resolver.ts";
 import type { Resolvers } from "../resolver/resolver.ts";
+import type { ServiceConfig } from "../service-config/service-config.ts";
+import type { ConnectorOptions } from "../subchannel/connector.ts";
+import type { Environment } from "../subchannel/proxy-choice.ts";
+import type { BackoffOptions, Connector } from "../subchannel/subchannel.ts";
 import type { CallCredentials, ChannelState, ClientInterceptor } from "../types.ts";
-import type { ConnectorOptions } from "./connector.ts";
 import type { ResponseRules } from "./outcome.ts";
-import type { Environment } from "./proxy-choice.ts";
-import type { ServiceConfig } from "./service-config.ts";
-import type { BackoffOptions, Connector } from "./subchannel.ts";
 
 export interface ChannelOptions extends ConnectorOptions {
   /** The load-balancing policy. Defaults to the service config's choice, or else pick_first. */

@@ -9,7 +9,7 @@ import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Kind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
-import { readEnvironment } from "../../../io/runtime/environment.ts";
+import { readEnvironment } from "../../../io/platform/environment.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { channelClosing } from "../failure.ts";
 import { withKeepaliveDefaults } from "../keepalive.ts";
@@ -17,6 +17,10 @@ import { methodInfoOf } from "../method-info.ts";
 import { checkArgument, graceMsOf, grpcOptionRules } from "../option-kinds.ts";
 import { chooseResolver } from "../resolver/choose-resolver.ts";
 import { RpcError } from "../rpc-error.ts";
+import { createConnector } from "../subchannel/connector.ts";
+import { ProxyChoice } from "../subchannel/proxy-choice.ts";
+import type { StateHistoryStatistics } from "../subchannel/state-history.ts";
+import { connectionBackoff } from "../subchannel/subchannel.ts";
 import type { Endpoint } from "../target.ts";
 import type {
   CallOptions,
@@ -30,12 +34,8 @@ import { deadlineKind, deadlineOf, optionsOf, timeoutKind } from "./call-options
 import { ChannelCalls } from "./channel-calls.ts";
 import { type ChannelDependencies, type ChannelOptions, channelRules } from "./channel-options.ts";
 import { Connections } from "./connections.ts";
-import { createConnector } from "./connector.ts";
 import { intercepted } from "./interceptors.ts";
 import { standardResponseRules } from "./outcome.ts";
-import { ProxyChoice } from "./proxy-choice.ts";
-import type { StateHistoryStatistics } from "./state-history.ts";
-import { connectionBackoff } from "./subchannel.ts";
 import type { SubchannelStatistics } from "./subchannels.ts";
 import { UnaryListener } from "./unary-listener.ts";
 

@@ -28,6 +28,7 @@ import {
 import { frameHeaderBytes, MessageReader } from "../message-reader.ts";
 import type { Metadata } from "../metadata.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 import type {
   CallOptions,
   ClientCallHandle,
@@ -38,7 +39,6 @@ import type {
 } from "../types.ts";
 import { CallWatch, type WatchedCall } from "./call-watch.ts";
 import { localOutcome, type Outcome, type ResponseRules } from "./outcome.ts";
-import type { Subchannel } from "./subchannel.ts";
 
 /** The services that a call needs from its channel. */
 export interface CallOwner {

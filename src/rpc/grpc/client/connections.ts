@@ -14,12 +14,16 @@ import { channelClosing, type Failure, type FailureReason, failureOf } from "../
 import type { StartResolver } from "../resolver/choose-resolver.ts";
 import type { Resolution, Resolver, ResolverListener } from "../resolver/resolver.ts";
 import { textOf } from "../rpc-error.ts";
+import { CheckedServiceConfig, type ServiceConfig } from "../service-config/service-config.ts";
+import { StateHistory } from "../subchannel/state-history.ts";
+import type {
+  Subchannel,
+  SubchannelDependencies,
+  SubchannelOptions,
+} from "../subchannel/subchannel.ts";
 import { endpointText } from "../target.ts";
 import type { ChannelState } from "../types.ts";
 import type { ClientCall } from "./client-call.ts";
-import { CheckedServiceConfig, type ServiceConfig } from "./service-config.ts";
-import { StateHistory } from "./state-history.ts";
-import type { Subchannel, SubchannelDependencies, SubchannelOptions } from "./subchannel.ts";
 import { Subchannels } from "./subchannels.ts";
 
 export interface ConnectionsOptions {

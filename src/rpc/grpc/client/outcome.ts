@@ -15,7 +15,7 @@ import {
   isGrpcContentType,
   parseStatusCode,
 } from "../status-text.ts";
-import type { Subchannel } from "./subchannel.ts";
+import type { Subchannel } from "../subchannel/subchannel.ts";
 
 export interface Outcome {
   readonly code: StatusCode;

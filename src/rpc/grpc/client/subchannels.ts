@@ -7,10 +7,14 @@ import type { ConnectionStatistics } from "../connection-statistics.ts";
 import { type Failure, failureOf } from "../failure.ts";
 import type { ResolvedEndpoint } from "../resolver/resolver.ts";
 import { textOf } from "../rpc-error.ts";
+import type { StateHistoryStatistics } from "../subchannel/state-history.ts";
+import {
+  Subchannel,
+  type SubchannelDependencies,
+  type SubchannelOptions,
+} from "../subchannel/subchannel.ts";
 import { type Endpoint, endpointText, parseTargets, withAuthority } from "../target.ts";
 import type { ChannelState } from "../types.ts";
-import type { StateHistoryStatistics } from "./state-history.ts";
-import { Subchannel, type SubchannelDependencies, type SubchannelOptions } from "./subchannel.ts";
 
 export interface SubchannelStatistics extends StateHistoryStatistics {
   /** Identifies the subchannel within its channel, starting from 1. */

@@ -6,7 +6,7 @@ import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { HostNames } from "../../../io/dns/host-names.ts";
 import type { Timer } from "../../../io/time/clock.ts";
-import { connectionBackoff } from "../client/subchannel.ts";
+import { connectionBackoff } from "../subchannel/subchannel.ts";
 import { type Endpoint, targetText } from "../target.ts";
 import { DnsServiceConfig, type DnsServiceConfigDependencies } from "./dns-service-config.ts";
 import type { Resolver, ResolverListener } from "./resolver.ts";

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../../base/testing/patience.ts";
 import { createTextRecords } from "../../../io/dns/txt-records.ts";
 import type { ChannelOptions } from "../client/channel.ts";
-import type { ServiceConfig } from "../client/service-config.ts";
+import type { ServiceConfig } from "../service-config/service-config.ts";
 import { ask, MemoryServices } from "../testing/memory-services.ts";
 import { chooseServiceConfig } from "./dns-service-config.ts";
 

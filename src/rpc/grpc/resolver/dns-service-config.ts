@@ -5,8 +5,8 @@ import { hostname } from "node:os";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { TextRecords } from "../../../io/dns/txt-records.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import { ConfigReader } from "../client/config-reader.ts";
-import type { ServiceConfig } from "../client/service-config.ts";
+import { ConfigReader } from "../service-config/config-reader.ts";
+import type { ServiceConfig } from "../service-config/service-config.ts";
 
 /** The client properties that a choice can select on. */
 export interface ConfigClient {

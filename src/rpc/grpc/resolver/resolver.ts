@@ -5,7 +5,7 @@
 
 import type { StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import type { ServiceConfig } from "../client/service-config.ts";
+import type { ServiceConfig } from "../service-config/service-config.ts";
 import type { TargetUri } from "../target.ts";
 
 export interface ResolvedEndpoint {

@@ -13,7 +13,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { Status } from "../../../base/status.ts";
 import { runCommandLine } from "../../../cli/cli.ts";
-import type { CommandRun } from "../../../cli/commands/command-run.ts";
+import type { CommandRun } from "../../../cli/context/command-run.ts";
 import { openDeployServer } from "../../../cli/server/deploy-server.ts";
 import { createServer as createTransferServer } from "../../../cli/server/transfer-server.ts";
 import { testIo } from "../../../cli/testing/test-io.ts";

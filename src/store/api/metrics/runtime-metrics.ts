@@ -3,7 +3,7 @@
 
 import { getHeapStatistics } from "node:v8";
 import type { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
-import { readEnvironment } from "../../../io/runtime/environment.ts";
+import { readEnvironment } from "../../../io/platform/environment.ts";
 import { residentBytes } from "../../../io/runtime/process-stats.ts";
 
 const none = "Always zero: Node.js has no equivalent.";

@@ -6,7 +6,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { normalizePem, pemBlocks } from "../../../io/net/pem.ts";
-import { readEnvironment } from "../../../io/runtime/environment.ts";
+import { readEnvironment } from "../../../io/platform/environment.ts";
 import { ConfigError, readFlagFile } from "../config-error.ts";
 import {
   describeContents,

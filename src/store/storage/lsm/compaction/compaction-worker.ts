@@ -6,7 +6,7 @@ import { Worker } from "node:worker_threads";
 import { BlockingCall } from "../../../../io/disk/blocking-call.ts";
 import type { DiskMonitor } from "../../../../io/disk/disk-monitor.ts";
 import { installation } from "../../../../io/installation.ts";
-import { readEnvironment } from "../../../../io/runtime/environment.ts";
+import { readEnvironment } from "../../../../io/platform/environment.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import type { MergeJob, MergeOutput } from "./merge-runs.ts";
 
