@@ -1,38 +1,36 @@
-// Configures the tests that need only Node (see docs/internals/testing.md). By default, Vitest runs
-// the sources, with one process per file. `npm test` builds first and passes `--mode=compiled`,
-// which is several times faster, unless it runs only a few files.
-import { readFileSync } from "node:fs";
+// Configures every test suite as a Vitest project. See docs/internals/testing.md.
+//
+// The `node:*` projects need only Node, and run unless `--project` names others. By default, they
+// import the sources. A `--mode` from the table below selects files and their length, and runs them on
+// the compiled modules, which is several times faster for many files.
+import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { defineConfig } from "vitest/config";
 import { patience } from "./src/base/testing/patience.ts";
-import { isWindows, withSlashes } from "./tools/platform.mjs";
+import { isWindows } from "./tools/platform.mjs";
 import { root } from "./tools/support.mjs";
-import { compiledModules } from "./tools/test/compiled-modules.mjs";
-import { isolationOf, isTestFile } from "./tools/test/kinds.mjs";
+import { isolationOf, isTestFile, kindOf, suites } from "./tools/test/kinds.mjs";
 import { LongestFirst } from "./tools/test/longest-first.mjs";
+import { posixReason } from "./tools/test/posix-tests.mjs";
+import { sourceProject, suiteProject } from "./tools/test/project.mjs";
+import { isQuick } from "./tools/test/quick-set.mjs";
 import { Repository } from "./tools/test/repository.mjs";
 
 const repository = new Repository(root);
-// The runner passes its selection in a file, because a command line on Windows is too short for it.
-const { PORTAL_TEST_LIST } = process.env;
-const tests = PORTAL_TEST_LIST
-  ? readFileSync(PORTAL_TEST_LIST, "utf8").split("\n")
-  : repository.files.filter(isTestFile);
+const tests: string[] = repository.files.filter(
+  (path: string) => isTestFile(path) && !(isWindows && posixReason(path)),
+);
+const hasLength = (path: string) => /^import .*\/length\.ts";$/m.test(repository.read(path));
 
-const common = {
-  pool: "forks",
-  setupFiles: ["tools/test/setup.mjs", ...(isWindows ? ["tools/test/skip-posix.mjs"] : [])],
-  // Keeps the transformed files between runs.
-  experimental: { fsModuleCache: true },
-  // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
-  testTimeout: 600_000,
-  hookTimeout: 300_000,
-  expect: { poll: patience },
-  chaiConfig: { truncateThreshold: 400 },
-  server: {
-    deps: { external: [new RegExp(`^${withSlashes(join(root, "dist/")).replace(/\W/g, "\\$&")}`)] },
-  },
+const modes: Record<string, { files: string[]; length: string }> = {
+  quick: { files: tests.filter(isQuick), length: "short" },
+  // CI runs `quick` and `rest`, which together cover `all`.
+  rest: { files: tests.filter((path) => !isQuick(path) || hasLength(path)), length: "full" },
+  all: { files: tests, length: "full" },
+  short: { files: tests, length: "short" },
+  long: { files: tests.filter(hasLength), length: "long" },
 };
 
 /**
@@ -48,29 +46,54 @@ const sharedFlags = [
   "--max-semi-space-size=64",
 ];
 
-function project(name: "shared" | "alone" | "source") {
-  return {
-    plugins:
-      name === "source" ? [] : [compiledModules(JSON.parse(repository.read("package.json")))],
-    test: {
-      ...common,
-      name,
-      include: tests.filter((path) => isolationOf(path, repository.read(path)) === name),
-      isolate: name !== "shared",
-      execArgv: name === "shared" ? sharedFlags : [],
-    },
-  };
+function compiledProjects(files: string[]) {
+  const having = (isolation: string) =>
+    files.filter((path) => isolationOf(path, repository.read(path)) === isolation);
+  return [
+    suiteProject("node:shared", {
+      include: having("shared"),
+      isolate: false,
+      execArgv: sharedFlags,
+    }),
+    suiteProject("node:alone", { include: having("alone") }),
+    sourceProject("node:source", {
+      include: having("source"),
+      globalSetup: "tools/test/build.mjs",
+    }),
+  ];
 }
 
-export default defineConfig(({ mode }) => ({
-  test: {
-    // Tests spend about half of their time waiting, so use more workers than cores.
-    maxWorkers: Math.min(10, availableParallelism() + 2),
-    sequence: { sequencer: LongestFirst },
-    teardownTimeout: patience.timeout,
-    slowTestThreshold: 3_000,
-    ...(mode === "compiled"
-      ? { projects: [project("shared"), project("alone"), project("source")] }
-      : { ...common, include: tests }),
-  },
-}));
+function sourceProjects() {
+  return [
+    sourceProject("node:source", {
+      include: tests.filter((path) => kindOf(path) !== "process"),
+      globalSetup: "tools/test/first-build.mjs",
+    }),
+    sourceProject("node:programs", {
+      include: tests.filter((path) => kindOf(path) === "process"),
+      globalSetup: "tools/test/build.mjs",
+    }),
+  ];
+}
+
+const suiteFiles = suites.map((name: string) => join(root, "test", name, "projects.mjs"));
+
+export default defineConfig(async ({ mode }) => {
+  const selection = modes[mode];
+  if (selection) process.env.PORTAL_TEST_LENGTH = selection.length;
+  const namesProjects = process.argv.some((word) => word.startsWith("--project"));
+  const others = [];
+  for (const file of namesProjects ? suiteFiles.filter(existsSync) : [])
+    others.push(...(await import(pathToFileURL(file).href)).default);
+  return {
+    test: {
+      projects: [...(selection ? compiledProjects(selection.files) : sourceProjects()), ...others],
+      // Tests spend about half of their time waiting, so use more workers than cores.
+      maxWorkers: Math.min(10, availableParallelism() + 2),
+      sequence: { sequencer: LongestFirst },
+      reporters: [mode === "quick" ? "dot" : "default"],
+      teardownTimeout: patience.timeout,
+      slowTestThreshold: 3_000,
+    },
+  };
+});

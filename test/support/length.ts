@@ -1,11 +1,14 @@
 // Selects the length of tests that can run for any amount of time. It is "short" in `npm test`,
-// "full" in CI or when a test is run by name, and "long" in `npm run test:long`. The test runner
+// "full" in CI or when a test is run by name, and "long" in `npm run test:long`. vitest.config.ts
 // recognizes such a test by its import of this file.
 
 const length = process.env.PORTAL_TEST_LENGTH ?? "full";
 
 export const isShort = length === "short";
 export const isLong = length === "long";
+
+/** The first seed of a randomized test. A release run draws a new one, and prints it. */
+export const firstSeed = Number(process.env.PORTAL_TEST_SEED ?? 1);
 
 /** Returns the value for this run's length. `long` defaults to `full`. */
 export function byLength<Value>(values: { short: Value; full: Value; long?: Value }): Value {

@@ -1,5 +1,4 @@
-// Tests an interrupted run. It starts the runner on this same file, whose inner tests then pass,
-// fail and hang.
+// Tests an interrupted run. It starts the runner on this same file, whose inner test then hangs.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -9,18 +8,11 @@ import { systemProcesses } from "../../src/io/process/processes.ts";
 import { root, run } from "../support.mjs";
 
 if (process.env.PORTAL_TEST_HANG) {
-  test("passes", () => {});
-  test("fails", () => expect(1).toBe(2));
-  test("hangs", async ({ annotate }) => {
-    // Vitest sends results in batches, and holds a batch until the next event if its timer fires a
-    // millisecond early. An annotation sends the batch at once.
-    await annotate("The test is about to hang.");
+  test("hangs", async () => {
     // Imitate the worker of a dead agent, which is an orphan in its own process group.
     const orphan = ["-c", "sleep 600 >/dev/null 2>&1 & echo $!"];
     const { output } = await run("sh", orphan, { capture: true, detached: true });
     const bare = spawn("/bin/sleep", ["600"], { env: {}, detached: true });
-    const hasNoted = () => run("grep", ["-q", "failed", process.env.PORTAL_TEST_JOURNAL]);
-    await expect.poll(hasNoted).toMatchObject({ status: 0 });
     console.log(`hangs with ${JSON.stringify([tmpdir(), process.pid, bare.pid, Number(output)])}`);
     await once(bare, "exit");
   });
@@ -28,34 +20,33 @@ if (process.env.PORTAL_TEST_HANG) {
   test.runIf(existsSync("/proc")).for([
     ["SIGINT", 130],
     ["SIGTERM", 143],
-  ])(
-    "on %s, a run reports its results so far and leaves no processes or files",
-    async ([signal, status]) => {
-      const bystander = spawn("sleep", ["600"]);
-      const runner = spawn(process.execPath, ["tools/test.mjs", import.meta.filename], {
+  ])("on %s, a run leaves no processes or files", async ([signal, status]) => {
+    const bystander = spawn("sleep", ["600"]);
+    const runner = spawn(
+      process.execPath,
+      ["tools/test.mjs", "--reporter=default", import.meta.filename],
+      {
         cwd: root,
         env: { ...process.env, PORTAL_TEST_HANG: "1" },
-      });
-      onTestFinished(() => {
-        for (const child of [bystander, runner]) child.kill();
-      });
-      let output = "";
-      runner.stdout.on("data", (chunk) => {
-        output += chunk;
-      });
-      const hanging = /hangs with (\[.*\])/;
-      await expect.poll(() => output).toMatch(hanging);
-      const [folder, ...pids] = JSON.parse(hanging.exec(output)[1]);
+      },
+    );
+    onTestFinished(() => {
+      for (const child of [bystander, runner]) child.kill();
+    });
+    let output = "";
+    runner.stdout.on("data", (chunk) => {
+      output += chunk;
+    });
+    const hanging = /hangs with (\[.*\])/;
+    await expect.poll(() => output).toMatch(hanging);
+    const [folder, ...pids] = JSON.parse(hanging.exec(output)[1]);
 
-      runner.kill(signal);
-      expect(await once(runner, "close")).toEqual([status, null]);
-      expect(output).toContain("> fails: expected 1 to be 2");
-      expect(output).toContain("not finished: tools/test/interrupted.process.test.mjs");
-      expect(output).toMatch(/interrupted by .*\n1 passed, 1 failed\n$/);
-      const processes = systemProcesses();
-      for (const pid of pids) await expect.poll(() => processes.startTimeOf(pid)).toBeUndefined();
-      expect(await processes.startTimeOf(bystander.pid)).toBeDefined();
-      expect(existsSync(folder)).toBe(false);
-    },
-  );
+    runner.kill(signal);
+    expect(await once(runner, "close")).toEqual([status, null]);
+    expect(output).toContain(`interrupted by ${signal}`);
+    const processes = systemProcesses();
+    for (const pid of pids) await expect.poll(() => processes.startTimeOf(pid)).toBeUndefined();
+    expect(await processes.startTimeOf(bystander.pid)).toBeDefined();
+    expect(existsSync(folder)).toBe(false);
+  });
 }

@@ -18,9 +18,14 @@ const kindOfImport = new Map([
   ["src/store/server/start-server.ts", "member"],
 ]);
 
+/** The folders of test/ whose tests need more than Node. Each declares its own Vitest projects. */
+export const suites = ["interop", "install", "platforms", "deploy", "soak"];
+
 /** Reports whether a file is one of the tests that need only Node. */
 export function isTestFile(path) {
-  return /\.test\.(?:ts|mjs)$/.test(path) && !/^test\/(?:interop|install)\//.test(path);
+  return (
+    /\.test\.(?:ts|mjs)$/.test(path) && !suites.some((name) => path.startsWith(`test/${name}/`))
+  );
 }
 
 /** Reports whether a file is a test or a test helper. */

@@ -1,9 +1,9 @@
-// Lists the tests that cannot run on Windows, with the reasons. The runner omits whole files and
-// prints why, and skip-posix.mjs skips single tests.
+// Lists the tests that cannot run on Windows, with the reasons. vitest.config.ts omits whole
+// files, and skip-posix.mjs skips single tests.
 import { kindOf } from "./kinds.mjs";
 
 /** The process tests that use neither a shell nor signals. */
-const portableProcessTests = ["tools/docs/"];
+const portableProcessTests = ["tools/docs/", "tools/source-checks."];
 
 /** For each reason, the start of a file's path and then parts of test titles. No title means all. */
 export const posixTests = {
@@ -50,17 +50,4 @@ export function posixReason(path, title = "") {
     path.startsWith(`${start}test.`) &&
     (titles.length === 0 || titles.some((part) => title.includes(part)));
   return Object.keys(posixTests).find((reason) => posixTests[reason].some(matches));
-}
-
-/** Returns the test files that run on Windows, and one line about each reason to skip tests. */
-export function withoutPosixTests(files) {
-  const notes = new Set();
-  for (const file of files) {
-    const entry = Object.entries(posixTests).find(([, tests]) =>
-      tests.some(([start]) => file.startsWith(`${start}test.`)),
-    );
-    const reason = posixReason(file) ?? entry?.[0];
-    if (reason !== undefined) notes.add(`some tests are skipped on Windows because ${reason}`);
-  }
-  return { files: files.filter((file) => posixReason(file) === undefined), notes: [...notes] };
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { root } from "../support.mjs";
-import { posixReason, posixTests, withoutPosixTests } from "./posix-tests.mjs";
+import { posixReason, posixTests } from "./posix-tests.mjs";
 import { Repository } from "./repository.mjs";
 
 test("every test that Windows skips exists", () => {
@@ -14,12 +14,8 @@ test("every test that Windows skips exists", () => {
 
 test("Windows omits process tests and skips single tests, each with a reason", () => {
   const wal = "src/store/wal/wal.test.ts";
-  const { files, notes } = withoutPosixTests([wal, "test/start.process.test.ts"]);
-  expect(files).toEqual([wal]);
-  expect(notes).toEqual([
-    expect.stringContaining("POSIX paths"),
-    expect.stringContaining("signals"),
-  ]);
+  expect(posixReason(wal)).toBeUndefined();
+  expect(posixReason("test/start.process.test.ts")).toContain("signals");
   expect(posixReason(wal, "reports a truncated or missing segment")).toContain("POSIX paths");
   expect(posixReason(wal, "another test")).toBeUndefined();
 });

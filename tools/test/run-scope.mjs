@@ -15,7 +15,6 @@ import { root, say } from "../support.mjs";
 export class RunScope {
   /** The name is short because socket paths inside it are limited to about 100 bytes. */
   folder = mkdtempSync(join(tmpdir(), "pt"));
-  isEnded = false;
   #children = new Set();
 
   constructor() {
@@ -23,29 +22,22 @@ export class RunScope {
     chmodSync(this.folder, 0o711);
   }
 
-  /**
-   * Runs a command and resolves to `{ status, output }`. Output is shown unless `capture` is set.
-   */
-  async run([program, ...words], { capture = false, env } = {}) {
-    const stream = capture ? "pipe" : "inherit";
+  /** Runs a command and resolves to its exit status, which is null if a signal ended it. */
+  async run([program, ...words]) {
     const child = spawn(program, words, {
       cwd: root,
-      env: { ...process.env, ...env, TMPDIR: this.folder, ...(isWindows && { TEMP: this.folder }) },
-      stdio: ["ignore", stream, stream],
+      env: { ...process.env, TMPDIR: this.folder, ...(isWindows && { TEMP: this.folder }) },
+      stdio: ["ignore", "inherit", "inherit"],
       // Only the runner may receive Ctrl-C. Servers that received it would fail their tests.
       // On Windows, a detached process would lose the console that it prints to.
       detached: !isWindows,
     });
-    const chunks = [];
-    child.stdout?.on("data", (chunk) => chunks.push(chunk));
-    child.stderr?.on("data", (chunk) => chunks.push(chunk));
     this.#children.add(child);
     const [status] = await once(child, "close").finally(() => this.#children.delete(child));
-    return { status, output: Buffer.concat(chunks).toString() };
+    return status;
   }
 
   endProcesses() {
-    this.isEnded = true;
     // On Windows, each Node process takes its children with it.
     if (isWindows) return void [...this.#children].map((child) => child.kill());
     const groups = [...this.#children].map(({ pid }) => -pid);

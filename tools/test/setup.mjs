@@ -2,6 +2,9 @@
 import { readFileSync } from "node:fs";
 import { expect } from "vitest";
 
+// The gRPC tests must not depend on a file that this machine's environment names.
+delete process.env.GRPC_DEFAULT_SSL_ROOTS_FILE_PATH;
+
 // Vitest compares buffers byte by byte in JavaScript. This tester recognizes equal ones with one
 // native call, and leaves all other cases to Vitest. A shared process must add it only once.
 const hasTester = Symbol.for("portal.hasBufferTester");

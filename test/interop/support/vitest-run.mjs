@@ -19,7 +19,7 @@ export async function runTests(name, paths, env) {
     const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${file}`];
     // Run one file at a time, because the files share one server and other suites share the
     // machine.
-    const args = [vitest, "run", "--mode=compiled", "--maxWorkers=1", ...reporters, ...paths];
+    const args = [vitest, "run", "--mode=all", "--maxWorkers=1", ...reporters, ...paths];
     const { status } = await run(process.execPath, args, { env: { ...process.env, ...env } });
     const { numPassedTests: passed, numFailedTests } = JSON.parse(readFileSync(file, "utf8"));
     const failed = numFailedTests || (status === 0 && passed > 0 ? 0 : 1);

@@ -1,0 +1,47 @@
+// The settings that all Vitest projects share.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { patience } from "../../src/base/testing/patience.ts";
+import { isWindows, withSlashes } from "../platform.mjs";
+import { root } from "../support.mjs";
+import { compiledModules } from "./compiled-modules.mjs";
+
+const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+const distFolder = new RegExp(`^${withSlashes(join(root, "dist/")).replace(/\W/g, "\\$&")}`);
+
+/**
+ * Returns a project whose tests import the compiled modules. It builds them before its own
+ * `globalSetup` runs. `options` are Vitest's test options.
+ */
+export function suiteProject(name, { globalSetup = [], ...options }) {
+  return {
+    ...sourceProject(name, {
+      ...options,
+      globalSetup: ["tools/test/build.mjs", globalSetup].flat(),
+    }),
+    plugins: [compiledModules(manifest)],
+  };
+}
+
+/** Returns a project whose tests import the sources. */
+export function sourceProject(name, options) {
+  return {
+    test: {
+      name,
+      pool: "forks",
+      setupFiles: ["tools/test/setup.mjs", ...(isWindows ? ["tools/test/skip-posix.mjs"] : [])],
+      // Keeps the transformed files between runs.
+      experimental: { fsModuleCache: true },
+      // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
+      testTimeout: 600_000,
+      hookTimeout: 300_000,
+      expect: { poll: patience },
+      chaiConfig: { truncateThreshold: 400 },
+      // Loading extra CA certificates adds 50 ms to every start of Node. A project whose tests
+      // download packages overrides this with `env: {}`.
+      env: { NODE_EXTRA_CA_CERTS: "" },
+      server: { deps: { external: [distFolder] } },
+      ...options,
+    },
+  };
+}
