@@ -4,8 +4,8 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "../../test/support/free-ports.mjs";
-import { waitFor } from "../../test/support/scheduler.mjs";
 import { spawnServer } from "../../test/support/servers.mjs";
+import { until } from "../../test/support/until.mjs";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { capture } from "../support/h2load.mjs";
 import { cpuSeconds } from "../support/process-stats.mjs";
@@ -35,10 +35,7 @@ export async function run(context) {
     if (/Non-2xx|Socket errors/.test(output)) throw new Error(`requests failed:\n${output}`);
     return Number(/(\d+) requests in/.exec(output)[1]);
   };
-  await waitFor(
-    () => load(5, 1).catch(() => 0),
-    () => "the site does not answer",
-  );
+  await until("the site does not answer", () => load(5, 1).catch(() => 0));
   await load(5, context.scaled(6));
   const usedSeconds = () => pids().reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   for (const [row, bytes] of Object.entries(loads)) {

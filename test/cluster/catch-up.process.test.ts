@@ -7,8 +7,9 @@ import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
-import { type Member, type MemberStatus, retry, startCluster } from "../support/cluster.mjs";
+import { type Member, type MemberStatus, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
+import { retry } from "../support/until.mjs";
 
 const writers = 16;
 /** One snapshot is enough, but a leader change on a slow machine can cause a second. */

@@ -3,11 +3,11 @@
 // run on Portal.
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
-import { patienceMs } from "../../src/base/testing/patience.ts";
 import { WriteBatch } from "../../src/store/storage/backend.ts";
 import { LsmDatabaseFiles } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
+import { until } from "../support/until.mjs";
 
 const portals = ["portal", "portal", "portal"] as const;
 const corrupt = 2;
@@ -59,12 +59,10 @@ async function damage(victim: Member, options: Parameters<Member["start"]>[0] = 
 }
 
 async function waitForAlarms(member: Member): Promise<Alarms["alarms"]> {
-  for (let waitedMs = 0; waitedMs < patienceMs; waitedMs += 100) {
+  return until("an alarm is raised", async () => {
     const { alarms } = await member.client.call<Alarms>("alarm", {});
-    if (alarms.length > 0) return alarms;
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
-  return [];
+    return alarms.length > 0 ? alarms : undefined;
+  });
 }
 
 test("the periodic hash check finds the corrupt member, and the cluster rejects further writes", async () => {

@@ -4,11 +4,12 @@
 import { expect, test } from "vitest";
 import { type FailpointName, failpointNames } from "../../src/base/failpoint.ts";
 import { checkHistory } from "../support/check-history.mjs";
-import { type Cluster, type Member, retry, startCluster } from "../support/cluster.mjs";
+import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
 import { isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { electionFlags } from "../support/stretch.ts";
+import { retry } from "../support/until.mjs";
 
 /** More entries than the leader retains, so that a returning member needs a snapshot. */
 const entriesAway = 900;

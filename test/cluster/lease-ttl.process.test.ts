@@ -1,8 +1,9 @@
 // Repeatedly kills the leader of a real cluster. A lease's remaining TTL must not be reset, and a
 // renewal must not be lost.
 import { expect, test } from "vitest";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
+import { retry } from "../support/until.mjs";
 
 const TTL = 3600;
 

@@ -2,9 +2,10 @@
 // request that it has a handler for. test/interop/starting.mjs compares the same results with etcd's.
 
 import { expect, onTestFinished, test } from "vitest";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { byLength } from "../support/length.ts";
 import { runScenario, scenarios } from "../support/starting-member.mjs";
+import { retry } from "../support/until.mjs";
 
 const names = Object.keys(scenarios);
 const alwaysAnswered = ["client", "metrics"].flatMap((port) =>

@@ -4,8 +4,9 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { binary } from "../interop/binaries.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { portalScript } from "../support/servers.mjs";
+import { retry } from "../support/until.mjs";
 import { output } from "./containers.mjs";
 
 const versions = ["3.5", "3.6"];

@@ -13,11 +13,12 @@ import { promisify } from "node:util";
 import { systemDisk as disk } from "../../dist/src/io/disk/disk.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
 import { createChecks } from "../support/checks.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { hasOverlookedOverlap } from "../support/etcd/commands.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
+import { retry } from "../support/until.mjs";
 import { AuthSteps, outcomeOf } from "./auth/auth-steps.mjs";
 import { binary } from "./binaries.mjs";
 

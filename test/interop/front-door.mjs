@@ -22,8 +22,8 @@ import { frontDoorOptions } from "../../dist/src/scheduler/agent/front-door/fron
 import { condaPrograms } from "../deploy/conda.mjs";
 import { createChecks } from "../support/checks.mjs";
 import { freePorts } from "../support/free-ports.mjs";
-import { waitFor } from "../support/scheduler.mjs";
 import { spawnServer } from "../support/servers.mjs";
+import { until } from "../support/until.mjs";
 import { checkSharing } from "./front-door/shared-doors.mjs";
 import { checkSettings } from "./front-door/site-settings.mjs";
 import { ensurePackages } from "./packages.mjs";
@@ -123,7 +123,7 @@ class Machine {
       const state = this.#reports.get(worker)?.addresses[0];
       return state ? (state.error?.message ?? state.warning ?? "") : "no report";
     };
-    return waitFor(() => pattern.test(problem()), problem, patienceMs);
+    return until(problem, () => pattern.test(problem()), patienceMs);
   }
 
   async close() {
@@ -182,10 +182,7 @@ async function startPebble(folder, httpPort, tlsPort, cleanups) {
       get(https, { port: ports[0], ca }),
       get(http, { port: ports[3] }),
     ]);
-  await waitFor(
-    () => ask().catch(() => false),
-    () => "Pebble did not start",
-  );
+  await until("Pebble did not start", () => ask().catch(() => false));
   const [{ body: root }] = await ask();
   return {
     root,
@@ -312,23 +309,15 @@ async function checkChanges(machine, secure, plain) {
   });
   await check("the agent starts Caddy again", async () => {
     await machine.admin.stop();
-    await waitFor(
-      () => machine.reloads > 2,
-      () => "Caddy was not configured",
-      patienceMs,
-    );
-    await waitFor(
-      () => get(https, secure).catch(() => false),
-      () => "no certificate",
-      patienceMs,
-    );
+    await until("Caddy was not configured", () => machine.reloads > 2, patienceMs);
+    await until("no certificate", () => get(https, secure).catch(() => false), patienceMs);
   });
   await check("a domain can give up TLS", async () => {
     await machine.set("shop", "http://shop.example");
     await machine.reports("shop");
-    await waitFor(
+    await until(
+      "it redirects",
       async () => (await get(http, plain("shop.example")).catch(() => ({}))).status === 200,
-      () => "it redirects",
       patienceMs,
     );
   });

@@ -3,7 +3,8 @@
 // same type, labels and buckets.
 import { setTimeout as sleep } from "node:timers/promises";
 import { createChecks } from "../support/checks.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
+import { retry } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
 
 /** Node's runtime metrics and Portal's own metrics have no counterpart in etcd. */

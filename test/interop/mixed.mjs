@@ -7,10 +7,11 @@
 //       --etcd  use etcd in Portal's place, to validate the suite itself
 import { setTimeout as sleep } from "node:timers/promises";
 import { createChecks } from "../support/checks.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { disasters, injectDisasters } from "../support/disasters.mjs";
 import { RecordedLoad, readChanges } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
+import { retry } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
 
 const portal = process.argv.includes("--etcd") ? "etcd" : "portal";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { buildCommit } from "../../tools/build-commit.mjs";
 import { root } from "../../tools/support.mjs";
 import { createChecks } from "../support/checks.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { flipBit, spotIn, zeroWalTail } from "../support/damage.mjs";
 import {
   assertWhole,
@@ -18,6 +18,7 @@ import {
   revealDamage,
 } from "../support/repair.mjs";
 import { Seeded } from "../support/seeded.mjs";
+import { retry } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
 
 const release = "5b1fbb6f2a9586fa1254bebfaa0c1078edd728d6";

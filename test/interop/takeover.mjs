@@ -9,11 +9,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createChecks } from "../support/checks.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { ctl, putLoad, putUsers } from "../support/etcd/snapshot-load.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { freePorts } from "../support/free-ports.mjs";
 import { startEtcd, startPortal } from "../support/servers.mjs";
+import { retry } from "../support/until.mjs";
 import { binary } from "./binaries.mjs";
 
 const root = mkdtempSync(join(tmpdir(), "portal-takeover-"));

@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { MockS3 } from "../../src/operations/backup/s3/testing/mock-s3.ts";
-import { waitFor } from "../support/scheduler.mjs";
+import { until } from "../support/until.mjs";
 import { Client, Portal, prefix } from "./built-package.mjs";
 import { withAgent } from "./deployed-worker.mjs";
 import { differences, patienceMs, releases } from "./releases.mjs";
@@ -144,12 +144,12 @@ test.each(dataDirectories.filter(({ name }) => name === "deployed"))(
       withAgent(endpoints, "current", async (agent) => {
         const worker = (...words) => runPortal(`--endpoints=${endpoints}`, "worker", ...words);
         const serves = (text) =>
-          waitFor(
+          until(
+            () => `no instance serves "${text}":\n${agent.output}`,
             async () => {
               const { instances } = JSON.parse((await worker("show", "web", "-w", "json")).stdout);
               return (await Promise.all(instances.map(pageOf))).includes(text);
             },
-            () => `no instance serves "${text}":\n${agent.output}`,
           );
         await serves("hello from version two\n");
         await worker("rollback", "web", "--no-wait");

@@ -9,13 +9,9 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import type { AgentView, HistoryView, WorkerView } from "../../src/scheduler/commands/api/api.ts";
-import {
-  type Scheduler,
-  type SchedulerProcess,
-  startScheduler,
-  waitFor,
-} from "../support/scheduler.mjs";
+import { type Scheduler, type SchedulerProcess, startScheduler } from "../support/scheduler.mjs";
 import { electionFlags, measureStretch } from "../support/stretch.ts";
+import { until } from "../support/until.mjs";
 
 const etcdBinary = process.env.PORTAL_TEST_ETCD;
 const kind = etcdBinary ? "etcd" : "portal";
@@ -106,9 +102,9 @@ test("an agent that is killed and restarted adopts its workers without restartin
   const agent = agentNamed(agentsOf(before)[0]);
   await agent.kill();
   agent.start();
-  await waitFor(
-    () => agent.output.includes("found kept/"),
+  await until(
     () => agent.output,
+    () => agent.output.includes("found kept/"),
   );
   expect(pidsOf(await scheduler.running("kept"))).toEqual(pidsOf(before));
 });

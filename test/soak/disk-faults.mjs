@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { cpSync, renameSync, rmSync, statSync } from "node:fs";
 import { join, relative } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { retry } from "../support/cluster.mjs";
 import { flipBit, spotIn, spotsOfValues, sstablesOf, zeroWalTail } from "../support/damage.mjs";
 import { cutPower } from "../support/loop-disk.mjs";
 import { flush, readRepairs, revealDamage } from "../support/repair.mjs";
+import { retry } from "../support/until.mjs";
 
 /** How long a round waits for a repair to begin. A flush or a compaction may erase the damage. */
 const discoveryMs = 5_000;

@@ -8,11 +8,12 @@ import { parseArgs } from "node:util";
 import { fail, root } from "../../tools/support.mjs";
 import { HistoryChecker } from "../support/check-history.mjs";
 import { createChecks } from "../support/checks.mjs";
-import { retry, startCluster } from "../support/cluster.mjs";
+import { startCluster } from "../support/cluster.mjs";
 import { prepareLoopDisks } from "../support/loop-disk.mjs";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { assertWhole, flush, runPortal, waitUntilRepaired } from "../support/repair.mjs";
 import { Seeded } from "../support/seeded.mjs";
+import { retry } from "../support/until.mjs";
 import { DiskFaults } from "./disk-faults.mjs";
 
 const usage =

@@ -108,4 +108,3 @@ export interface Cluster {
 }
 
 export function startCluster(options: ClusterOptions): Promise<Cluster>;
-export function retry<Result>(action: () => Promise<Result>, timeoutMs?: number): Promise<Result>;

@@ -4,14 +4,13 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "./etcd-client.mjs";
 import { freePorts } from "./free-ports.mjs";
 import { dieWithParent, LoopDisk } from "./loop-disk.mjs";
 import { PeerNetwork } from "./peer-network.mjs";
 import { isHealthy, portalScript, ServerStartError, spawnServer } from "./servers.mjs";
+import { retry, until } from "./until.mjs";
 
-const pollMs = 20;
 /** Only catches hangs. On a busy machine a member can take a hundred times longer to start. */
 const readyTimeoutMs = 120_000;
 
@@ -84,26 +83,17 @@ export class Cluster {
 
   /** Resolves to the leader once a majority agrees on it. */
   async leader(timeoutMs = readyTimeoutMs) {
-    const deadline = performance.now() + timeoutMs;
-    let last = [];
-    while (performance.now() < deadline) {
-      last = await Promise.all(this.running.map((member) => member.tryStatus()));
-      const known = last.filter((status) => status !== undefined);
+    const agreedLeader = async () => {
+      const statuses = await Promise.all(this.running.map((member) => member.tryStatus()));
+      const known = statuses.filter((status) => status !== undefined);
       const highest = Math.max(...known.map((status) => Number(status.raftTerm)));
-      const votes = new Map();
-      for (const { leader, raftTerm } of known) {
-        if (leader === 0n || Number(raftTerm) !== highest) continue;
-        votes.set(leader, (votes.get(leader) ?? 0) + 1);
-      }
-      for (const [id, count] of votes) {
-        const found = this.members.find((member) => member.id === id && member.isRunning);
-        if (found && count > this.members.length / 2) return found;
-      }
-      await sleep(pollMs);
-    }
-    throw new Error(
-      `no leader was elected within ${timeoutMs} ms: ${this.members.map(describeMember)}`,
-    );
+      const current = known.filter(({ raftTerm }) => Number(raftTerm) === highest);
+      const votesFor = (id) =>
+        current.filter(({ leader }) => leader !== 0n && leader === id).length;
+      return this.running.find(({ id }) => votesFor(id) > this.members.length / 2);
+    };
+    const describe = () => `no leader was elected:\n${this.members.map(describeMember).join("\n")}`;
+    return until(describe, agreedLeader, timeoutMs);
   }
 
   async follower() {
@@ -287,17 +277,13 @@ class Member {
   }
 
   async #waitFor(isDone, timeoutMs = readyTimeoutMs) {
-    const deadline = performance.now() + timeoutMs;
-    while (!(await isDone())) {
-      if (!this.isRunning) {
-        const exit = this.lastExit ?? { status: null, signal: null, output: "" };
-        throw new ServerStartError(this.name, exit, exit.output);
-      }
-      if (performance.now() > deadline) {
-        throw new Error(`${this.name} was not ready after ${timeoutMs} ms:\n${this.output}`);
-      }
-      await sleep(pollMs);
-    }
+    const isReady = async () => {
+      if (await isDone()) return true;
+      if (this.isRunning) return false;
+      const exit = this.lastExit ?? { status: null, signal: null, output: "" };
+      throw new ServerStartError(this.name, exit, exit.output);
+    };
+    await until(() => `${this.name} is not ready:\n${this.output}`, isReady, timeoutMs);
   }
 
   async identify() {
@@ -361,20 +347,4 @@ function commandOf(kind, options) {
 
 function describeMember(member) {
   return `${member.name} ${member.isRunning ? "is running" : "is down"} ${member.output.slice(-400)}`;
-}
-
-/**
- * Retries `action` until it succeeds or the time runs out. For example, a cluster rejects
- * membership changes until its members have been connected for a while.
- */
-export async function retry(action, timeoutMs = readyTimeoutMs) {
-  const deadline = performance.now() + timeoutMs;
-  for (;;) {
-    try {
-      return await action();
-    } catch (error) {
-      if (performance.now() > deadline) throw error;
-      await sleep(200);
-    }
-  }
 }

@@ -167,10 +167,6 @@ export async function listen(server: net.Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-export async function until(isDone: () => unknown): Promise<void> {
-  while (!(await isDone())) await new Promise((resolve) => setTimeout(resolve, 1));
-}
-
 /** Resolves to the text that has arrived once it matches. */
 export async function readUntil(socket: net.Socket, pattern: RegExp): Promise<string> {
   let seen = "";

@@ -4,8 +4,8 @@ import { execFile } from "node:child_process";
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "../../dist/src/index.js";
-import { retry } from "./cluster.mjs";
 import { portalScript } from "./servers.mjs";
+import { retry } from "./until.mjs";
 
 /** Only catches hangs. */
 const patienceMs = 120_000;

@@ -59,8 +59,3 @@ export interface Scheduler {
 }
 
 export function startScheduler(options?: SchedulerOptions): Promise<Scheduler>;
-export function waitFor(
-  isDone: () => boolean | Promise<boolean>,
-  explain: () => string,
-  timeoutMs?: number,
-): Promise<void>;

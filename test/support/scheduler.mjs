@@ -6,13 +6,12 @@ import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { root, run } from "../../tools/support.mjs";
 import { startCluster } from "./cluster.mjs";
 import { freePorts } from "./free-ports.mjs";
 import { mainScript, spawnServer } from "./servers.mjs";
+import { until } from "./until.mjs";
 
-const pollMs = 50;
 const patienceMs = 180_000;
 
 /** Resolves when every agent has registered and every Transfer answers. See SchedulerOptions in scheduler.d.mts. */
@@ -68,9 +67,9 @@ class Scheduler {
     }
     // Start the agents first, so that they precede the Transfers in the planner election.
     for (const agent of this.agents) agent.start();
-    await waitFor(
-      async () => (await this.#candidates()).length === (agentsPlan ? agents : 0),
+    await until(
       () => this.agents.map(({ output }) => output).join("\n"),
+      async () => (await this.#candidates()).length === (agentsPlan ? agents : 0),
     );
     for (const transfer of this.transfers) transfer.start();
     await Promise.all(this.transfers.map((transfer) => this.waitUntilServing(transfer)));
@@ -85,10 +84,10 @@ class Scheduler {
   async waitUntilServing(transfer) {
     const isThere = () => fetch(`${transfer.url}/manage/workers`).then(({ ok }) => ok);
     const explain = () => `${transfer.name} does not answer: ${transfer.output}`;
-    await waitFor(async () => {
+    await until(explain, async () => {
       if (!transfer.isRunning) throw new Error(explain());
       return isThere().catch(() => false);
-    }, explain);
+    });
   }
 
   /**
@@ -120,13 +119,13 @@ class Scheduler {
    */
   async until(path, isDone, timeoutMs = patienceMs) {
     let last;
-    await waitFor(
+    await until(
+      () =>
+        `${path} did not reach the expected state: ${last?.stack ?? JSON.stringify(last, null, 1)}`,
       async () => {
         last = await this.call("GET", path).catch((error) => error);
         return !(last instanceof Error) && isDone(last);
       },
-      () =>
-        `${path} did not reach the expected state: ${last?.stack ?? JSON.stringify(last, null, 1)}`,
       timeoutMs,
     );
     return last;
@@ -160,16 +159,13 @@ class Scheduler {
   /** Resolves to the agent or Transfer that is the current planner. */
   async planner() {
     let found;
-    await waitFor(
-      async () => {
-        const [name] = await this.#candidates();
-        found = this.parts.find(
-          (part) => part.isRunning && name?.endsWith(part.port ? `:${part.port}` : ` ${part.name}`),
-        );
-        return found !== undefined;
-      },
-      () => "no planner was elected",
-    );
+    await until("no planner was elected", async () => {
+      const [name] = await this.#candidates();
+      found = this.parts.find(
+        (part) => part.isRunning && name?.endsWith(part.port ? `:${part.port}` : ` ${part.name}`),
+      );
+      return found !== undefined;
+    });
     return found;
   }
 
@@ -232,15 +228,5 @@ class SchedulerProcess {
 
   async end() {
     await this.#server?.terminate(20_000);
-  }
-}
-
-/** Polls until `isDone` returns true. On timeout, rejects with the message from `explain`. */
-export async function waitFor(isDone, explain, timeoutMs = patienceMs) {
-  const deadline = performance.now() + timeoutMs;
-  while (!(await isDone())) {
-    if (performance.now() > deadline)
-      throw new Error(`timed out after ${timeoutMs} ms: ${explain()}`);
-    await sleep(pollMs);
   }
 }

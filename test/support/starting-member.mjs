@@ -5,11 +5,12 @@ import { execFile } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { retry, startCluster } from "./cluster.mjs";
+import { startCluster } from "./cluster.mjs";
 import { connect } from "./etcd-client.mjs";
 import { freePorts } from "./free-ports.mjs";
 import { probeMember, secretKey, withheld } from "./probe-member.mjs";
 import { portalScript } from "./servers.mjs";
+import { retry } from "./until.mjs";
 
 const args = ["--bcrypt-cost=4", "--enable-pprof", "--strict-reconfig-check=false"];
 const shortLog = ["--snapshot-count=5", "--snapshot-catchup-entries=2"];

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** Only a failing test waits this long, so it is sized for the busiest machine. */
-const patienceMs = 120_000;
+const patienceMs = 180_000;
 
 /**
  * Resolves to the first truthy result of `condition()`. If the time runs out, the error names `what`,
@@ -16,7 +16,7 @@ export async function until(what, condition, timeoutMs = patienceMs) {
     if (result) return result;
     if (performance.now() > deadline) {
       const description = typeof what === "function" ? await what() : what;
-      throw new Error(`Timed out after ${timeoutMs} ms while waiting for this: ${description}`);
+      throw new Error(`Gave up waiting after ${timeoutMs} ms: ${description}`);
     }
     await backOff(attempts, 50);
   }

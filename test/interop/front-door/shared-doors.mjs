@@ -9,7 +9,7 @@ import { CaddyStorage } from "../../../dist/src/scheduler/agent/front-door/caddy
 import { keys, prefixes } from "../../../dist/src/scheduler/shared/model/keys.js";
 import { MemoryStore } from "../../../dist/src/scheduler/shared/store/testing/memory-store.js";
 import { makeSelfSigned } from "../../../dist/src/store/config/tls/self-signed.js";
-import { waitFor } from "../../support/scheduler.mjs";
+import { until } from "../../support/until.mjs";
 
 const dayMs = 86_400_000;
 const patienceMs = 50_000;
@@ -28,7 +28,7 @@ async function agreeOn(servername, machines, ca) {
     serials = await Promise.all(machines.map(serialOf));
     return new Set(serials).size === 1 && /^\w+$/.test(serials[0]);
   };
-  await waitFor(isAgreed, () => serials.join(), patienceMs);
+  await until(() => serials.join(), isAgreed, patienceMs);
 }
 
 /** Stores a certificate that is due for renewal but not overdue, and returns its text. */
@@ -51,7 +51,7 @@ export async function checkSharing(check, { open, pebble }) {
     await machine.restartAgent();
     await machine.set(domain, domain);
     machines.push(machine);
-    await waitFor(() => store.read([prefixes.doors]).entries.length === machines.length, String);
+    await until(String, () => store.read([prefixes.doors]).entries.length === machines.length);
     await machine.reports(domain);
   };
   const serve = (domain) => Promise.all(machines.map((it) => it.set(domain, domain)));

@@ -17,7 +17,7 @@ import {
   publicNameOf,
 } from "../../../dist/src/scheduler/agent/releases/public-files.js";
 import { ReleaseFiles } from "../../../dist/src/scheduler/agent/releases/release-files.js";
-import { waitFor } from "../../support/scheduler.mjs";
+import { until } from "../../support/until.mjs";
 
 const host = "127.0.0.1";
 const page = "<p>Some text that is long enough to compress.</p>\n".repeat(100);
@@ -265,10 +265,7 @@ export async function checkSettings(check, { machine, other, ca }) {
     await machine.reports("old");
     assert.equal(machine.reloads, 1);
     await set({ compress: true });
-    await waitFor(
-      () => machine.reloads === 2,
-      () => "Caddy was not configured",
-    );
+    await until("Caddy was not configured", () => machine.reloads === 2);
   });
   await checkCompression(check, machine);
   await checkFiles(check, machine, other);
@@ -280,10 +277,7 @@ export async function checkSettings(check, { machine, other, ca }) {
     const [path, { port }] = ["//a%20b?c={env.HOME}", machine.options.https];
     const headers = { Host: `www.bare.example:${port}` };
     const ask = () => read(https.get({ host, port, path, headers, ca, agent: false }));
-    await waitFor(
-      () => ask().catch(() => false),
-      () => "no certificate",
-    );
+    await until("no certificate", () => ask().catch(() => false));
     const { status, headers: sent } = await ask();
     assert.deepEqual([status, sent.location], [308, `https://bare.example:${port}${path}`]);
   });

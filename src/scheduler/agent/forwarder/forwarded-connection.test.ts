@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import net from "node:net";
 import { buffer, text } from "node:stream/consumers";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import {
   allWays,
   Forwarding,
@@ -12,9 +12,9 @@ import {
   head,
   listen,
   readUntil,
-  until,
 } from "../../../../test/support/forwarding.ts";
 import { freePorts } from "../../../../test/support/free-ports.mjs";
+import { patience } from "../../../base/testing/patience.ts";
 
 describe.each(allWays)("through a %s", (way) => {
   const open = () => Forwarding.open(way);
@@ -327,7 +327,7 @@ describe("only a plain port", () => {
     client.on("data", (chunk) => {
       seen += chunk;
     });
-    await until(() => seen.length >= bytes.length);
+    await vi.waitUntil(() => seen.length >= bytes.length, patience);
     expect(seen).toBe(bytes);
     door.set("echo", 1, { state: "draining" });
     door.clock.advance(3_600_000);
@@ -357,7 +357,7 @@ describe("only a plain port", () => {
     await second.add("a");
     expect(second.report?.addresses).toMatchObject([{ error: { code: "EADDRINUSE" } }]);
     await first.close();
-    await second.passUntil(until(() => !second.report?.addresses[0]?.error));
+    await second.passUntil(vi.waitUntil(() => !second.report?.addresses[0]?.error, patience));
     expect(await second.ask()).toBe("a");
   });
 });

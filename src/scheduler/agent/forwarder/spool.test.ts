@@ -3,15 +3,15 @@
 import { once } from "node:events";
 import type { RequestListener, ServerResponse } from "node:http";
 import { buffer, text } from "node:stream/consumers";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import {
   allWays,
   Forwarding,
   head,
   readUntil,
   siteWays,
-  until,
 } from "../../../../test/support/forwarding.ts";
+import { patience } from "../../../base/testing/patience.ts";
 import { Spool, SpoolSpace } from "./spool.ts";
 
 /** Larger than the socket buffers on the way. */
@@ -108,7 +108,7 @@ describe.each(allWays)("through a %s", (way) => {
       }),
     );
     const reply = await door.start();
-    const sent = until(() => isSent);
+    const sent = vi.waitUntil(() => isSent, patience);
     await (isSerial ? sent : door.passUntil(sent));
     instance.set("draining");
     await door.drained();

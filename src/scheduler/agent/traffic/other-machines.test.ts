@@ -13,10 +13,10 @@ import {
   host,
   listen,
   readUntil,
-  until,
 } from "../../../../test/support/forwarding.ts";
 import { freePorts } from "../../../../test/support/free-ports.mjs";
 import { silentLogger as log } from "../../../base/log/logger.ts";
+import { patience } from "../../../base/testing/patience.ts";
 import { systemNetwork as network } from "../../../io/net/network.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { type EndpointRecord, placeholderRecord } from "../../shared/model/endpoint-records.ts";
@@ -37,11 +37,13 @@ async function remote(server: net.Server, more: Partial<EndpointRecord> = {}) {
   table.update([{ id: "far", agent: "far", worker: "web", record, modRevision: 1 }]);
   onTestFinished(async () => void (await Promise.all([table.close(), clock.pass(3_000)])));
   const connects = () => network.connect({ host: there.host, port: tunnel.port });
-  await until(() =>
-    connects().then(
-      (it) => it.destroy() ?? true,
-      () => false,
-    ),
+  await vi.waitUntil(
+    () =>
+      connects().then(
+        (it) => it.destroy() ?? true,
+        () => false,
+      ),
+    patience,
   );
   return { port, fields, table, clock };
 }
@@ -124,7 +126,7 @@ describe.each(allWays)("through a %s", (way) => {
     isUp = false;
     const get = door.ask();
     const post = door.start({ method: "POST" }).then((it) => `${it.statusCode}`, String);
-    await until(() => received === 2);
+    await vi.waitUntil(() => received === 2, patience);
     const heal = silence();
     await door.add("near");
     await door.clock.pass(4_000);
@@ -135,7 +137,10 @@ describe.each(allWays)("through a %s", (way) => {
     for (let i = 0; i < 3; i++) expect(await door.ask()).toBe("near");
     heal();
     isUp = true;
-    await until(() => door.clock.pass(500).then(async () => (await door.ask()) === "far"));
+    await vi.waitUntil(
+      () => door.clock.pass(500).then(async () => (await door.ask()) === "far"),
+      patience,
+    );
   });
 });
 
@@ -170,7 +175,7 @@ test("another protocol speaks first, survives a partition and half-closes", asyn
   // A forwarder that has been replaced stays until its tunnels have closed.
   expect(table.shedConnections()).toBeGreaterThan(0);
   expect(await text(socket.end("bye"))).toBe("bye");
-  await until(() => table.shedConnections() === 0);
+  await vi.waitUntil(() => table.shedConnections() === 0, patience);
 });
 
 test("a tunnel serves no client without TLS", async () => {
