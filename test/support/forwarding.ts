@@ -26,6 +26,7 @@ import type {
 } from "../../src/scheduler/shared/model/endpoint-records.ts";
 import type { Site } from "../../src/scheduler/shared/model/site.ts";
 import { freePorts } from "./free-ports.mjs";
+import { until } from "./until.mjs";
 
 export type Way = "plain port" | "site port" | "domain";
 export const siteWays: Way[] =
@@ -50,9 +51,9 @@ export class Forwarding {
   static async open(way: Way, site: Site = { sticky: false }, port?: number): Promise<Forwarding> {
     const forwarding = new Forwarding(way, site, port ?? ((await freePorts(1))[0] as number));
     forwarding.set("starting", 1, { state: "unready" });
-    await until(() => forwarding.report?.addresses.length);
+    await until("the forwarder reports its address", () => forwarding.report?.addresses.length);
     const connects = () => network.connect(forwarding.#target).then((it) => it.destroy() ?? true);
-    if (way === "domain") await until(() => connects().catch(() => false));
+    if (way === "domain") await until("the listener accepts", () => connects().catch(() => false));
     return forwarding;
   }
 
@@ -157,7 +158,7 @@ export class Forwarding {
   /** Lets a site's draining instances stop lingering, and waits until none has a connection. */
   async drained(): Promise<void> {
     this.clock.advance(3_000);
-    await until(() => this.report?.busy.length === 0);
+    await until("no instance is busy", () => this.report?.busy.length === 0);
   }
 }
 

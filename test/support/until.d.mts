@@ -1,3 +1,5 @@
+// The types of until.mjs.
+
 export function until<Result>(
   what: string | (() => string | Promise<string>),
   condition: () => Result | Promise<Result>,
