@@ -134,8 +134,8 @@ function checkImports(path, text, folder) {
     const message = specifier.startsWith(".")
       ? folderProblem(path, folder, specifier, typeOnly)
       : specifier.startsWith("node:")
-        ? nodeProblem(folder, specifier, typeOnly)
-        : packageProblem(folder, specifier, typeOnly);
+        ? nodeProblem(path, folder, specifier, typeOnly)
+        : packageProblem(path, folder, specifier, typeOnly);
     if (message) problems.push({ path, line, message });
   }
   return problems;
@@ -203,20 +203,20 @@ function subfolderOf(path, folder) {
   return parts.length === 1 ? "" : parts[0];
 }
 
-function nodeProblem(folder, specifier, typeOnly) {
+function nodeProblem(path, folder, specifier, typeOnly) {
   if (typeOnly) return undefined;
   if (pureFolders.includes(folder)) {
     return `src/${folder} is pure and may not import ${specifier}; take what it gives as an argument`;
   }
   for (const [pattern, owners, advice] of nodeModuleOwners) {
-    if (pattern.test(specifier) && !owners.includes(folder)) {
+    if (pattern.test(specifier) && !isOwned(path, owners)) {
       return `src/${folder} may not import ${specifier}: ${advice}`;
     }
   }
   return undefined;
 }
 
-function packageProblem(folder, specifier, typeOnly) {
+function packageProblem(path, folder, specifier, typeOnly) {
   const name = specifier
     .split("/")
     .slice(0, specifier.startsWith("@") ? 2 : 1)
@@ -225,8 +225,15 @@ function packageProblem(folder, specifier, typeOnly) {
   if (owners === undefined) {
     return `the package ${name} is not one that src/ may use; see packageOwners in tools/tidy/layers.mjs`;
   }
-  if (typeOnly || owners.includes(folder)) return undefined;
+  if (typeOnly || isOwned(path, owners)) return undefined;
   return `src/${folder} may not import ${name}; it belongs to src/${owners.join(", src/")}`;
+}
+
+/** An owner is a layer, or a folder at any depth inside one. */
+export function isOwned(path, owners) {
+  return owners.some((owner) =>
+    owner in layers ? owner === folderOf(path) : path.startsWith(`src/${owner}/`),
+  );
 }
 
 function checkPurity(path, text, folder) {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { checkCycles } from "./cycles.mjs";
-import { checkFile, checkInsides, maxLines } from "./rules.mjs";
+import { checkFile, checkInsides, isOwned, maxLines } from "./rules.mjs";
 import { codeOnly, importsOf } from "./source-text.mjs";
 
 const header = "// A header that says what the file owns.\n";
@@ -87,6 +87,13 @@ describe("imports", () => {
     expect(messages("src/store/raft/a.ts", 'import { hash } from "node:crypto";\n')).toHaveLength(
       1,
     );
+  });
+
+  it("lets a layer, or a folder inside one, own a package", () => {
+    expect(isOwned("src/rpc/grpc/client/a.ts", ["rpc"])).toBe(true);
+    expect(isOwned("src/rpc/frames/a.ts", ["rpc"])).toBe(false);
+    expect(isOwned("src/rpc/grpc/schema/deep/a.ts", ["rpc/grpc/schema"])).toBe(true);
+    expect(isOwned("src/rpc/grpc/schemas/a.ts", ["rpc/grpc/schema"])).toBe(false);
   });
 
   it("rejects a folder that is missing from the table", () => {
