@@ -3,6 +3,7 @@
 // machine with the same sources.
 
 import { type ChildProcess, fork } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import type { Violation } from "./checkers/history.ts";
@@ -24,13 +25,15 @@ const usage = `Usage:
   npm run sim -- --seed N               run one seed and, if it fails, print the end of its event log
   npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
-  npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
+  npm run sim -- --hours H              run for H hours
   npm run sim -- --ci                   run the seeds for a change: 3,000 Raft groups, 230 clusters, 150 schedulers, 150 client runs, 200 apps
   npm run sim -- --release              run 5,000 Raft groups, 700 clusters, 600 schedulers, 500 client runs and 2,000 apps
   npm run sim -- --long                 run 12,000 Raft groups, 4,000 clusters, 2,000 schedulers, 3,000 client runs, 10,000 apps and the sweep
   npm run sim -- --member N             run seed N of the single-member power failure simulation
   npm run sim -- --model [--help]       explore every state of small clusters with the model checker
 
+  --from N    the first seed of --hours, --ci, --release or --long. The default is PORTAL_TEST_SEED
+              if that is set. Otherwise --release draws one, and the others start at 1
   --raft      simulate groups of bare Raft cores instead of whole clusters
   --repair    also damage the files of up to all members, or their logs with --raft
   --scheduler simulate the scheduler's agents and planners on an in-memory store
@@ -41,7 +44,7 @@ const usage = `Usage:
   --rest      with --ci, --release or --long, omit the first seeds, which npm run test:all runs
   --jobs J    number of parallel processes (default: one per core)`;
 
-const lastSeeds = {
+const seedCounts = {
   ci: {
     raft: 2000,
     raftRepair: 1000,
@@ -187,7 +190,8 @@ async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; fai
   const seconds = (Date.now() - startedMs) / 1000;
   const done = counts.passed + counts.failed;
   const perSeed = (1000 * seconds) / Math.max(1, done);
-  print(`${work.kind}: ${seconds.toFixed(0)} s, ${perSeed.toFixed(1)} ms per seed`);
+  const seeds = `${done} seeds from ${work.from}`;
+  print(`${work.kind}: ${seeds}, ${seconds.toFixed(0)} s, ${perSeed.toFixed(1)} ms per seed`);
   print(`  ${JSON.stringify(total)}`);
   return counts;
 }
@@ -226,7 +230,7 @@ function readOptions() {
       seed: { type: "string" },
       seeds: { type: "string" },
       hours: { type: "string" },
-      from: { type: "string", default: "1" },
+      from: { type: "string" },
       jobs: { type: "string", default: String(availableParallelism()) },
       job: { type: "string" },
       raft: { type: "boolean", default: false },
@@ -243,11 +247,16 @@ function readOptions() {
       help: { type: "boolean", short: "h", default: false },
     },
   });
-  for (const name of ["seed", "from", "jobs"] as const) {
-    if (!/^\d+$/.test(values[name] ?? "0"))
-      throw new Error(`--${name} must be a non-negative integer`);
-  }
-  return values;
+  for (const name of ["seed", "from", "jobs"] as const) checkInteger(`--${name}`, values[name]);
+  const from = values.from ?? checkInteger("PORTAL_TEST_SEED", process.env.PORTAL_TEST_SEED);
+  const defaultSeed = values.release ? randomInt(1, 2 ** 31) : 1;
+  return { ...values, from: Number(from ?? defaultSeed) };
+}
+
+function checkInteger(name: string, text: string | undefined): string | undefined {
+  // A loop over larger seeds would lose precision and never end.
+  if (/^\d{1,15}$/.test(text ?? "0")) return text;
+  throw new Error(`${name} must be a non-negative integer of at most 15 digits`);
 }
 
 async function main(): Promise<number> {
@@ -274,6 +283,8 @@ async function main(): Promise<number> {
     print(usage);
     return 2;
   }
+  if (presetOf(values))
+    print(`The first seed is ${values.from}. Repeat with --from ${values.from}.`);
   let passed = 0;
   let failed = 0;
   for (const part of parts) {
@@ -295,16 +306,20 @@ function kindOf(values: ReturnType<typeof readOptions>): Kind {
   return repair ? "repair" : "cluster";
 }
 
+function presetOf(values: ReturnType<typeof readOptions>): keyof typeof seedCounts | undefined {
+  return (["long", "release", "ci"] as const).find((name) => values[name]);
+}
+
 function plan(kind: Kind, values: ReturnType<typeof readOptions>): Work[] {
   const endless = Number.MAX_SAFE_INTEGER;
-  const preset = (["long", "release", "ci"] as const).find((name) => values[name]);
+  const preset = presetOf(values);
   if (preset !== undefined) {
-    const workOf = (kind: Kind): Work => ({
-      kind,
-      from: values.rest ? lastTestedSeed[kind] + 1 : 1,
-      to: lastSeeds[preset][kind],
-      maxDurationMs: endless,
-    });
+    const workOf = (kind: Kind): Work => {
+      // The sweep has numbered cases instead of seeds.
+      const first = kind === "sweep" ? 1 : values.from;
+      const from = first + (values.rest ? lastTestedSeed[kind] : 0);
+      return { kind, from, to: first - 1 + seedCounts[preset][kind], maxDurationMs: endless };
+    };
     return (Object.keys(kindFlags) as Kind[]).map(workOf).filter(({ from, to }) => from <= to);
   }
   const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds ?? "");
@@ -315,7 +330,7 @@ function plan(kind: Kind, values: ReturnType<typeof readOptions>): Work[] {
     return [{ kind, from: 1, to: endless, maxDurationMs: endless }];
   const hours = Number(values.hours);
   if (!(hours > 0)) return [];
-  return [{ kind, from: Number(values.from), to: endless, maxDurationMs: hours * 3_600_000 }];
+  return [{ kind, from: values.from, to: endless, maxDurationMs: hours * 3_600_000 }];
 }
 
 process.exitCode = await main();
