@@ -1,26 +1,39 @@
 import { expect, test } from "vitest";
 import { explore } from "./explore.ts";
-import { editedSources, loadCore } from "./load-core.ts";
+import { loadCore } from "./load-core.ts";
 import { ObjectCodec } from "./object-codec.ts";
-import { rules } from "./rules.ts";
+import { exploreWithout, type Rule, rules } from "./rules.ts";
 import { shortScenarios } from "./scenarios.ts";
 import { TupleTable } from "./tuple-table.ts";
 
-test("the core still has the text of every rule", () => {
-  for (const { edit } of rules) expect(editedSources([edit]).size).toBe(1);
-  const edit = { file: "election.ts", text: "no such rule", replacement: "" };
-  expect(() => editedSources([edit])).toThrow("0 times");
-});
-
-test("a scenario has a counterexample only without its rule", async () => {
+test("a scenario has a counterexample only while its rule is removed", async () => {
   const scenario = shortScenarios["damaged copies"];
-  const edits = rules.filter((rule) => rule.scenario === scenario.name).map(({ edit }) => edit);
+  const rule = rules.find((one) => one.scenario === scenario.name) as Rule;
   const core = await loadCore();
-  expect(explore(scenario, core).failure).toBeUndefined();
-  expect(() => explore(scenario, core, 100)).toThrow("more than 100 states");
-  const { failure } = explore(scenario, await loadCore(edits));
+  const { failure } = exploreWithout(rule, core);
   expect(failure?.violation).toContain("acknowledged entry 5 is lost");
   expect(failure?.trace.at(-1)).toMatch(/vote, \d>\d voteResp$/);
+  expect(explore(scenario, core).failure).toBeUndefined();
+  expect(() => explore(scenario, core, 100)).toThrow("more than 100 states");
+});
+
+test("removing a rule replaces one function of the bundle, and restoring it puts that back", async () => {
+  const { modules } = await loadCore();
+  const prototypes = [modules.doubt.Doubt.prototype, modules.absences.AbsenceTracker.prototype];
+  const listFunctions = () => [
+    ...Object.values(modules).flatMap((exports) => Object.values(exports)),
+    ...prototypes.flatMap((prototype) =>
+      Object.values(Object.getOwnPropertyDescriptors(prototype)).map(({ value }) => value),
+    ),
+  ];
+  const originals = listFunctions();
+  const countChanged = () => listFunctions().filter((one, at) => one !== originals[at]).length;
+  for (const { name, remove } of rules) {
+    const restore = remove(modules);
+    expect(countChanged(), name).toBe(1);
+    restore();
+    expect(countChanged(), name).toBe(0);
+  }
 });
 
 test("the codec keeps classes and shared fields, and ignores the order of a map", () => {

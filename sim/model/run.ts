@@ -2,8 +2,8 @@
 
 import { parseArgs } from "node:util";
 import { type Exploration, explore } from "./explore.ts";
-import { loadCore } from "./load-core.ts";
-import { type Rule, rules } from "./rules.ts";
+import { type Core, loadCore } from "./load-core.ts";
+import { exploreWithout, type Rule, rules } from "./rules.ts";
 import type { Scenario } from "./scenario.ts";
 import { deepScenarios, shortScenarios } from "./scenarios.ts";
 
@@ -27,8 +27,7 @@ function printFailure(failure: NonNullable<Exploration["failure"]>): void {
 }
 
 /** Returns the number of scenarios that fail. */
-async function checkScenarios(scenarios: readonly Scenario[]): Promise<number> {
-  const core = await loadCore();
+function checkScenarios(scenarios: readonly Scenario[], core: Core): number {
   const total = { failed: 0, states: 0, quietStates: 0 };
   const describe = ({ states, quietStates }: Omit<typeof total, "failed">) =>
     `${format(states)} states, ${format(quietStates)} with availability checked`;
@@ -50,8 +49,9 @@ async function checkScenarios(scenarios: readonly Scenario[]): Promise<number> {
 }
 
 /** Returns true if the core violates a property without the rule. */
-async function checkRule({ name, scenario, edit }: Rule, printsTrace: boolean): Promise<boolean> {
-  const { failure } = explore(shortScenarios[scenario], await loadCore([edit]));
+function checkRule(rule: Rule, core: Core, printsTrace: boolean): boolean {
+  const { name, scenario } = rule;
+  const { failure } = exploreWithout(rule, core);
   if (failure === undefined) print(`FAIL without "${name}": "${scenario}" has no counterexample`);
   else print(`ok without "${name}": ${failure.violation.split(". ")[0]}`);
   if (failure && printsTrace) printFailure(failure);
@@ -81,8 +81,9 @@ async function main(): Promise<number> {
   const scenarios =
     names.length > 0 ? [...short, ...deep].filter(isNamed) : values.deep ? deep : short;
   const removed = names.length > 0 || values.deep ? rules.filter(isNamed) : rules;
-  let failed = await checkScenarios(scenarios);
-  for (const rule of removed) if (!(await checkRule(rule, names.length > 0))) failed++;
+  const core = await loadCore();
+  let failed = checkScenarios(scenarios, core);
+  for (const rule of removed) if (!checkRule(rule, core, names.length > 0)) failed++;
   print(
     `${scenarios.length + removed.length - failed} passed, ${failed} failed, in ${cpuSeconds()} of CPU`,
   );

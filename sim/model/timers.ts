@@ -19,10 +19,9 @@ const longTicks = 900;
 
 const emptyWindow = { $ring: [], $start: 0 };
 
-/** The private fields of `Doubt`, under the names that load-core.ts gives them. */
+/** The private fields of a `Doubt` and its `Patience`, under the names that load-core.ts gives them. */
 interface DoubtInternals {
-  $changedTick: number;
-  $majorityTicks: number;
+  readonly patience: { $changedTick: number; $majorityTicks: number };
   $leader: object;
   $newest: Partial<Report> | undefined;
 }
@@ -56,13 +55,13 @@ export function receive(raw: RawNode, message: Message, hasLeader: boolean): voi
 }
 
 function ageDoubt(doubt: Doubt, action: Action): void {
-  const internals = internalsOf(doubt);
-  if (action.kind === "endOffers") internals.$changedTick = -longTicks;
+  const { patience } = internalsOf(doubt);
+  if (action.kind === "endOffers") patience.$changedTick = -longTicks;
   else if (action.kind === "expire") setAnswerTick(doubt, BigInt(action.peer), -longTicks);
   else if (action.kind === "endWait") {
     doubt.ticks = longTicks;
-    internals.$majorityTicks = longTicks;
-    internals.$changedTick += longTicks;
+    patience.$majorityTicks = longTicks;
+    patience.$changedTick += longTicks;
     for (const id of doubt.answers.keys()) setAnswerTick(doubt, id, longTicks);
   } else assert(action.kind === "inquire", `${action.kind} is not a timer`);
 }
@@ -110,8 +109,9 @@ export function normalize(raw: RawNode, { change }: Scenario): void {
 
 function normalizeDoubt(core: RaftCore, doubt: Doubt, changesVoters: boolean): void {
   const internals = internalsOf(doubt);
-  internals.$changedTick = doubt.ticks - internals.$changedTick < longTicks ? 0 : -longTicks;
-  internals.$majorityTicks = 0;
+  const { patience } = internals;
+  patience.$changedTick = doubt.ticks - patience.$changedTick < longTicks ? 0 : -longTicks;
+  patience.$majorityTicks = 0;
   doubt.ticks = 0;
   for (const id of doubt.answers.keys()) setAnswerTick(doubt, id, 0);
   const { $newest: newest } = internals;
@@ -131,8 +131,9 @@ function setAnswerTick({ answers }: Doubt, id: bigint, tick: number): void {
 
 function internalsOf(doubt: Doubt): DoubtInternals {
   assert(
-    ["$changedTick", "$majorityTicks", "$leader", "$newest"].every((name) => name in doubt),
-    "the private fields of Doubt have changed, so update sim/model/timers.ts",
+    ["$leader", "$newest"].every((name) => name in doubt) &&
+      ["$changedTick", "$majorityTicks"].every((name) => name in doubt.patience),
+    "the private fields of Doubt or Patience have changed, so update sim/model/timers.ts",
   );
   return doubt as unknown as DoubtInternals;
 }

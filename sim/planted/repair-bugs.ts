@@ -55,7 +55,7 @@ function ignoring(isIgnored: (verdict: ReturnType<Doubt["judge"]>) => boolean): 
     (original) =>
       function (this: Doubt, ...values) {
         const verdict = original.apply(this, values);
-        return isIgnored(verdict) ? { kind: "complete" } : verdict;
+        return isIgnored(verdict) ? { kind: "complete", proof: "knownEnd" } : verdict;
       },
   );
 }

@@ -35,12 +35,14 @@ export function startElection(core: RaftCore, kind: ElectionKind): void {
 }
 
 /** Returns false if a candidate's log may lack a committed entry that this member has lost. */
-function maySupport(core: RaftCore, candidate: bigint, index: number, term: number): boolean {
+export function maySupport(core: RaftCore, id: bigint, index: number, term: number): boolean {
   const { doubt } = core;
   if (doubt === undefined) return true;
-  const { kind } = doubt.judge(candidate, { index, term }, core.report(0));
-  if (kind === "bestRemaining") doubt.loss.onBestRemaining?.({ index, term });
-  return kind === "complete" || kind === "bestRemaining";
+  const last = { index, term };
+  const { kind } = doubt.judge({ id, last }, core.report(0));
+  const isBestRemaining = kind === "bestRemaining" || kind === "assumed";
+  if (isBestRemaining) doubt.loss.onBestRemaining?.(last);
+  return kind === "complete" || isBestRemaining;
 }
 
 /** Requests a vote from every voter. The member's own vote is counted only once it is durable. */

@@ -17,6 +17,11 @@ export interface LogPosition {
   readonly term: number;
 }
 
+/** Returns true if a log that ends at `a` is less recent than one that ends at `b`. */
+export function isBefore(a: LogPosition, b: LogPosition): boolean {
+  return a.term < b.term || (a.term === b.term && a.index < b.index);
+}
+
 /** Receives the range of the uncommitted entries that are about to leave the log. */
 export type DiscardListener = (
   cause: "overwritten" | "snapshot" | "abandoned",

@@ -3,7 +3,7 @@
 // A member in doubt must normally hear from every voter, because any of them may hold the only other
 // copy of a committed entry. A voter that the leader did not count cannot be that holder. The leader
 // therefore records each silent voter with its match index, and a member in doubt need not wait for
-// that voter (doubt.ts).
+// that voter (`recordedAbsence` in judge.ts).
 //
 // Invariant: if the disk names a voter with index i in term T, then no entry of T after i was
 // committed with that voter's acknowledgement. A new absence may reach the disk late or never. A

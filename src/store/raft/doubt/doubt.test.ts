@@ -4,8 +4,10 @@ import { expect, test } from "vitest";
 import { LogDivergedError, LogLostError } from "../errors.ts";
 import { makeMessage } from "../make-message.ts";
 import { MessageType } from "../message.ts";
+import { at, reportOf } from "../testing/evidence.ts";
 import { LossGroup, writes } from "../testing/loss-group.ts";
 import { configOf, TestMember } from "../testing/test-member.ts";
+import { Doubt } from "./doubt.ts";
 import { decodeInquiry, decodeReport, encodeReport } from "./inquiry.ts";
 
 test.each([
@@ -145,6 +147,20 @@ test.each([
     else group.plain.add(BigInt(id));
   }
   group.expectWhole();
+});
+
+test("delayed and contradictory answers violate no invariant of the evidence", () => {
+  const facts = { term: 2, held: at(4, 2), isEndKnown: false, commit: 4, remnants: new Map() };
+  const doubt = new Doubt(1n, facts, 0);
+  const own = reportOf();
+  // A rejection from an earlier term arrives after the peer's campaign.
+  doubt.onRejection(2n, 3);
+  doubt.onCampaign(2n, 3, at(4, 2));
+  doubt.onRejection(2n, 1);
+  const members = { voters: [1n, 2n, 2n, 3n], joiners: [1n, 3n, 3n] };
+  doubt.onReport(3n, 3, reportOf({ ...members, last: at(5, 9), held: at(1, 1), commit: 7 }));
+  expect(doubt.judgeBest(own)).toEqual({ kind: "complete", proof: "laterTerm" });
+  expect(doubt.judge({ id: 2n, last: at(4, 2) }, own)).toEqual({ kind: "behind" });
 });
 
 test("a heartbeat reveals a loss that the member has not noticed", () => {

@@ -39,10 +39,7 @@ export function continuation(remnants: Remnants, end: LogPosition, maxBytes: num
   return entries;
 }
 
-/**
- * Returns the remnants that may make a log more recent. If none continues it, they are those after
- * `applied` that lead up to a later term, because its end may never have been committed.
- */
+/** Returns the remnants that may make a log more recent. */
 export function offerFor(
   remnants: Remnants,
   end: LogPosition,
@@ -51,6 +48,15 @@ export function offerFor(
 ): Offer {
   const entries = continuation(remnants, end, maxBytes);
   if (entries.length > 0) return { previousTerm: end.term, entries };
+  return replacementFor(remnants, end, applied);
+}
+
+/**
+ * Returns the remnants after `applied` that lead up to a later term than the log's. They can replace
+ * its end, which may never have been committed.
+ */
+export function replacementFor(remnants: Remnants, end: LogPosition, applied: number): Offer {
+  const entries: Entry[] = [];
   let next = [...remnants.values()].find(({ term }) => term > end.term);
   let previousTerm = next?.term ?? 0;
   for (
@@ -72,8 +78,12 @@ export function usablePart(log: RaftLog, { previousTerm, entries }: Offer): read
   if (!first || !last || first.index <= log.committed) return [];
   const isAttached = start > 0 || log.matches(first.index - 1, previousTerm);
   const isContiguous = entries.every(({ index }, at) => index === first.index - start + at);
-  const isMoreRecent = first.index > log.lastIndex() || last.term > log.lastTerm();
-  return isAttached && isContiguous && isMoreRecent ? entries.slice(start) : [];
+  return isAttached && isContiguous && makeMoreRecent(log, first, last) ? entries.slice(start) : [];
+}
+
+/** Returns true if the entries from `first` to `last` extend the log or lead it to a later term. */
+export function makeMoreRecent(log: RaftLog, first: Entry, last: Entry): boolean {
+  return first.index > log.lastIndex() || last.term > log.lastTerm();
 }
 
 export function spansOf(remnants: Remnants): Span[] {

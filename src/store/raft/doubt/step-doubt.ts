@@ -1,10 +1,14 @@
 // The messages of log repair. A member in doubt sends inquiries and remnants, and every member
-// answers them. doubt.ts draws the conclusions.
+// answers them. doubt.ts records the answers, and judge.ts draws the conclusions.
+//
+// The core calls `beginDoubt`, `tickDoubt` and `stepDoubt`. The other exports are rules that the model
+// checker replaces by name (sim/model/rules.ts).
 
 import { startElection } from "../election.ts";
 import { makeMessage, noBytes } from "../make-message.ts";
 import { type Message, MessageType } from "../message.ts";
 import type { RaftCore } from "../raft-core.ts";
+import type { RaftLog } from "../raft-log.ts";
 import { EntryType } from "../types.ts";
 import { Doubt, type LogDoubt } from "./doubt.ts";
 import {
@@ -24,35 +28,30 @@ const maxContacts = 64;
 
 export function beginDoubt(core: RaftCore, loss: LogDoubt): void {
   core.doubt = new Doubt(core.id, loss, core.config.random.uint32());
-  if (loss.term !== undefined && core.term <= loss.term) core.becomeFollower(loss.term + 1, 0n);
+  if (loss.term !== undefined) movePastTerm(core, loss.term);
   extendLog(core.log, []);
 }
 
 export function tickDoubt(core: RaftCore, doubt: Doubt): void {
-  const { log, config } = core;
-  if (doubt.isAfter(log.lastTerm())) {
+  const { config } = core;
+  if (isResolved(core, doubt)) {
     core.doubt = undefined;
     return;
   }
   if (hasLeader(core)) {
     doubt.answers.clear();
-    doubt.loss.onWaiting?.({ kind: "complete" });
+    doubt.loss.onWaiting?.({ kind: "hasLeader" });
     return;
   }
   // Other followers forget a silent leader when they campaign, but a doubt can forbid that.
   core.leader = 0n;
-  for (const [id, { tick }] of doubt.answers)
-    if (doubt.ticks - tick > answerTimeouts * config.electionTick) doubt.answers.delete(id);
+  doubt.forgetOldAnswers(answerTimeouts * config.electionTick);
   const own = core.report(0);
   doubt.tickWait(own, config);
   learnTerm(core, doubt);
-  acceptRemnants(
-    core,
-    offerFor(doubt.loss.remnants, own.last, own.applied, Number.POSITIVE_INFINITY),
-  );
+  acceptOwnRemnants(core, doubt, own);
   if (doubt.ticks++ % inquiryTicks === 0) {
-    for (const id of new Set([...doubt.awaited(own), ...doubt.contacts]))
-      sendInquiry(core, doubt, id);
+    for (const id of peersToAsk(doubt, own)) sendInquiry(core, doubt, id);
     doubt.contacts.clear();
   }
   if (doubt.ticks % config.electionTick === 0) doubt.loss.onWaiting?.(doubt.judgeBest(own));
@@ -60,15 +59,42 @@ export function tickDoubt(core: RaftCore, doubt: Doubt): void {
 
 /** Sees each message from a peer first. Returns true if the rest of the core must not see it. */
 export function stepDoubt(core: RaftCore, message: Message): boolean {
-  const { type, from, term, context } = message;
+  const { from, context } = message;
   const { doubt } = core;
   if (doubt && doubt.contacts.size < maxContacts) doubt.contacts.add(from);
   const inquiry = decodeInquiry(context);
   const report = decodeReport(message);
   if (inquiry) handleInquiry(core, message, inquiry);
-  else if (doubt && report?.nonce === doubt.nonce) handleReport(core, doubt, message, report);
+  else if (doubt && report && isForThisRun(report, doubt))
+    handleReport(core, doubt, message, report);
   if (inquiry || report) return true;
   if (!doubt) return false;
+  recordPlainAnswer(core, doubt, message);
+  return intercepts(core, doubt, message);
+}
+
+/** Makes the acknowledgements and votes that the member may have given up to `term` stale. */
+export function movePastTerm(core: RaftCore, term: number): void {
+  if (core.term <= term) core.becomeFollower(term + 1, 0n);
+}
+
+/** Following a leader is not enough, because the member may not have caught up with it yet. */
+export function isResolved({ log }: RaftCore, doubt: Doubt): boolean {
+  return doubt.isAfter(log.lastTerm());
+}
+
+export function peersToAsk(doubt: Doubt, own: Report): Set<bigint> {
+  return new Set([...doubt.awaited(own), ...doubt.contacts]);
+}
+
+/** A report to an earlier run of this member may predate what the member has since forgotten. */
+export function isForThisRun(report: Report, doubt: Doubt): boolean {
+  return report.nonce === doubt.nonce;
+}
+
+/** Records what an ordinary election message reveals about a peer that sends no reports. */
+function recordPlainAnswer(core: RaftCore, doubt: Doubt, message: Message): void {
+  const { type, from, term } = message;
   if (type === MessageType.preVoteResp && message.reject) {
     doubt.onRejection(from, term);
     learnTerm(core, doubt);
@@ -76,6 +102,13 @@ export function stepDoubt(core: RaftCore, message: Message): boolean {
     const last = { index: message.index, term: message.logTerm };
     doubt.onCampaign(from, type === MessageType.vote ? term : term - 1, last);
   }
+}
+
+/**
+ * Returns true for every message while the doubt's term is unknown. After that, it returns true for
+ * the messages of a leader that may have counted lost acknowledgements, and deposes that leader.
+ */
+export function intercepts(core: RaftCore, doubt: Doubt, { type, from, term }: Message): boolean {
   if (doubt.loss.term === undefined) return true;
   const isFromLeader = type === MessageType.heartbeat || type === MessageType.app;
   if (!isFromLeader || doubt.isAfter(term)) return false;
@@ -90,9 +123,7 @@ function sendInquiry(core: RaftCore, { answers, loss, nonce }: Doubt, id: bigint
   const answer = answers.get(id);
   // A plain rejection would count against this member's own pre-vote.
   if (answer && !answer.report && core.role === "preCandidate") return;
-  const report = answer?.report;
-  const offer =
-    report && offerFor(loss.remnants, report.last, report.applied, core.config.maxSizePerMsg);
+  const offer = answer?.report && offerToPeer(core, loss, answer.report);
   const message = makeMessage(MessageType.preVote, id, core.id, 1);
   if (offer) message.entries = offer.entries;
   message.context = encodeInquiry({
@@ -103,33 +134,54 @@ function sendInquiry(core: RaftCore, { answers, loss, nonce }: Doubt, id: bigint
   core.send(message);
 }
 
+export function offerToPeer(core: RaftCore, loss: LogDoubt, { last, applied }: Report): Offer {
+  return offerFor(loss.remnants, last, applied, core.config.maxSizePerMsg);
+}
+
 function handleInquiry(core: RaftCore, message: Message, inquiry: Inquiry): void {
   const isNewer = inquiry.term > core.term;
-  const renewsTerm = isNewer && core.role === "leader";
-  // A follower leaves the change of term to its leader, which it would otherwise depose.
-  if (renewsTerm || (isNewer && !hasLeader(core))) core.becomeFollower(inquiry.term, 0n);
+  const isDeposed = isNewer && core.role === "leader";
+  if (isNewer && mayAdoptTerm(core)) core.becomeFollower(inquiry.term, 0n);
   if (!hasLeader(core)) acceptRemnants(core, { ...inquiry, entries: message.entries });
   const response = makeMessage(MessageType.preVoteResp, message.from, 0n, core.term || 1);
   response.reject = true;
   core.send({ ...response, ...encodeReport(core.report(inquiry.nonce)) });
-  if (renewsTerm && core.config.readOnlyOption === "safe") startElection(core, "transfer");
+  if (isDeposed) succeedItself(core);
+}
+
+/** A follower leaves the change of term to its leader, which it would otherwise depose. */
+export function mayAdoptTerm(core: RaftCore): boolean {
+  return core.role === "leader" || !hasLeader(core);
+}
+
+/** Lets a leader that an inquiry has deposed campaign without waiting for an election timeout. */
+export function succeedItself(core: RaftCore): void {
+  if (core.config.readOnlyOption === "safe") startElection(core, "transfer");
 }
 
 function handleReport(core: RaftCore, doubt: Doubt, { from, term }: Message, report: Report): void {
   doubt.onReport(from, term, report);
   learnTerm(core, doubt);
-  if (doubt.loss.term !== undefined || report.ledTerm !== term) return;
-  // An idle leader needs an entry to show that it can commit without this member.
-  const proposal = makeMessage(MessageType.prop, from);
+  const isIdleLeader = report.ledTerm === term && report.commit === report.last.index;
+  if (doubt.loss.term === undefined && isIdleLeader) askForEntry(core, from);
+}
+
+/** An idle leader needs an entry to show that it can commit without this member. */
+export function askForEntry(core: RaftCore, leader: bigint): void {
+  const proposal = makeMessage(MessageType.prop, leader);
   proposal.entries = [{ term: 0, index: 0, type: EntryType.normal, data: noBytes }];
-  if (report.commit === report.last.index) core.send(proposal);
+  core.send(proposal);
 }
 
 function learnTerm(core: RaftCore, doubt: Doubt): void {
   const term = doubt.loss.term === undefined ? doubt.learnedTerm(core.report(0)) : undefined;
   if (term === undefined) return;
   doubt.loss.term = Math.max(term, core.term);
-  core.becomeFollower(doubt.loss.term + 1, 0n);
+  movePastTerm(core, doubt.loss.term);
+}
+
+export function acceptOwnRemnants(core: RaftCore, { loss }: Doubt, own: Report): void {
+  acceptRemnants(core, offerFor(loss.remnants, own.last, own.applied, Number.POSITIVE_INFINITY));
 }
 
 function acceptRemnants(core: RaftCore, offer: Offer): void {
@@ -137,12 +189,16 @@ function acceptRemnants(core: RaftCore, offer: Offer): void {
   const entries = log.unstable.snapshot ? [] : usablePart(log, offer);
   const first = entries[0]?.index;
   if (first === undefined || entries.some(({ term }) => term >= core.term)) return;
-  // The leader of the current term may have counted the entries that are replaced.
-  if (first <= log.lastIndex()) core.becomeFollower(core.term + 1, 0n);
+  if (needsNewTerm(log, first)) core.becomeFollower(core.term + 1, 0n);
   extendLog(log, entries);
   core.config.trace?.(`recovered entries ${first} to ${log.lastIndex()} from a damaged log`);
 }
 
-function hasLeader({ role, leader, electionElapsed, config }: RaftCore): boolean {
+/** The leader of the current term may have counted the entries that remnants replace from `first` on. */
+export function needsNewTerm(log: RaftLog, first: number): boolean {
+  return first <= log.lastIndex();
+}
+
+export function hasLeader({ role, leader, electionElapsed, config }: RaftCore): boolean {
   return role === "leader" || (leader !== 0n && electionElapsed < config.electionTick);
 }

@@ -2,7 +2,7 @@
 // to the losses themselves.
 
 import { expect } from "vitest";
-import type { LogDoubt, Verdict } from "../doubt/doubt.ts";
+import type { LogDoubt, WaitStatus } from "../doubt/doubt.ts";
 import { decodeInquiry } from "../doubt/inquiry.ts";
 import { LogStorage } from "../log-storage.ts";
 import type { Message } from "../message.ts";
@@ -13,7 +13,7 @@ const events = { handledReady() {}, applied() {}, mayRead() {} };
 
 export class LossGroup {
   readonly members: TestMember[];
-  readonly verdicts = new Map<number, Verdict>();
+  readonly verdicts = new Map<number, WaitStatus>();
   /** The members that ignore the context of an inquiry, as etcd does. */
   readonly plain = new Set<bigint>();
   /** The members that store no absences for now. */
@@ -62,7 +62,7 @@ export class LossGroup {
     const hardState = { term: entries.length > 0 ? 2 : 1, vote: 0n, commit: 1 };
     member.disk = new LogStorage({ hardState, snapshot: member.state, entries });
     const held = entries.at(-1) ?? member.state;
-    const onWaiting = (verdict: Verdict) => this.verdicts.set(id, verdict);
+    const onWaiting = (status: WaitStatus) => this.verdicts.set(id, status);
     const facts = { term: 2, held, isEndKnown: false, commit: 1, remnants: new Map(), onWaiting };
     member.restart(doubt ? { ...facts, ...doubt } : undefined);
   }

@@ -5,7 +5,8 @@
 import { join } from "node:path";
 import type { Disk } from "../../../../io/disk/disk.ts";
 import { makeDurableFolder } from "../../../../io/disk/durable-folder.ts";
-import { isBefore, type LogDoubt } from "../../../raft/doubt/doubt.ts";
+import type { LogDoubt } from "../../../raft/doubt/doubt.ts";
+import { isBefore } from "../../../raft/raft-log.ts";
 
 export type DoubtFacts = Pick<
   LogDoubt,

@@ -5,7 +5,8 @@ import { type Logger, silentLogger } from "../../../../base/log/logger.ts";
 import { formatDuration } from "../../../../base/text/durations.ts";
 import type { Member } from "../../../../wire/generated/rpc.ts";
 import { formatId } from "../../../peer/peer-protocol.ts";
-import type { HarmlessCause, LogDoubt, Verdict } from "../../../raft/doubt/doubt.ts";
+import type { LogDoubt, WaitStatus } from "../../../raft/doubt/doubt.ts";
+import type { HarmlessCause } from "../../../raft/doubt/evidence.ts";
 import { type Damage, RepairStatus } from "../../damage/repair-status.ts";
 import type { MemberDependencies, MemberOptions } from "../../replica/member-options.ts";
 
@@ -102,7 +103,7 @@ export class LogReporter {
     return this.#status.damages.find(({ kind }) => kind === "log");
   }
 
-  #describe(verdict: Verdict, cause: HarmlessCause | undefined, waitedMs: number): string {
+  #describe(verdict: WaitStatus, cause: HarmlessCause | undefined, waitedMs: number): string {
     if (verdict.kind === "lost")
       return `blocked, because entry ${verdict.index} is damaged on every member that had it. Restore a backup, or restart the damaged members with --accept-log-loss to give up the writes from there on`;
     if (verdict.kind !== "unreported") return catchingUp;
