@@ -17,11 +17,14 @@ import { groupMembers } from "../src/io/testing/group-members.ts";
 import { systemClock } from "../src/io/time/clock.ts";
 import { channelsIn } from "../src/scheduler/agent/assignment/worker-channel.ts";
 import { createInstances } from "../src/scheduler/agent/instance/create-instances.ts";
-import type { AgentMessage, WorkerMessage } from "../src/scheduler/agent/instance/types.ts";
 import {
   type WorkerSpecInput,
   workerSpecSchema,
 } from "../src/scheduler/shared/model/worker-spec.ts";
+import type {
+  AgentMessage,
+  WorkerMessage,
+} from "../src/scheduler/shared/protocols/worker-messages.ts";
 import { Worker } from "../src/scheduler/worker/worker.ts";
 import { removeFolder } from "./support/remove-folder.ts";
 

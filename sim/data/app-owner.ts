@@ -2,17 +2,17 @@
 
 import { OperationError } from "../../src/base/operation-error.ts";
 import { delay } from "../../src/io/time/delay.ts";
-import type { CreateRequest } from "../../src/scheduler/commands/api/api.ts";
+import type { CreateRequest } from "../../src/scheduler/commands/api/worker-requests.ts";
 import { changeData } from "../../src/scheduler/commands/data/change-data.ts";
 import { type DeployObserver, deploy } from "../../src/scheduler/commands/deploy/deploy.ts";
 import { outcomeOf } from "../../src/scheduler/commands/view/change-outcome.ts";
 import { ClusterWatch } from "../../src/scheduler/commands/view/cluster-watch.ts";
 import { rollBackWorker } from "../../src/scheduler/commands/workers/roll-back.ts";
 import { storeSplitArchive } from "../../src/scheduler/shared/artifacts/stored-artifacts.ts";
+import { findWorker } from "../../src/scheduler/shared/changes/find-worker.ts";
 import {
   type Author,
   type Changed,
-  findWorker,
   restartWorker,
   stopWorker,
 } from "../../src/scheduler/shared/changes/worker-changes.ts";

@@ -10,7 +10,7 @@ import { Client } from "../../client/index.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Portal } from "../../portal.ts";
 import { readArtifact } from "../../scheduler/shared/artifacts/stored-artifacts.ts";
-import { findWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { findWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import { type Artifact, storedName } from "../../scheduler/shared/model/artifact.ts";
 import { keys } from "../../scheduler/shared/model/keys.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";

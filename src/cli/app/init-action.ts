@@ -12,7 +12,7 @@ import { describeWorkers } from "../../scheduler/commands/app-file/adopt-workers
 import { type AppDraft, detectProject } from "../../scheduler/commands/app-file/detect-project.ts";
 import { type Fields, ImportError, workerName } from "../../scheduler/commands/import/draft.ts";
 import { looksSecret } from "../../scheduler/commands/view/visible-changes.ts";
-import { findWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { findWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import { isPlaceholder } from "../../scheduler/shared/model/processes.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { spellQuotedCommands } from "../context/tool-name.ts";

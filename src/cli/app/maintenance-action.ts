@@ -2,7 +2,8 @@
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { requireNewAgents } from "../../scheduler/shared/changes/check-app.ts";
-import { change, findWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { findWorker } from "../../scheduler/shared/changes/find-worker.ts";
+import { change } from "../../scheduler/shared/changes/worker-changes.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { withAuthor } from "../worker/scheduler-run.ts";

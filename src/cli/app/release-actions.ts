@@ -2,7 +2,7 @@
 
 import { dirname } from "node:path";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import type { CreateRequest } from "../../scheduler/commands/api/api.ts";
+import type { CreateRequest } from "../../scheduler/commands/api/worker-requests.ts";
 import { adoptWorkers } from "../../scheduler/commands/app-file/adopt-workers.ts";
 import { type AppFile, parseAppFile } from "../../scheduler/commands/app-file/app-file.ts";
 import {

@@ -2,18 +2,18 @@
 // generation, which is checked and rolled back like a deploy. No message may quote a value.
 
 import { OperationError, UsageError } from "../../base/operation-error.ts";
-import { createRequestSchema } from "../../scheduler/commands/api/api.ts";
+import { createRequestSchema } from "../../scheduler/commands/api/worker-requests.ts";
 import type { Variables } from "../../scheduler/commands/import/draft.ts";
-import { editWorker, readWorkerHistory } from "../../scheduler/commands/workers/roll-back.ts";
+import { editWorker } from "../../scheduler/commands/workers/roll-back.ts";
 import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import { prepareSecrets } from "../../scheduler/shared/changes/import-secrets.ts";
 import {
   type Author,
   type Changed,
   createWorker,
-  findWorker,
-  noSuchWorker,
 } from "../../scheduler/shared/changes/worker-changes.ts";
+import { readWorkerHistory } from "../../scheduler/shared/changes/worker-history.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
 import { hasProcesses, isApp, isPlaceholder } from "../../scheduler/shared/model/processes.ts";
 import { applyEdits, type Edit } from "../../scheduler/shared/model/spec-edits.ts";

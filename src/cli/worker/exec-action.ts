@@ -15,7 +15,7 @@ import {
   resolveVariables,
 } from "../../scheduler/agent/assignment/environment.ts";
 import { inherit } from "../../scheduler/agent/instance/create-instances.ts";
-import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import type { WorkerSpec } from "../../scheduler/shared/model/worker-spec.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { CommandError } from "../terminal/exit-code.ts";

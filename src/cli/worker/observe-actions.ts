@@ -5,7 +5,7 @@ import { StringDecoder } from "node:string_decoder";
 import { OperationError, UsageError } from "../../base/operation-error.ts";
 import { escapeOutput } from "../../base/text/escape-controls.ts";
 import { humanBytes } from "../../base/text/human-bytes.ts";
-import { logsQuerySchema, type UsageView } from "../../scheduler/commands/api/api.ts";
+import { logsQuerySchema, type UsageView } from "../../scheduler/commands/api/monitoring-api.ts";
 import { findAppLogs } from "../../scheduler/commands/monitoring/find-app-logs.ts";
 import { rangeOf } from "../../scheduler/commands/monitoring/log-range.ts";
 import {
@@ -16,8 +16,8 @@ import {
 import { maxLines } from "../../scheduler/commands/monitoring/read-log.ts";
 import { readAgentUsage, readWorkerUsage } from "../../scheduler/commands/monitoring/read-usage.ts";
 import { readWorkerLogs } from "../../scheduler/commands/monitoring/worker-logs.ts";
+import type { UsageSpan } from "../../scheduler/shared/model/agent-requests.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
-import type { UsageSpan } from "../../scheduler/shared/model/records.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { plainTable, type Screen } from "../output/plain-table.ts";
 import { onInterrupt } from "../terminal/interrupt.ts";

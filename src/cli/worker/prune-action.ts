@@ -1,8 +1,8 @@
 // Implements `portal worker prune`, which deletes unused code and imported secrets.
 
 import { pruneArtifacts } from "../../scheduler/shared/artifacts/artifact-pruner.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import { pruneSecrets } from "../../scheduler/shared/changes/import-secrets.ts";
-import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import { keys } from "../../scheduler/shared/model/keys.ts";
 import { processSpecs } from "../../scheduler/shared/model/processes.ts";
 import { isAuthError } from "../../scheduler/shared/store/auth-errors.ts";

@@ -4,15 +4,15 @@
 import { parse } from "yaml";
 import { isRecord } from "../../base/encoding/try-parse-json.ts";
 import { UsageError } from "../../base/operation-error.ts";
-import { createRequestSchema } from "../../scheduler/commands/api/api.ts";
+import { createRequestSchema } from "../../scheduler/commands/api/worker-requests.ts";
 import type { Fields, Variables } from "../../scheduler/commands/import/draft.ts";
 import { editWorker } from "../../scheduler/commands/workers/roll-back.ts";
 import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.ts";
+import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/find-worker.ts";
 import {
   prepareSecrets,
   refuseSecretsAsVariables,
 } from "../../scheduler/shared/changes/import-secrets.ts";
-import { findWorker, noSuchWorker } from "../../scheduler/shared/changes/worker-changes.ts";
 import { check } from "../../scheduler/shared/model/check.ts";
 import {
   applyEdits,

@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import { LineCounter, parseAllDocuments } from "yaml";
 import { UsageError } from "../../base/operation-error.ts";
 import { EncodingError, parseTextFile } from "../../base/text/decode-text-file.ts";
+import { preserveScalarText } from "../../scheduler/commands/app-file/scalar-text.ts";
 import {
   ImportError,
   type Imported,
@@ -18,11 +19,7 @@ import {
 } from "../../scheduler/commands/import/env-file.ts";
 import { maxFileBytes, readBytes } from "../../scheduler/commands/import/files.ts";
 import { type Format, formatOf, importers } from "../../scheduler/commands/import/formats.ts";
-import {
-  parseData,
-  preserveScalarText,
-  syntaxErrorOf,
-} from "../../scheduler/commands/import/parse-data.ts";
+import { parseData, syntaxErrorOf } from "../../scheduler/commands/import/parse-data.ts";
 import { templateOf } from "../../scheduler/commands/import/systemd-unit.ts";
 import type { CommandRun } from "../context/command-run.ts";
 import { type CliIo, readAll } from "../terminal/cli-io.ts";

@@ -6,7 +6,7 @@ import { type Command, Option } from "commander";
 import { UsageError } from "../../base/operation-error.ts";
 import { parseAddress } from "../../base/text/address.ts";
 import { resolveKeepingLinks } from "../../io/disk/directory-access.ts";
-import type { CreateRequest } from "../../scheduler/commands/api/api.ts";
+import type { CreateRequest } from "../../scheduler/commands/api/worker-requests.ts";
 import type { WorkerSpec, WorkerSpecInput } from "../../scheduler/shared/model/worker-spec.ts";
 import { parseDurationMs, sizeOption } from "../text/parse-number.ts";
 

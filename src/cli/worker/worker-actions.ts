@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "../../base/operation-error.ts";
-import { createRequestSchema } from "../../scheduler/commands/api/api.ts";
+import { createRequestSchema } from "../../scheduler/commands/api/worker-requests.ts";
 import { readHistory } from "../../scheduler/commands/view/history-view.ts";
 import { secretWarnings, visibleChanges } from "../../scheduler/commands/view/visible-changes.ts";
 import { readWhy } from "../../scheduler/commands/view/why-view.ts";
@@ -15,13 +15,12 @@ import { specOfRequest } from "../../scheduler/commands/workers/spec-of-request.
 import { currentResults } from "../../scheduler/planner/plan/replica-set.ts";
 import { readClusterState, type WorkerState } from "../../scheduler/planner/state/cluster-state.ts";
 import { inStopOrder, readSpecs } from "../../scheduler/shared/changes/apply-workers.ts";
+import { noSuchWorker, rejectMissing } from "../../scheduler/shared/changes/find-worker.ts";
 import {
   type Author,
   type Changed,
   createWorker,
   deleteWorker,
-  noSuchWorker,
-  rejectMissing,
   restartWorker,
   scaleWorker,
   stopWorker,

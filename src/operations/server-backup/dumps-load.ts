@@ -11,7 +11,8 @@ import { type ProgramStreams, streamProgram } from "../../io/process/stream-prog
 import { systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
 import { type CommandStreams, runOnAgent } from "../../scheduler/commands/console/run-on-agent.ts";
-import { type Author, findWorker } from "../../scheduler/shared/changes/worker-changes.ts";
+import { findWorker } from "../../scheduler/shared/changes/find-worker.ts";
+import type { Author } from "../../scheduler/shared/changes/worker-changes.ts";
 import { chooseDump, type Dump, dumpPath, listDumps } from "./dumps-catalog.ts";
 import { dumpShell } from "./dumps-in-files.ts";
 import { type Repository, timeOf } from "./repository.ts";

@@ -7,9 +7,10 @@ import { expect, onTestFinished, test } from "vitest";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
+import { agentProcessFileName } from "./companion/process-identity.ts";
 import { guard } from "./guard/guard.ts";
 import { runFileName } from "./instance/run-record.ts";
-import { agentProcessFileName, deadlineFileName } from "./lease/deadline.ts";
+import { deadlineFileName } from "./lease/deadline.ts";
 
 test.runIf(process.platform === "linux")(
   "the guard survives read errors and kills a process that left the group",

@@ -10,7 +10,11 @@ import { systemDisk } from "../../io/disk/disk.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { channelsIn } from "../agent/assignment/worker-channel.ts";
-import type { AgentMessage, ReloadRequest, WorkerMessage } from "../agent/instance/types.ts";
+import type {
+  AgentMessage,
+  ReloadRequest,
+  WorkerMessage,
+} from "../shared/protocols/worker-messages.ts";
 import { SocketLink } from "./agent-link.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-link-"));

@@ -8,7 +8,11 @@ import { Backoff } from "../../base/async/backoff.ts";
 import { parseJsonObject } from "../../base/encoding/try-parse-json.ts";
 import type { Network } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import type { AgentMessage, ReloadRequest, WorkerMessage } from "../agent/instance/types.ts";
+import type {
+  AgentMessage,
+  ReloadRequest,
+  WorkerMessage,
+} from "../shared/protocols/worker-messages.ts";
 
 export interface AgentLink {
   /** Sends a message. Readiness and the latest progress are sent again after a reconnect. */

@@ -4,7 +4,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
 import { systemClock } from "../../io/time/clock.ts";
-import type { AgentMessage } from "../agent/instance/types.ts";
+import type { AgentMessage } from "../shared/protocols/worker-messages.ts";
 import { Worker } from "./worker.ts";
 
 test("runs configuration and stop callbacks in the async context that registered them", async () => {

@@ -1,6 +1,6 @@
 import cluster from "node:cluster";
 import { expect, test, vi } from "vitest";
-import type { Program } from "../agent/instance/types.ts";
+import type { Program } from "../shared/protocols/worker-messages.ts";
 import { forkChild } from "./fork-child.ts";
 
 vi.mock("node:cluster", () => ({

@@ -4,7 +4,7 @@
 import { spawn } from "node:child_process";
 import cluster, { type Worker } from "node:cluster";
 import { platform } from "../../io/platform/platform.ts";
-import type { Program } from "../agent/instance/types.ts";
+import type { Program } from "../shared/protocols/worker-messages.ts";
 import type { Child } from "./process-set.ts";
 
 export function forkChild(

@@ -2,8 +2,8 @@ import { EventEmitter } from "node:events";
 import { expect, test } from "vitest";
 import { SteppedClock } from "../../io/testing/stepped-clock.ts";
 import { processRulesOf } from "../agent/instance/primary.ts";
-import type { Program } from "../agent/instance/types.ts";
 import { workerSpecSchema } from "../shared/model/worker-spec.ts";
+import type { Program } from "../shared/protocols/worker-messages.ts";
 import { type Child, ProcessSet } from "./process-set.ts";
 
 function programOf(generation: number, processes = 2): Program {

@@ -12,9 +12,9 @@ import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { platform } from "../../io/platform/platform.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import type { Program } from "../agent/instance/types.ts";
 import { describeMs } from "../shared/model/describe.ts";
 import { RestartPolicy } from "../shared/model/restart-policy.ts";
+import type { Program } from "../shared/protocols/worker-messages.ts";
 
 export interface Child {
   readonly process: Pick<ChildProcess, "pid" | "on" | "kill" | "send" | "connected">;

@@ -6,7 +6,7 @@
 import { errorText } from "../../base/error-text.ts";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import type { Program, ReloadReport, ReloadRequest } from "../agent/instance/types.ts";
+import type { Program, ReloadReport, ReloadRequest } from "../shared/protocols/worker-messages.ts";
 import { SocketLink } from "./agent-link.ts";
 import { forkChild } from "./fork-child.ts";
 import { ProcessSet } from "./process-set.ts";

@@ -6,8 +6,9 @@
 import { resolve } from "node:path";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import type { ThreadRules } from "../shared/protocols/worker-messages.ts";
 import { SocketLink } from "./agent-link.ts";
-import { type ThreadRules, ThreadSet } from "./thread-set.ts";
+import { ThreadSet } from "./thread-set.ts";
 
 const graceMs = 10_000;
 const [, , module = "", rulesText = "", ...args] = process.argv;

@@ -2,7 +2,7 @@
 // remains available to the module.
 
 import type { MessagePort } from "node:worker_threads";
-import type { AgentMessage, WorkerMessage } from "../agent/instance/types.ts";
+import type { AgentMessage, WorkerMessage } from "../shared/protocols/worker-messages.ts";
 import type { AgentLink } from "./agent-link.ts";
 
 /** Name of the `workerData` property that holds the ThreadData. */

@@ -5,20 +5,15 @@
 import { MessageChannel, Worker as NodeThread } from "node:worker_threads";
 import { installation } from "../../io/installation.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import type { AgentMessage, WorkerMessage } from "../agent/instance/types.ts";
 import { describeMs } from "../shared/model/describe.ts";
 import { RestartPolicy } from "../shared/model/restart-policy.ts";
-import type { WorkerSpec } from "../shared/model/worker-spec.ts";
+import type {
+  AgentMessage,
+  ThreadRules,
+  WorkerMessage,
+} from "../shared/protocols/worker-messages.ts";
 import type { AgentLink } from "./agent-link.ts";
 import { type ThreadData, type ThreadMessage, threadDataKey } from "./thread-link.ts";
-
-/** The settings that the agent passes on the command line. */
-export interface ThreadRules {
-  readonly threadCount: number;
-  /** Decides whether a thread that has exited is restarted. */
-  readonly policy: "always" | "on-failure" | "never";
-  readonly restart: WorkerSpec["restart"];
-}
 
 export interface ThreadSetOptions extends ThreadRules {
   /** Absolute path of the module. */

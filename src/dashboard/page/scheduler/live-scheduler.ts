@@ -1,12 +1,8 @@
 // The state behind all scheduler pages, kept current by one event stream. The state outlives the
 // pages, so they render immediately when the user returns to them.
 
-import type {
-  AgentView,
-  EventView,
-  WatchEvents,
-  WorkerView,
-} from "../../../scheduler/commands/api/api.ts";
+import type { AgentView, EventView, WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { WatchEvents } from "../../../scheduler/commands/api/monitoring-api.ts";
 import { session } from "../lib/request.ts";
 import { Store, useStore } from "../lib/store.ts";
 import { type ConnectionState, useEvents } from "../lib/use-events.ts";

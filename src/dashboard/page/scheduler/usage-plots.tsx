@@ -1,7 +1,7 @@
 // Plots of the CPU and memory usage of a worker or an agent, from the history that agents record.
 
 import { useMemo, useState } from "preact/hooks";
-import type { UsageView } from "../../../scheduler/commands/api/api.ts";
+import type { UsageView } from "../../../scheduler/commands/api/monitoring-api.ts";
 import { Choice } from "../components/controls.tsx";
 import { FailureNotice, Loading, Notice } from "../components/notice.tsx";
 import { Plot } from "../components/plot.tsx";

@@ -2,7 +2,8 @@
 // can be changed later.
 
 import { useState } from "preact/hooks";
-import type { CreateRequest, WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { CreateRequest } from "../../../scheduler/commands/api/worker-requests.ts";
 import { FormDialog } from "../components/dialog.tsx";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";

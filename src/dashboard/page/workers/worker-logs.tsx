@@ -2,7 +2,8 @@
 // or downloads it. It also works for instances and workers that no longer exist.
 
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { LogSourceList, WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { LogSourceList } from "../../../scheduler/commands/api/monitoring-api.ts";
 import { Checkbox, Choice, SearchField } from "../components/controls.tsx";
 import { Icon } from "../components/icon.tsx";
 import { Notice } from "../components/notice.tsx";

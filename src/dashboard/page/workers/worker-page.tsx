@@ -2,7 +2,8 @@
 // and specification.
 
 import { useEffect, useState } from "preact/hooks";
-import type { EventList as Events, WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { WorkerView } from "../../../scheduler/commands/api/api.ts";
+import type { EventList as Events } from "../../../scheduler/commands/api/monitoring-api.ts";
 import { Header } from "../components/header.tsx";
 import { Empty, FailureNotice } from "../components/notice.tsx";
 import { Pill } from "../components/pill.tsx";

@@ -1,10 +1,10 @@
 // Builds the environment of an instance from the worker's variables, the values of the keys that it
 // references, and the PORTAL_* variables. The values of secrets are passed nowhere else.
 
-import { isUtf8 } from "node:buffer";
 import { errorText } from "../../../base/error-text.ts";
 import { describeMs } from "../../shared/model/describe.ts";
 import type { OrderRecord } from "../../shared/model/records.ts";
+import { findValueProblem } from "../../shared/model/variable-value.ts";
 import type { Store } from "../../shared/store/store.ts";
 
 export interface EnvironmentOptions {
@@ -16,9 +16,6 @@ export interface EnvironmentOptions {
   /** Path of the Unix socket on which the agent listens for this instance. */
   readonly channel: string;
 }
-
-/** Linux limits one "NAME=value" string to 128 KiB. This leaves room for the name. */
-const maxValueBytes = 131_072 - 256;
 
 /**
  * Limits the values that one instance gets from keys. Many variables can name the same key, so a
@@ -79,15 +76,6 @@ export async function resolveVariables(
     throw new EnvironmentError(`Cannot start: ${problem}. Keep large values in files`, problem);
   }
   return { ...spec.environment, ...resolved };
-}
-
-/** Returns why `value` cannot be used in an environment variable, or undefined if it can. */
-export function findValueProblem(value: Uint8Array): string | undefined {
-  if (value.length > maxValueBytes)
-    return `has ${value.length} bytes, but the limit is ${maxValueBytes}`;
-  if (value.includes(0)) return "contains a zero byte (was it saved as UTF-16?)";
-  if (!isUtf8(value)) return "is not UTF-8";
-  return undefined;
 }
 
 function toText(variable: string, key: string, value: Uint8Array | undefined): string {

@@ -2,8 +2,9 @@
 // by all instances that use the key and closed with the last of them.
 
 import { LiveView } from "../../../client/watch/live-view.ts";
+import { findValueProblem } from "../../shared/model/variable-value.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";
-import { findValueProblem, maxTotalBytes } from "./environment.ts";
+import { maxTotalBytes } from "./environment.ts";
 
 interface Watched {
   readonly view: LiveView;

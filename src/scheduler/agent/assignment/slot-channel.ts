@@ -2,7 +2,8 @@
 // changes of the worker's configuration keys to it.
 
 import type { OrderRecord } from "../../shared/model/records.ts";
-import type { Instance, WorkerMessage } from "../instance/types.ts";
+import type { WorkerMessage } from "../../shared/protocols/worker-messages.ts";
+import type { Instance } from "../instance/types.ts";
 import type { KeyWatches } from "./key-watches.ts";
 import type { OpenChannel, WorkerChannel } from "./worker-channel.ts";
 

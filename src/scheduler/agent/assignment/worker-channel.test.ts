@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { MemoryConnection } from "../../../io/net/memory-connection.ts";
 import type { Connection, Network } from "../../../io/net/network.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
-import type { WorkerMessage } from "../instance/types.ts";
+import type { WorkerMessage } from "../../shared/protocols/worker-messages.ts";
 import { channelsIn } from "./worker-channel.ts";
 
 test("ignores invalid messages, and closes overlong lines and excess connections", async () => {

@@ -18,7 +18,11 @@ import type {
   PrivateListenOptions,
 } from "../../../io/net/network.ts";
 import { platform } from "../../../io/platform/platform.ts";
-import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
+import type {
+  AgentMessage,
+  ReloadRequest,
+  WorkerMessage,
+} from "../../shared/protocols/worker-messages.ts";
 
 export interface ChannelOptions {
   /** Determines the socket's path, which stays the same when the agent restarts. */

@@ -10,7 +10,7 @@ import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
 import type { CommandOptions, Processes, ProcessIdentity } from "../../../io/process/processes.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { isAlive, parseIdentity } from "../lease/deadline.ts";
+import { isAlive, parseIdentity } from "./process-identity.ts";
 
 export interface CompanionOptions<Contact> {
   /** The name of its files. */

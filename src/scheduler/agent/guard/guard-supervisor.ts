@@ -13,12 +13,8 @@ import { platform } from "../../../io/platform/platform.ts";
 import type { ProcessIdentity } from "../../../io/process/processes.ts";
 import { uptimeMs } from "../../../io/time/suspend-aware-clock.ts";
 import { Companion, type CompanionDependencies } from "../companion/companion.ts";
-import {
-  agentProcessFileName,
-  type Deadline,
-  deadlineFileName,
-  parseDeadline,
-} from "../lease/deadline.ts";
+import { agentProcessFileName } from "../companion/process-identity.ts";
+import { type Deadline, deadlineFileName, parseDeadline } from "../lease/deadline.ts";
 import type { Guard, WorkDeadline } from "../lease/lease-watchdog.ts";
 
 export interface GuardSupervisorDependencies extends Omit<CompanionDependencies, "log"> {

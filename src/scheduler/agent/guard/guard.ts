@@ -12,16 +12,14 @@ import { systemClock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { uptimeMs } from "../../../io/time/suspend-aware-clock.ts";
 import { findCompanion, signalCompanion } from "../companion/companion.ts";
+import { agentProcessFileName, isAlive, parseIdentity } from "../companion/process-identity.ts";
 import { killAll, readRuns, treeOf } from "../directory/orphan-reaper.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
 import {
-  agentProcessFileName,
   type Deadline,
   deadlineFileName,
-  isAlive,
   type MemberWatch,
   parseDeadline,
-  parseIdentity,
   workDeadline,
 } from "../lease/deadline.ts";
 import { isDown } from "../lease/member-probe.ts";

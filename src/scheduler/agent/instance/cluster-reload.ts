@@ -10,16 +10,11 @@ import type { CommandOptions } from "../../../io/process/processes.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import type { Ports } from "../../shared/model/ports.ts";
+import type { Program, ReloadReport } from "../../shared/protocols/worker-messages.ts";
 import { commandOf } from "./launch.ts";
 import { processRulesOf } from "./primary.ts";
 import type { RunRecord } from "./run-record.ts";
-import type {
-  InstanceFacts,
-  InstanceHost,
-  InstanceOptions,
-  Program,
-  ReloadReport,
-} from "./types.ts";
+import type { InstanceFacts, InstanceHost, InstanceOptions } from "./types.ts";
 
 export type ReloadResult =
   | { readonly state: "done" | "cancelled" }

@@ -15,6 +15,7 @@ import { isAppUser } from "../../../io/process/run-as.ts";
 import { describeBytes, describeKill, describeMs, toMessage } from "../../shared/model/describe.ts";
 import { type Ports, portNames, portVariables } from "../../shared/model/ports.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
+import type { WorkerMessage } from "../../shared/protocols/worker-messages.ts";
 import { withAbsolutePath } from "./absolute-path.ts";
 import { awaitPermission } from "./await-permission.ts";
 import { ClusterReload, programOf, reloadedRecord } from "./cluster-reload.ts";
@@ -38,7 +39,6 @@ import type {
   InstanceOptions,
   InstanceOutcome,
   LogTail,
-  WorkerMessage,
 } from "./types.ts";
 
 export interface InstanceDependencies extends LaunchDependencies, LogIndexerDependencies {

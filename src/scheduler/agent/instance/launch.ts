@@ -11,7 +11,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { expandPorts, type Ports, portVariables } from "../../shared/model/ports.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
-import type { ThreadRules } from "../../worker/thread-set.ts";
+import type { ThreadRules } from "../../shared/protocols/worker-messages.ts";
 import type { InstanceLogs } from "./instance-logs.ts";
 import { childPolicy, hasPrimary, reloadKeyOf, underPrimary } from "./primary.ts";
 import { controlGroupName, ProcessTree } from "./process-tree.ts";

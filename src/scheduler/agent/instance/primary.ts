@@ -6,7 +6,7 @@ import type { CommandOptions } from "../../../io/process/processes.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { portNames } from "../../shared/model/ports.ts";
 import { restartPolicy, type WorkerSpec } from "../../shared/model/worker-spec.ts";
-import type { ProcessRules } from "./types.ts";
+import type { ProcessRules } from "../../shared/protocols/worker-messages.ts";
 
 type Command = Pick<CommandOptions, "command" | "environment">;
 

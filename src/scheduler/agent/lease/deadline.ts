@@ -4,7 +4,6 @@
 
 import { parseJsonObject } from "../../../base/encoding/try-parse-json.ts";
 import type { NetworkAddress } from "../../../io/net/network.ts";
-import type { Processes, ProcessIdentity } from "../../../io/process/processes.ts";
 
 export interface Deadline {
   /** Boot in which the deadline was written. After a reboot, none of the processes is left. */
@@ -47,17 +46,4 @@ export function parseDeadline(text: string | undefined): Deadline | undefined {
     Number.isInteger(found.agent?.pid) &&
     typeof found.agent?.startTime === "string";
   return isValid ? (found as Deadline) : undefined;
-}
-
-/** Identifies the most recent agent process, even if it has not reached the store yet. */
-export const agentProcessFileName = "agent-process.json";
-
-export function parseIdentity(text: string | undefined): ProcessIdentity | undefined {
-  const { pid, startTime } = parseJsonObject(text) ?? {};
-  const isValid = Number.isInteger(pid) && typeof startTime === "string";
-  return isValid ? { pid: Number(pid), startTime } : undefined;
-}
-
-export async function isAlive(identity: ProcessIdentity | undefined, processes: Processes) {
-  return !!identity && (await processes.startTimeOf(identity.pid)) === identity.startTime;
 }

@@ -12,7 +12,7 @@ import { withCaseTag, withoutCaseTag } from "../../../io/disk/letter-case.ts";
 import type { TreeDisk } from "../../../io/disk/tree-disk.ts";
 import type { Timer } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
-import { readWorkerHistory, rollbackReleases } from "../../commands/workers/roll-back.ts";
+import { readWorkerHistory, rollbackReleases } from "../../shared/changes/worker-history.ts";
 import type { InstalledRelease } from "../../shared/kept-data/written-files.ts";
 import { type Artifact, releaseId } from "../../shared/model/artifact.ts";
 import { keys } from "../../shared/model/keys.ts";

@@ -5,8 +5,8 @@ import { gzipSync } from "node:zlib";
 import type { z } from "zod";
 import { AutoResetEvent } from "../../../base/async/wakeup.ts";
 import { LiveView } from "../../../client/watch/live-view.ts";
+import type { AgentRequest } from "../../shared/model/agent-requests.ts";
 import { gzipSuffix, keys, prefixes } from "../../shared/model/keys.ts";
-import type { AgentRequest } from "../../shared/model/records.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import type { Change, Entry, KeyChange, StoreDependencies } from "../../shared/store/store.ts";
 

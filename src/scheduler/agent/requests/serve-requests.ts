@@ -5,8 +5,6 @@ import type { z } from "zod";
 import { errorText } from "../../../base/error-text.ts";
 import { LineFinder } from "../../../base/text/line-finder.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
-import { consoleRequestSchema } from "../../shared/model/console.ts";
-import { keys } from "../../shared/model/keys.ts";
 import {
   type AgentRequest,
   eraseRequestSchema,
@@ -15,7 +13,9 @@ import {
   type SignalRequest,
   signalRequestSchema,
   usageRequestSchema,
-} from "../../shared/model/records.ts";
+} from "../../shared/model/agent-requests.ts";
+import { consoleRequestSchema } from "../../shared/model/console.ts";
+import { keys } from "../../shared/model/keys.ts";
 import type { Delivery } from "../../shared/model/signals.ts";
 import { formatTimedLine } from "../../shared/protocols/timed-lines.ts";
 import type { StoreDependencies } from "../../shared/store/store.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { usageView } from "../../commands/monitoring/read-usage.ts";
-import type { UsagePoints } from "../../shared/model/records.ts";
+import type { UsagePoints } from "../../shared/model/agent-requests.ts";
 import { UsageHistory } from "./usage-history.ts";
 
 test("keeps a day of history across a restart, with a gap for the downtime, and then expires it", async () => {

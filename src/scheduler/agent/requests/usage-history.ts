@@ -9,14 +9,13 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import {
-  type AgentRecord,
-  type StateRecord,
   stepOf,
   type UsagePoints,
   type UsageRequest,
   usagePointsSchema,
   usageSpans,
-} from "../../shared/model/records.ts";
+} from "../../shared/model/agent-requests.ts";
+import type { AgentRecord, StateRecord } from "../../shared/model/records.ts";
 
 const seriesSchema = z.object({ hour: usagePointsSchema, day: usagePointsSchema });
 type Series = z.output<typeof seriesSchema>;

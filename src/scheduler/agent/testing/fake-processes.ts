@@ -5,6 +5,7 @@ import { AutoResetEvent } from "../../../base/async/wakeup.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { portNames } from "../../shared/model/ports.ts";
+import type { WorkerMessage } from "../../shared/protocols/worker-messages.ts";
 import { awaitPermission } from "../instance/await-permission.ts";
 import type { RunRecord } from "../instance/run-record.ts";
 import type {
@@ -14,7 +15,6 @@ import type {
   InstanceHost,
   InstanceOptions,
   InstanceOutcome,
-  WorkerMessage,
 } from "../instance/types.ts";
 
 export interface FakeProcess extends RunRecord {

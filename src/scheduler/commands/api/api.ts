@@ -1,12 +1,7 @@
-// The requests and responses of Transfer's HTTP API. These zod schemas validate requests, generate
-// openapi.json, and provide the types for the command line and the dashboard. Times are
-// milliseconds since the Unix epoch.
+// The responses of Transfer's HTTP API that describe errors, events, workers, jobs and agents.
 //
-// The routes are a fastify plugin, `transferRoutes` in routes.ts. `portal transfer` registers it
-// and the dashboard's plugin on one server, with the same store:
-//
-//     await server.register(transferRoutes, { store, ... });
-//     await server.register(dashboardPlugin, { client, ... });
+// The zod schemas in this directory validate requests, generate openapi.json, and provide the types
+// for the command line and the dashboard. Times are milliseconds since the Unix epoch.
 
 import { z } from "zod";
 import { gitCommitSchema } from "../../shared/model/artifact.ts";
@@ -21,19 +16,12 @@ import {
   phaseSchema,
   stateRecordSchema,
 } from "../../shared/model/records.ts";
-import { updateSchema, workerSpecSchema } from "../../shared/model/worker-spec.ts";
+import { workerSpecSchema } from "../../shared/model/worker-spec.ts";
 
 const time = z.number().int();
 const generation = z.number().int().min(1);
 /** The last lines that a process printed before it failed. */
 const lastLines = z.array(z.string()).optional();
-const count = workerSpecSchema.shape.count.unwrap();
-const updateOrder = updateSchema.shape.order
-  .unwrap()
-  .optional()
-  .describe("The default is start-first for a site, and stop-first otherwise.");
-const threadCount = z.number().int().min(1).max(1024);
-
 /** The body of every response with a status of 400 or higher. */
 export const errorReplySchema = z
   .object({
@@ -62,49 +50,7 @@ export const eventViewSchema = z
   })
   .meta({ id: "Event" });
 
-// Worker requests.
-
-/**
- * Body of POST /manage/create. It is a specification in which `taskName` is an alias for `name`,
- * and `threadCount` for `run.threadCount`.
- */
-export const createRequestSchema = workerSpecSchema
-  .partial({ name: true, run: true })
-  .extend({
-    count: count
-      .optional()
-      .describe("If omitted, an existing worker keeps its count and a new one gets 1."),
-    update: updateSchema.extend({ order: updateOrder }).prefault({}),
-    taskName: nameSchema.optional(),
-    threadCount: threadCount.optional(),
-  })
-  .meta({ id: "CreateRequest" });
-
-/**
- * Optimistic concurrency for all changes. If the worker's revision differs from `expectedRevision`,
- * the request fails with 409. The If-Match header has the same effect. Without either, the change
- * is unconditional.
- */
-const expected = { expectedRevision: z.number().int().min(1).optional() };
-
-/**
- * Body of PUT /manage/workers/:name. It is the complete new specification, in which the name and
- * the count are optional.
- */
-export const replaceRequestSchema = createRequestSchema
-  .extend(expected)
-  .meta({ id: "ReplaceRequest" });
-export const scaleRequestSchema = z
-  .strictObject({ count, ...expected })
-  .meta({ id: "ScaleRequest" });
-/** Optional body of the restart, stop and start requests. */
-export const changeRequestSchema = z.strictObject(expected).meta({ id: "ChangeRequest" });
-/** Body of the roll-back request. The default generation is the last earlier one that succeeded. */
-export const rollBackRequestSchema = z
-  .strictObject({ generation: generation.optional(), ...expected })
-  .meta({ id: "RollBackRequest" });
-
-// Worker responses.
+// Workers.
 
 export const instanceViewSchema = z
   .object({
@@ -315,70 +261,6 @@ export const whyViewSchema = z
   })
   .meta({ id: "Why" });
 
-/** Query of GET /manage/workers/:name/logs, which responds with text/plain. */
-export const logsQuerySchema = z.strictObject({
-  /**
-   * Selects one instance. By default all are shown, and each line is prefixed with its instance.
-   */
-  slot: slotSchema.optional(),
-  /** Includes the other processes of the app that the worker is named after. */
-  app: z.stringbool().optional(),
-  /** Number of lines to read from the end of each log. The default is 100, or all with `since`. */
-  lines: z.coerce.number().int().min(0).max(100_000).optional(),
-  /** Omits earlier lines. An age such as "10m", or a time in ISO 8601. */
-  since: z.string().max(64).optional(),
-  /** Prefixes each line with its time. */
-  timestamps: z.stringbool().optional(),
-  follow: z.stringbool().default(false),
-  /** Selects only the logs on this agent. */
-  agent: nameSchema.optional(),
-  /** Selects one stream of a worker with `logs.stderrApart`. The default is both. */
-  stream: z.enum(["stdout", "stderr"]).optional(),
-  /**
-   * Searches the whole retained log for this text, ignoring case, and returns the last `lines`
-   * matches.
-   */
-  search: z.string().min(1).max(1000).optional(),
-  /** Returns the whole retained log as a file attachment. */
-  download: z.stringbool().default(false),
-});
-
-/**
- * Response to GET /manage/workers/:name/log-sources. It lists the valid values for a log query's
- * `slot` and `agent`.
- */
-export const logSourceListSchema = z
-  .object({
-    sources: z.array(
-      z.object({
-        slot: slotSchema,
-        agent: nameSchema,
-        /** Whether the instance no longer exists. */
-        isGone: z.boolean(),
-        /** Whether the agent is lost, so that only the last lines in the store can be read. */
-        isTailOnly: z.boolean(),
-      }),
-    ),
-  })
-  .meta({ id: "LogSourceList" });
-
-/** Query of GET /manage/workers/:name/usage and GET /manage/agents/:name/usage. */
-export const usageQuerySchema = z.strictObject({ span: z.enum(["hour", "day"]).default("hour") });
-
-/** Usage history as columns of equal length, oldest first. A step without a reading is null. */
-export const usageViewSchema = z
-  .object({
-    stepMs: z.number(),
-    at: z.array(time),
-    /** Mean number of cores in each step. For a worker, this is the sum over its instances. */
-    cpuUsed: z.array(z.number().nullable()),
-    /** Peak memory in each step. */
-    memoryBytes: z.array(z.number().nullable()),
-    /** Agents that did not respond. Their usage is not included. */
-    missing: z.array(nameSchema),
-  })
-  .meta({ id: "Usage" });
-
 // Jobs.
 
 /** A worker that has the kind `job` or a schedule. */
@@ -424,55 +306,7 @@ export const agentListSchema = z
   .object({ agents: z.array(agentViewSchema) })
   .meta({ id: "AgentList" });
 
-// Events, and the stream of all changes.
-
-/**
- * Query of GET /manage/events. It selects the events that follow `after`, or else the newest ones.
- * They are returned oldest first.
- */
-export const eventsQuerySchema = z.strictObject({
-  after: z.string().max(100).optional(),
-  limit: z.coerce.number().int().min(1).max(1000).default(100),
-  worker: nameSchema.optional(),
-  agent: nameSchema.optional(),
-});
-export const eventListSchema = z
-  .object({ events: z.array(eventViewSchema) })
-  .meta({ id: "EventList" });
-
-/**
- * The server-sent events of GET /manage/watch. Each key is an event name, and its schema describes
- * the JSON in `data`.
- *
- * The stream starts with `snapshot`, which replaces all of the client's state. A comment every 15 s
- * keeps the connection open. A client that reads too slowly is disconnected, and gets a new
- * snapshot when it reconnects.
- */
-export const watchEventSchemas = {
-  /** The full state. `events` holds the newest 100 events, oldest first. */
-  snapshot: z.object({
-    workers: z.array(workerViewSchema),
-    agents: z.array(agentViewSchema),
-    events: z.array(eventViewSchema),
-  }),
-  /**
-   * The complete view of a worker that has changed. Updates are sent at most a few times per
-   * second.
-   */
-  worker: workerViewSchema,
-  "worker-gone": z.object({ name: nameSchema }),
-  agent: agentViewSchema,
-  "agent-gone": z.object({ name: nameSchema }),
-  /** A new scheduler event. */
-  event: eventViewSchema,
-  /**
-   * Whether the store is reachable. While it is not, the data that was sent earlier may be stale.
-   */
-  store: z.object({ connected: z.boolean(), message: z.string() }),
-} as const;
-
 export type ErrorReply = z.output<typeof errorReplySchema>;
-export type CreateRequest = z.input<typeof createRequestSchema>;
 export type InstanceView = z.output<typeof instanceViewSchema>;
 export type WorkerStatus = z.output<typeof workerStatusSchema>;
 export type WorkerView = z.output<typeof workerViewSchema>;
@@ -480,16 +314,9 @@ export type WorkerList = z.output<typeof workerListSchema>;
 export type GenerationView = z.output<typeof generationViewSchema>;
 export type HistoryView = z.output<typeof historyViewSchema>;
 export type WhyView = z.output<typeof whyViewSchema>;
-export type LogSourceList = z.output<typeof logSourceListSchema>;
-export type UsageView = z.output<typeof usageViewSchema>;
 export type DeploymentView = z.output<typeof deploymentViewSchema>;
 export type RunView = z.output<typeof runViewSchema>;
 export type JobView = z.output<typeof jobViewSchema>;
 export type AgentView = z.output<typeof agentViewSchema>;
 export type AgentList = z.output<typeof agentListSchema>;
 export type EventView = z.output<typeof eventViewSchema>;
-export type EventsQuery = z.output<typeof eventsQuerySchema>;
-export type EventList = z.output<typeof eventListSchema>;
-export type WatchEvents = {
-  readonly [Name in keyof typeof watchEventSchemas]: z.output<(typeof watchEventSchemas)[Name]>;
-};

@@ -5,7 +5,8 @@ import { z } from "zod";
 import { webhookRecordSchema } from "../../shared/model/alerts.ts";
 import { artifactSchema } from "../../shared/model/artifact.ts";
 import { nameSchema } from "../../shared/model/names.ts";
-import { createRequestSchema, workerViewSchema } from "./api.ts";
+import { workerViewSchema } from "./api.ts";
+import { createRequestSchema } from "./worker-requests.ts";
 
 const dryRun = z
   .boolean()

@@ -15,11 +15,12 @@ import {
   variableSchema,
   workerSpecSchema,
 } from "../../shared/model/worker-spec.ts";
-import { type CreateRequest, createRequestSchema } from "../api/api.ts";
+import { type CreateRequest, createRequestSchema } from "../api/worker-requests.ts";
 import type { Fields } from "../import/draft.ts";
-import { preserveScalarText, syntaxErrorOf } from "../import/parse-data.ts";
+import { syntaxErrorOf } from "../import/parse-data.ts";
 import { withExec } from "../import/procfile.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
+import { preserveScalarText } from "./scalar-text.ts";
 
 export interface AppFile {
   /** The main worker's settings, without code and secrets. */

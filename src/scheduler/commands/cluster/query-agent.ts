@@ -5,9 +5,9 @@ import { randomUUID } from "node:crypto";
 import { gunzipSync } from "node:zlib";
 import { tryParseJson } from "../../../base/encoding/try-parse-json.ts";
 import { systemClock } from "../../../io/time/clock.ts";
+import type { AgentRequest } from "../../shared/model/agent-requests.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { gzipSuffix, keys, prefixes } from "../../shared/model/keys.ts";
-import type { AgentRequest } from "../../shared/model/records.ts";
 import type { Store } from "../../shared/store/store.ts";
 
 export interface AgentQuery<Request extends AgentRequest> {

@@ -9,12 +9,13 @@ import {
   type Allocation,
   agentOf,
   type ClusterState,
-  jsonOf,
   readClusterState,
 } from "../../planner/state/cluster-state.ts";
-import { type Author, noSuchWorker } from "../../shared/changes/worker-changes.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
+import type { Author } from "../../shared/changes/worker-changes.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { instanceId } from "../../shared/model/names.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import type { RebalanceView } from "../api/operations-api.ts";
 import type { Goal, Remaining } from "../view/wait-for-goal.ts";
 

@@ -2,7 +2,7 @@
 
 import { Machines } from "../../planner/plan/machines.ts";
 import { readClusterState, type WorkerState } from "../../planner/state/cluster-state.ts";
-import { noSuchWorker } from "../../shared/changes/worker-changes.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { consoleFeature } from "../../shared/model/console.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { keys } from "../../shared/model/keys.ts";

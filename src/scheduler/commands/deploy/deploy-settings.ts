@@ -1,8 +1,10 @@
 // Decides which specification a deploy commits. It writes nothing.
 
 import { isDeepStrictEqual } from "node:util";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { refuseSecretsAsVariables } from "../../shared/changes/import-secrets.ts";
-import { type Next, noSuchWorker } from "../../shared/changes/worker-changes.ts";
+import type { Next } from "../../shared/changes/worker-changes.ts";
+import type { WorkerHistory } from "../../shared/changes/worker-history.ts";
 import type { Artifact } from "../../shared/model/artifact.ts";
 import { check } from "../../shared/model/check.ts";
 import { isPlaceholder, processNameOf, processSpecs } from "../../shared/model/processes.ts";
@@ -17,9 +19,9 @@ import {
   withSecretsOf,
 } from "../../shared/model/spec-edits.ts";
 import { type WorkerSpec, withCount, workerSpecSchema } from "../../shared/model/worker-spec.ts";
-import { type CreateRequest, createRequestSchema } from "../api/api.ts";
+import { type CreateRequest, createRequestSchema } from "../api/worker-requests.ts";
 import { needsGrant } from "../tokens/spec-rules.ts";
-import { latestDeploy, redeployed, type WorkerHistory } from "../workers/roll-back.ts";
+import { latestDeploy, redeployed } from "../workers/roll-back.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
 
 /** Both functions are called again after a concurrent change. */

@@ -5,7 +5,7 @@ import { prepareSecrets } from "../../shared/changes/import-secrets.ts";
 import { type Author, scaleWorker, stopWorker } from "../../shared/changes/worker-changes.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { textOf } from "../../shared/store/record.ts";
-import type { CreateRequest } from "../api/api.ts";
+import type { CreateRequest } from "../api/worker-requests.ts";
 import { outcomeOf } from "../view/change-outcome.ts";
 import { editWorker, rollBackWorker } from "../workers/roll-back.ts";
 import { type DeployRequest, deploy } from "./deploy.ts";

@@ -35,10 +35,10 @@ import {
   change,
   createWorker,
 } from "../../shared/changes/worker-changes.ts";
+import { readWorkerHistory } from "../../shared/changes/worker-history.ts";
 import { type Artifact, releaseId } from "../../shared/model/artifact.ts";
 import { hasProcesses, isApp } from "../../shared/model/processes.ts";
 import type { WorkerRecord } from "../../shared/model/records.ts";
-import { readWorkerHistory } from "../workers/roll-back.ts";
 import { type DeploySettings, planDeploy } from "./deploy-settings.ts";
 import { findLeftBehind } from "./left-behind.ts";
 

@@ -1,7 +1,7 @@
 // Parses JSON and YAML as leniently as other supervisors do. Portal's own files are parsed more
 // strictly.
 
-import { type Document, isAlias, isMap, isPair, LineCounter, parseDocument, visit } from "yaml";
+import { type Document, isAlias, LineCounter, parseDocument, visit } from "yaml";
 import { ImportError, type Positions } from "./draft.ts";
 
 /**
@@ -52,29 +52,6 @@ export function syntaxErrorOf(document: Document, lines: LineCounter): string | 
     },
   });
   return problem;
-}
-
-/**
- * Keeps plain scalars as strings in fields that expect strings, so that 1.10, 0755 and True reach
- * the program as written.
- */
-export function preserveScalarText(document: Document): void {
-  const isOfTexts = (node: unknown) =>
-    isPair(node) &&
-    (/^(environment|command|arguments|labels|artifact)$/.test(String(node.key)) ||
-      (String(node.key) === "run" && !isMap(node.value)));
-  visit(document, {
-    Scalar(_, node, above) {
-      if (
-        node.value !== null &&
-        node.type === "PLAIN" &&
-        node.source !== "<<" &&
-        above.some(isOfTexts)
-      ) {
-        node.value = node.source;
-      }
-    },
-  });
 }
 
 /**

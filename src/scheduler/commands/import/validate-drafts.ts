@@ -6,7 +6,7 @@ import { UsageError } from "../../../base/operation-error.ts";
 import { check } from "../../shared/model/check.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import type { RequestedSpec } from "../../shared/model/worker-spec.ts";
-import { createRequestSchema } from "../api/api.ts";
+import { createRequestSchema } from "../api/worker-requests.ts";
 import { specOfRequest } from "../workers/spec-of-request.ts";
 import { type Draft, type Variables, workerName } from "./draft.ts";
 

@@ -6,7 +6,7 @@ import {
   clusterStateOf,
   clusterStatePrefixes,
 } from "../../planner/state/cluster-state.ts";
-import { noSuchWorker } from "../../shared/changes/worker-changes.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { prefixes } from "../../shared/model/keys.ts";
 import {
@@ -20,7 +20,7 @@ import {
 import { type TailRecord, tailRecordSchema } from "../../shared/model/records.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import type { Store } from "../../shared/store/store.ts";
-import type { LogSourceList } from "../api/api.ts";
+import type { LogSourceList } from "../api/monitoring-api.ts";
 import { bySlot } from "../view/instance-view.ts";
 
 export interface LogSource {

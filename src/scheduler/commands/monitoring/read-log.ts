@@ -1,9 +1,10 @@
 // Reads one log from its agent. If the agent does not respond, falls back to the tail in the store.
 
 import { LineFinder } from "../../../base/text/line-finder.ts";
+import type { LogRequest } from "../../shared/model/agent-requests.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { instanceId } from "../../shared/model/names.ts";
-import type { LogRequest, TailRecord } from "../../shared/model/records.ts";
+import type { TailRecord } from "../../shared/model/records.ts";
 import {
   formatTimedLine,
   parseTimedLine,

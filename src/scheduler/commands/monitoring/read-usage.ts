@@ -9,9 +9,9 @@ import {
   type UsageSpan,
   usagePointsSchema,
   usageSpans,
-} from "../../shared/model/records.ts";
+} from "../../shared/model/agent-requests.ts";
 import type { Store } from "../../shared/store/store.ts";
-import type { UsageView } from "../api/api.ts";
+import type { UsageView } from "../api/monitoring-api.ts";
 import { noSuchAgent } from "../cluster/drain-agent.ts";
 import { queryAgentJson } from "../cluster/query-agent.ts";
 import { agentView } from "../view/agent-view.ts";

@@ -5,10 +5,11 @@
 // worker's name instead, so no deploy token can read them or refer to them.
 
 import { readSpecs } from "../../shared/changes/apply-workers.ts";
+import { type EraseRequest, eraseFeature } from "../../shared/model/agent-requests.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { keys, prefixes } from "../../shared/model/keys.ts";
 import { appOf } from "../../shared/model/names.ts";
-import { agentRecordSchema, type EraseRequest, eraseFeature } from "../../shared/model/records.ts";
+import { agentRecordSchema } from "../../shared/model/records.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import { type Entry, type Store, unchangedEntry } from "../../shared/store/store.ts";

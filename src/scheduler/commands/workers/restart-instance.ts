@@ -8,20 +8,16 @@ import { describeAllocation, isReady } from "../../planner/plan/replica-set.ts";
 import {
   type Allocation,
   type ClusterState,
-  jsonOf,
   readClusterState,
   type WorkerState,
 } from "../../planner/state/cluster-state.ts";
-import {
-  type Author,
-  maxAttempts,
-  noSuchWorker,
-  tooManyConflicts,
-} from "../../shared/changes/worker-changes.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
+import { type Author, maxAttempts, tooManyConflicts } from "../../shared/changes/worker-changes.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import { isCurrent, type StateRecord } from "../../shared/model/records.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { type Change, type Condition, putJson, unchangedKey } from "../../shared/store/store.ts";
 import type { Goal } from "../view/wait-for-goal.ts";
 

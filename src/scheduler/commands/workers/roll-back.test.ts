@@ -1,8 +1,9 @@
 import { expect, test } from "vitest";
 import { PlanWorld, type TestSpec } from "../../planner/testing/plan-world.ts";
 import { replaceWorker, restartWorker } from "../../shared/changes/worker-changes.ts";
+import { readWorkerHistory } from "../../shared/changes/worker-history.ts";
 import type { WorkerSpec } from "../../shared/model/worker-spec.ts";
-import { editWorker, latestDeploy, readWorkerHistory, rollBackWorker } from "./roll-back.ts";
+import { editWorker, latestDeploy, rollBackWorker } from "./roll-back.ts";
 
 const code = (digit: number) => ({
   artifact: { sha256: String(digit).repeat(64), url: "https://example.com/app.tgz" },

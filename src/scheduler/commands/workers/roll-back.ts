@@ -9,25 +9,12 @@
 // unchanged code and overridden settings, because planners and Transfers of earlier releases drop
 // fields that they do not know.
 
-import {
-  type Author,
-  type Changed,
-  change,
-  type FoundWorker,
-  workerIn,
-} from "../../shared/changes/worker-changes.ts";
-import { releaseId } from "../../shared/model/artifact.ts";
+import { type Author, type Changed, change } from "../../shared/changes/worker-changes.ts";
+import { lineageOf, readWorkerHistory, targetOf } from "../../shared/changes/worker-history.ts";
 import { check } from "../../shared/model/check.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
-import { keys, prefixes } from "../../shared/model/keys.ts";
 import { isApp, isPlaceholder } from "../../shared/model/processes.ts";
-import {
-  type DeploymentRecord,
-  deploymentRecordSchema,
-  type RevisionRecord,
-  revisionRecordSchema,
-  type WorkerRecord,
-} from "../../shared/model/records.ts";
+import type { DeploymentRecord, RevisionRecord, WorkerRecord } from "../../shared/model/records.ts";
 import { needsGeneration } from "../../shared/model/spec-changes.ts";
 import {
   type Edit,
@@ -36,8 +23,6 @@ import {
   withSecretsOf,
 } from "../../shared/model/spec-edits.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../shared/model/worker-spec.ts";
-import { recordsUnder } from "../../shared/store/record.ts";
-import type { Store } from "../../shared/store/store.ts";
 
 /** The reason of a generation in which a deploy has changed the settings, but not the code. */
 export const redeployed = "redeployed";
@@ -203,29 +188,6 @@ function previousCode(
   return { generation: target.generation, spec: check(workerSpecSchema, spec, "The rollback") };
 }
 
-/** Lists the ids of the running release and of those that repeated rollbacks would restore, in that order. */
-export function rollbackReleases({ revisions, deployment }: WorkerHistory): string[] {
-  const outcomes = new Map(deployment?.history.map((one) => [one.generation, one.state]));
-  const ids = lineageOf(revisions).flatMap(({ generation, spec: { artifact } }) => {
-    const outcome = outcomes.get(generation);
-    return artifact && outcome !== "failed" && outcome !== "replaced" ? releaseId(artifact) : [];
-  });
-  return [...new Set(ids)];
-}
-
-/**
- * Lists the generations that led to the newest one, newest first. It omits those that a rollback
- * has undone, so that repeated rollbacks go further back instead of alternating.
- */
-function lineageOf(revisions: readonly RevisionRecord[]): RevisionRecord[] {
-  let newest = Number.POSITIVE_INFINITY;
-  return revisions.toReversed().filter((revision) => {
-    if (revision.generation > newest) return false;
-    newest = targetOf(revision) ?? newest;
-    return true;
-  });
-}
-
 function rollbackTarget(
   { generation, spec }: WorkerRecord,
   revisions: readonly RevisionRecord[],
@@ -241,31 +203,6 @@ function rollbackTarget(
   return revisions.findLast(differs)?.generation;
 }
 
-/** Returns the generation to which a rollback has returned, or undefined for any other change. */
-function targetOf({ reason }: RevisionRecord): number | undefined {
-  return Number(/^rolled back to (\d+)/.exec(reason)?.[1]) || undefined;
-}
-
 function hasSameCode(a: { spec: WorkerSpec }, b: { spec: WorkerSpec }): boolean {
   return a.spec.artifact?.sha256 === b.spec.artifact?.sha256;
-}
-
-export interface WorkerHistory {
-  readonly found: FoundWorker | undefined;
-  /** The stored generations, oldest first. */
-  readonly revisions: readonly RevisionRecord[];
-  readonly deployment: DeploymentRecord | undefined;
-}
-
-/** Reads a worker and its history in one call. */
-export async function readWorkerHistory(
-  store: Pick<Store, "read">,
-  name: string,
-): Promise<WorkerHistory> {
-  const wanted = [keys.worker(name), `${prefixes.revisions}${name}/`, keys.deployment(name)];
-  const { entries } = await store.read(wanted);
-  const own = entries.filter(({ key }) => key === keys.deployment(name));
-  const [deployment] = recordsUnder(own, prefixes.deployments, deploymentRecordSchema);
-  const revisions = recordsUnder(entries, prefixes.revisions, revisionRecordSchema);
-  return { found: workerIn(entries, name), revisions, deployment };
 }

@@ -8,16 +8,13 @@ import {
   maxRunsOf,
   slotsOfRun,
 } from "../../planner/plan/schedules.ts";
-import { jsonOf, readClusterState } from "../../planner/state/cluster-state.ts";
-import {
-  type Author,
-  maxAttempts,
-  noSuchWorker,
-  tooManyConflicts,
-} from "../../shared/changes/worker-changes.ts";
+import { readClusterState } from "../../planner/state/cluster-state.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
+import { type Author, maxAttempts, tooManyConflicts } from "../../shared/changes/worker-changes.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { instanceId } from "../../shared/model/names.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { putJson, unchangedKey } from "../../shared/store/store.ts";
 import type { RunView } from "../api/api.ts";
 import type { Goal } from "../view/wait-for-goal.ts";

@@ -1,10 +1,11 @@
 // Sends a signal to the instances of a worker through their agents, and collects the results.
 
 import { agentOf, readClusterState } from "../../planner/state/cluster-state.ts";
-import { type Author, noSuchWorker } from "../../shared/changes/worker-changes.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
+import type { Author } from "../../shared/changes/worker-changes.ts";
+import type { SignalRequest } from "../../shared/model/agent-requests.ts";
 import { ControlError } from "../../shared/model/control-error.ts";
 import { instanceId, releaseSlot } from "../../shared/model/names.ts";
-import type { SignalRequest } from "../../shared/model/records.ts";
 import {
   type Delivery,
   deliverySchema,

@@ -11,7 +11,7 @@ import { idleRun } from "../../shared/model/site.ts";
 import { variableFields } from "../../shared/model/spec-edits.ts";
 import { type SpecOrigin, updateOf } from "../../shared/model/update-defaults.ts";
 import type { RequestedSpec, WorkerSpec } from "../../shared/model/worker-spec.ts";
-import type { createRequestSchema } from "../api/api.ts";
+import type { createRequestSchema } from "../api/worker-requests.ts";
 import { nextRunAt } from "../view/schedule-view.ts";
 
 type CheckedRequest = z.output<typeof createRequestSchema>;

@@ -20,7 +20,7 @@ import {
   webhookRecordSchema,
 } from "../../shared/model/alerts.ts";
 import { keys, prefixes } from "../../shared/model/keys.ts";
-import { recordOf } from "../../shared/store/record.ts";
+import { jsonOf, recordOf } from "../../shared/store/record.ts";
 import {
   type Change,
   type Condition,
@@ -29,7 +29,6 @@ import {
   type StoreDependencies,
   unchangedKey,
 } from "../../shared/store/store.ts";
-import { jsonOf } from "../state/cluster-state.ts";
 import type { PostAlert, PostFailure } from "./post-alert.ts";
 
 export interface WebhookSenderDependencies extends StoreDependencies<"commit"> {

@@ -7,8 +7,8 @@
 
 import { describeBackupProblem, describeDamage } from "../../shared/model/backups.ts";
 import { keys } from "../../shared/model/keys.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { putJson, unchangedEntry } from "../../shared/store/store.ts";
-import { jsonOf } from "../state/cluster-state.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 
 export function alertBackupProblems(builder: PlanBuilder): void {

@@ -2,8 +2,8 @@
 // `keep`, so two machines never start separate copies of the data. `Machines` enforces it.
 
 import { keys } from "../../shared/model/keys.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { putJson, unchangedEntry } from "../../shared/store/store.ts";
-import { jsonOf } from "../state/cluster-state.ts";
 import { placementRequestOf } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { isReady, type ReplicaSet } from "./replica-set.ts";

@@ -4,8 +4,9 @@
 import { keys } from "../../shared/model/keys.ts";
 import { instanceId, isOneOffName, releaseSlot } from "../../shared/model/names.ts";
 import { isCurrent } from "../../shared/model/records.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { putJson } from "../../shared/store/store.ts";
-import { jsonOf, type Result } from "../state/cluster-state.ts";
+import type { Result } from "../state/cluster-state.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
 import { currentResults, type ReplicaSet } from "./replica-set.ts";

@@ -7,8 +7,9 @@
 import { cutOffPolicy } from "../../shared/model/cut-off-policy.ts";
 import { describeMissingData } from "../../shared/model/kept-data.ts";
 import { keys } from "../../shared/model/keys.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { putJson, type StoreDependencies } from "../../shared/store/store.ts";
-import { type ClusterState, jsonOf, type WorkerState } from "../state/cluster-state.ts";
+import type { ClusterState, WorkerState } from "../state/cluster-state.ts";
 import type { Now, PlanBuilder } from "./plan-builder.ts";
 
 /** Added to the agent's TTL to allow for network delay. */

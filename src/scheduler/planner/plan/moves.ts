@@ -5,8 +5,9 @@
 // order, so each request moves an instance at most once, even if the planner changes.
 
 import { isCurrent } from "../../shared/model/records.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import { putJson, unchangedEntry } from "../../shared/store/store.ts";
-import { type Allocation, type ClusterState, jsonOf } from "../state/cluster-state.ts";
+import type { Allocation, ClusterState } from "../state/cluster-state.ts";
 import { isBetter } from "./machines.ts";
 import { placementRequestOf } from "./pending-placements.ts";
 import { type Now, PlanBuilder } from "./plan-builder.ts";

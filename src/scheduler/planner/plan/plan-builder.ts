@@ -4,6 +4,7 @@ import type { Alert, AlertRecord } from "../../shared/model/alerts.ts";
 import { keys } from "../../shared/model/keys.ts";
 import { instanceId } from "../../shared/model/names.ts";
 import type { EventRecord } from "../../shared/model/records.ts";
+import { jsonOf } from "../../shared/store/record.ts";
 import {
   type Change,
   type Condition,
@@ -12,7 +13,7 @@ import {
   unchangedEntry,
   unchangedKey,
 } from "../../shared/store/store.ts";
-import { type Allocation, type ClusterState, jsonOf } from "../state/cluster-state.ts";
+import type { Allocation, ClusterState } from "../state/cluster-state.ts";
 import { resourceRequestOf } from "../state/order-facts.ts";
 import { type Machine, Machines, type Reservation } from "./machines.ts";
 import { StopOrder } from "./stop-order.ts";

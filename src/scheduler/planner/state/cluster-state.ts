@@ -33,7 +33,7 @@ import {
   workerRecordSchema,
 } from "../../shared/model/records.ts";
 import { describeExcess } from "../../shared/model/worker-spec.ts";
-import { parseKnownPart, parseRecord, textOf } from "../../shared/store/record.ts";
+import { parseKnownPart, parseRecord } from "../../shared/store/record.ts";
 import type { Entry, KeyChange, Store } from "../../shared/store/store.ts";
 import { type OrderFacts, orderFactsSchema } from "./order-facts.ts";
 
@@ -466,11 +466,6 @@ function observe<Schema extends z.ZodType>(
 ): Observed<z.output<Schema>> | undefined {
   const value = entry && parseRecord(schema, entry);
   return entry && value !== undefined ? { value, entry, seenMs } : undefined;
-}
-
-/** Parses an entry without a schema, so that rewriting it preserves unknown fields. */
-export function jsonOf(entry: Entry): Record<string, unknown> {
-  return JSON.parse(textOf(entry)) as Record<string, unknown>;
 }
 
 function setOrDelete<Value>(map: Map<string, Value>, key: string, value: Value | undefined): void {

@@ -1,8 +1,9 @@
-// A PlanWorld in which tests deploy the app "shop" through the functions of control/.
+// A PlanWorld in which tests deploy the app "shop" as the commands do.
 
+import { expect } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { finishOrder } from "../../agent/assignment/finish-order.ts";
-import { type CreateRequest, createRequestSchema } from "../../commands/api/api.ts";
+import { type CreateRequest, createRequestSchema } from "../../commands/api/worker-requests.ts";
 import { outcomeOf } from "../../commands/view/change-outcome.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { applyWorkers } from "../../shared/changes/apply-workers.ts";
@@ -77,4 +78,15 @@ export class AppWorld extends PlanWorld {
     this.settle();
     this.idle.clear();
   }
+}
+
+/** Returns a world in which the app's first deploy has succeeded on one agent. */
+export async function deployed(settings: Partial<CreateRequest> = {}): Promise<AppWorld> {
+  const world = new AppWorld();
+  world.agent("a");
+  Object.assign(world.settings, settings);
+  await world.deploy(1);
+  if (settings.releaseCommand) await world.finishRelease();
+  expect(world.deployment?.state).toBe("succeeded");
+  return world;
 }

@@ -15,14 +15,8 @@ import { needsGeneration } from "../model/spec-changes.ts";
 import type { RequestedSpec, WorkerSpec } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import {
-  type Author,
-  type Changed,
-  createWorker,
-  findWorker,
-  noSuchWorker,
-  replaceWorker,
-} from "./worker-changes.ts";
+import { findWorker, noSuchWorker } from "./find-worker.ts";
+import { type Author, type Changed, createWorker, replaceWorker } from "./worker-changes.ts";
 
 export interface WorkerToApply {
   readonly spec: RequestedSpec;

@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the agent replaces these placeholders.
 
 import { expect, test } from "vitest";
-import { createRequestSchema } from "../../commands/api/api.ts";
+import { createRequestSchema } from "../../commands/api/worker-requests.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { PlanWorld } from "../../planner/testing/plan-world.ts";
 import { check } from "../model/check.ts";

@@ -4,10 +4,10 @@
 // is checked and rolled back like any other. An interrupted import does not affect the worker.
 
 import { randomBytes } from "node:crypto";
-import { findValueProblem } from "../../agent/assignment/environment.ts";
 import { ControlError } from "../model/control-error.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { isApp } from "../model/processes.ts";
+import { findValueProblem } from "../model/variable-value.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { textOf } from "../store/record.ts";
 import { maxCommitSteps, type Store, unchangedEntry } from "../store/store.ts";

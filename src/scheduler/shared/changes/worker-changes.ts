@@ -1,6 +1,7 @@
-// All changes to a worker's desired state, shared by the command line and the HTTP API. Each change
-// is one transaction that is conditional on the revision that was read, so concurrent changes are
-// safe. model/spec-changes.ts defines which changes start a new generation.
+// All changes to a worker's desired state, shared by the command line, the HTTP API and an agent
+// that settles a restore. Each change is one transaction that is conditional on the revision that
+// was read, so concurrent changes are safe. model/spec-changes.ts defines which changes start a new
+// generation.
 
 import { isDeepStrictEqual } from "node:util";
 import { pinArtifact } from "../artifacts/stored-artifacts.ts";
@@ -16,7 +17,6 @@ import {
   revisionRecordSchema,
   setbackRecordSchema,
   type WorkerRecord,
-  workerRecordSchema,
 } from "../model/records.ts";
 import { needsGeneration, specsDiffer } from "../model/spec-changes.ts";
 import { changedSecrets } from "../model/spec-edits.ts";
@@ -27,11 +27,12 @@ import {
   withCount,
 } from "../model/worker-spec.ts";
 import type { EventWriter } from "../store/event-writer.ts";
-import { recordOf, recordsUnder } from "../store/record.ts";
-import { type Change, type Entry, maxCommitSteps, putJson, type Store } from "../store/store.ts";
+import { recordsUnder } from "../store/record.ts";
+import { type Change, maxCommitSteps, putJson, type Store } from "../store/store.ts";
 import { belongsToApp, checkProcesses, keptBy, requireOwnSpec } from "./check-app.ts";
 import { checkAddressIsFree } from "./check-ports.ts";
 import { type CodeSource, inheritedCommit, relabelGeneration } from "./code-source.ts";
+import { expectWorker, type FoundWorker, findWorker } from "./find-worker.ts";
 import { isImportedSecret, refuseSecretsAsVariables } from "./import-secrets.ts";
 
 /** The author of a change, and the store to make it in. */
@@ -49,12 +50,6 @@ export interface Author {
   readonly imposed?: Pick<WorkerSpec, "isolated">;
   /** Whether the author works from outside the cluster, and cannot reach its store or machines. */
   readonly isRemote?: boolean;
-}
-
-export interface FoundWorker {
-  readonly record: WorkerRecord;
-  /** Mod revision of the worker's record. */
-  readonly revision: number;
 }
 
 export interface Changed extends FoundWorker {
@@ -232,46 +227,6 @@ export async function deleteWorker(
     return record;
   }
   throw tooManyConflicts(name);
-}
-
-/** Returns the worker's current record, or undefined if the worker does not exist. */
-export async function findWorker(store: Store, name: string): Promise<FoundWorker | undefined> {
-  return workerIn((await store.read([keys.worker(name)])).entries, name);
-}
-
-/** Like `findWorker`, for entries that have been read already. */
-export function workerIn(entries: readonly Entry[], name: string): FoundWorker | undefined {
-  const key = keys.worker(name);
-  const entry = entries.find((one) => one.key === key);
-  if (!entry) return undefined;
-  const record = recordOf(workerRecordSchema, entry);
-  if (record) return { record, revision: entry.modRevision };
-  throw new ControlError("internal", `The value of ${key} is not a valid worker record`, {
-    hint: `if a newer Portal wrote it, upgrade this program; otherwise inspect it with \`portal get ${key}\`, and delete it with \`portal del ${key}\``,
-  });
-}
-
-export function noSuchWorker(name: string): ControlError {
-  return new ControlError("not-found", `There is no worker "${name}"`, {
-    hint: "`portal worker list` shows all workers",
-  });
-}
-
-/** Throws the error for a worker that has no view: it does not exist, or its record is invalid. */
-export async function rejectMissing(store: Store, name: string): Promise<never> {
-  await findWorker(store, name);
-  throw noSuchWorker(name);
-}
-
-async function expectWorker(store: Store, name: string, expectedRevision: number | undefined) {
-  const found = await findWorker(store, name);
-  if (!found) throw noSuchWorker(name);
-  if (expectedRevision === undefined || found.revision === expectedRevision) return found;
-  const { changedBy } = found.record;
-  const message = `"${name}" was changed by ${changedBy} in the meantime: it is at revision ${found.revision}, not ${expectedRevision}`;
-  throw new ControlError("conflict", message, {
-    hint: "review the current worker, then try again",
-  });
 }
 
 /**

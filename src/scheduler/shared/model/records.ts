@@ -5,11 +5,10 @@ import { z } from "zod";
 import { gitCommitSchema } from "./artifact.ts";
 import { nameSchema, slotSchema } from "./names.ts";
 import { derivedSchema } from "./processes.ts";
-import { signalSchema } from "./signals.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
 
 /** A timestamp within the range of a Date. */
-const time = z.number().int().min(0).max(8_640_000_000_000_000);
+export const timeSchema = z.number().int().min(0).max(8_640_000_000_000_000);
 const generation = z.number().int().min(1);
 
 /** The last lines that a process printed before it failed, with secrets redacted. */
@@ -45,7 +44,7 @@ export const workerRecordSchema = z.object({
   /** The patterns that the next deploy of a directory omits. */
   exclude: z.array(z.string()).optional(),
   derived: derivedSchema.optional(),
-  changedAt: time,
+  changedAt: timeSchema,
   changedBy: z.string(),
 });
 
@@ -74,7 +73,7 @@ export const generationsKept = 50;
 export const revisionRecordSchema = z.object({
   spec: workerSpecSchema,
   generation,
-  at: time,
+  at: timeSchema,
   by: z.string(),
   /**
    * Free-text description of the change, such as "created", "changed", "restarted" or "rolled back
@@ -92,9 +91,9 @@ export const revisionRecordSchema = z.object({
 export const deploymentRecordSchema = z.object({
   generation,
   state: z.enum(["rolling", "succeeded", "failed", "rolled-back"]),
-  startedAt: time,
+  startedAt: timeSchema,
   /** When the deployment last made progress. */
-  progressAt: time,
+  progressAt: timeSchema,
   /** The last generation that succeeded. It is the target of an automatic rollback. */
   goodGeneration: generation.optional(),
   /**
@@ -136,7 +135,7 @@ export const deploymentRecordSchema = z.object({
       z.object({
         generation,
         state: z.enum(["succeeded", "failed", "rolled-back", "replaced"]),
-        at: time,
+        at: timeSchema,
         message: z.string(),
       }),
     )
@@ -152,9 +151,9 @@ export const scheduleRecordSchema = z.object({
   /** The worker's generation. A new generation does not make up runs that were due before it. */
   generation,
   /** All runs that were due up to this time have been started or skipped. */
-  decidedUntil: time,
+  decidedUntil: timeSchema,
   /** Due times of the unfinished runs. */
-  runs: z.array(time),
+  runs: z.array(timeSchema),
   /**
    * Counts the consecutive runs that did not take place or finish. The last one was left out for
    * an `overlap`, was too `late` to be started, was `replaced` by its successor, or waits for a
@@ -165,7 +164,7 @@ export const scheduleRecordSchema = z.object({
       count: z.number().int().min(1),
       cause: z.enum(["overlap", "late", "replaced", "dependency"]),
       /** The due time of the last run that was counted while it waited for a dependency. */
-      until: time.optional(),
+      until: timeSchema.optional(),
     })
     .optional(),
 });
@@ -186,7 +185,7 @@ export const setbackRecordSchema = z.object({
   /** Number of consecutive failures. */
   count: z.number().int().min(1),
   agent: nameSchema,
-  at: time,
+  at: timeSchema,
   message: z.string().default(""),
   lastLines,
   /** Present if the restart policy forbids another start in this generation. */
@@ -207,8 +206,8 @@ export const agentRecordSchema = z.object({
   /** The newer fields of a specification that this agent supports. See `agentFeatures`. */
   features: z.array(z.string()).optional(),
   labels: z.record(z.string(), z.string()),
-  startedAt: time,
-  reportedAt: time,
+  startedAt: timeSchema,
+  reportedAt: timeSchema,
   cpus: z.number(),
   memoryBytes: z.number(),
   /** CPU utilization of the whole machine, from 0 to 1. */
@@ -242,7 +241,7 @@ export const accessRecordSchema = z.object({
  * and the command line write it.
  */
 export const drainRecordSchema = z.object({
-  since: time,
+  since: timeSchema,
   by: z.string(),
   reason: z.string().default(""),
   /**
@@ -294,7 +293,7 @@ export const stateRecordSchema = z.object({
   phase: phaseSchema,
   ready: z.boolean(),
   /** Start of the current period of uninterrupted readiness. */
-  readySince: time.optional(),
+  readySince: timeSchema.optional(),
   /** With `ready`: the readiness check has not yet kept passing for `update.healthyMs`. */
   isUnconfirmed: z.boolean().optional(),
   pid: z.number().int().optional(),
@@ -302,14 +301,14 @@ export const stateRecordSchema = z.object({
   ports: z.record(z.string(), z.number().int()).optional(),
   /** The host at which other machines reach those ports. */
   host: z.string().optional(),
-  startedAt: time.optional(),
+  startedAt: timeSchema.optional(),
   restarts: z.number().int().default(0),
   /** Exit code of the last process that exited. */
   exitCode: z.number().int().optional(),
   signal: z.string().optional(),
   lastLines,
   /** During `backoff`: the time of the next start. */
-  restartAt: time.optional(),
+  restartAt: timeSchema.optional(),
   /**
    * During `backoff`: why the last process exited. Unlike `message`, it omits the delay. Earlier
    * agents do not write it.
@@ -355,8 +354,8 @@ export const resultRecordSchema = z.object({
   succeeded: z.boolean(),
   exitCode: z.number().int().optional(),
   signal: z.string().optional(),
-  startedAt: time.optional(),
-  endedAt: time,
+  startedAt: timeSchema.optional(),
+  endedAt: timeSchema,
   message: z.string().default(""),
   lastLines,
   /** Identifies the code and the command line of a release command. */
@@ -367,7 +366,7 @@ export const resultRecordSchema = z.object({
 
 /** An informational event. The component that acted writes it, on a lease of one day. */
 export const eventRecordSchema = z.object({
-  at: time,
+  at: timeSchema,
   kind: z.string(),
   worker: z.string().optional(),
   agent: z.string().optional(),
@@ -375,66 +374,6 @@ export const eventRecordSchema = z.object({
   /** Human-readable description of the event. */
   message: z.string(),
 });
-
-/** Fields that all requests to an agent share. */
-const requestSchema = z.object({
-  /** Hexadecimal id of the request's lease. The response chunks are attached to it too. */
-  lease: z.string(),
-  /**
-   * Allows compressed chunks. This saves space, because each chunk stays in the store's history
-   * until compaction.
-   */
-  gzip: z.boolean().optional(),
-});
-
-/** A request for an instance's log. The reader writes it on a dedicated lease. */
-export const logRequestSchema = requestSchema.extend({
-  worker: nameSchema,
-  slot: slotSchema,
-  /** Number of lines to read from the end of the log. */
-  lines: z.number().int().min(0).max(100_000),
-  follow: z.boolean(),
-  /** Requests the whole retained log instead of the last lines. */
-  all: z.boolean().optional(),
-  /** Requests the separate standard error log. */
-  stderr: z.boolean().optional(),
-  /** Returns only the lines that contain this text, ignoring case. */
-  search: z.string().max(1000).optional(),
-  /** Requests whole lines with their times. See timed-lines.ts. */
-  times: z.boolean().optional(),
-  /** With `times`, omits the lines that were written earlier. */
-  since: time.optional(),
-  /**
-   * Log position up to which the agent has responded. The agent updates it with each chunk, so that
-   * it can resume after a restart.
-   */
-  position: z.number().int().min(0).optional(),
-});
-
-/**
- * A request for a worker's usage history on one machine, or for the whole machine's if `worker` is
- * omitted. See `usagePointsSchema`.
- */
-export const usageRequestSchema = requestSchema.extend({
-  worker: nameSchema.optional(),
-  span: z.enum(["hour", "day"]),
-});
-
-/** A request to send a signal to instances. The response is a list of deliveries (signals.ts). */
-export const signalRequestSchema = requestSchema.extend({
-  worker: nameSchema,
-  slots: z.array(slotSchema),
-  signal: signalSchema,
-  /** Set by the agent before it sends the signal, so that the signal is never sent twice. */
-  position: z.number().optional(),
-});
-
-/** A request to erase the files of a destroyed app. The response is `true` or an error message. */
-export const eraseRequestSchema = requestSchema.extend({
-  app: nameSchema,
-  deletesData: z.boolean(),
-});
-export const eraseFeature = "erase";
 
 /**
  * Records that an agent has a log of an instance, and holds its last lines. The agent writes it on
@@ -444,7 +383,7 @@ export const tailRecordSchema = z.object({
   worker: nameSchema,
   slot: slotSchema,
   agent: nameSchema,
-  at: time,
+  at: timeSchema,
   lines: z.array(z.string()),
   /** Present if standard error has a separate log. */
   errorLines: z.array(z.string()).optional(),
@@ -452,10 +391,6 @@ export const tailRecordSchema = z.object({
   end: z.enum(["well", "unwell"]).optional(),
 });
 
-export type AgentRequest = z.output<typeof requestSchema>;
-export type UsageRequest = z.output<typeof usageRequestSchema>;
-export type SignalRequest = z.output<typeof signalRequestSchema>;
-export type EraseRequest = z.output<typeof eraseRequestSchema>;
 export type TailRecord = z.output<typeof tailRecordSchema>;
 export type LastWords = z.output<typeof lastWordsSchema>;
 export type WorkerRecord = z.output<typeof workerRecordSchema>;
@@ -471,29 +406,3 @@ export type OrderRecord = z.output<typeof orderRecordSchema>;
 export type StateRecord = z.output<typeof stateRecordSchema>;
 export type ResultRecord = z.output<typeof resultRecordSchema>;
 export type EventRecord = z.output<typeof eventRecordSchema>;
-export type LogRequest = z.output<typeof logRequestSchema>;
-
-/**
- * The format of CPU and memory history. Each agent keeps its own history and serves it on request,
- * because the readings would otherwise be most of the store's writes. Agents take a reading
- * slightly more than ten seconds apart. A step must be longer than that, or some steps would be
- * empty.
- */
-export const usageSpans = {
-  hour: { stepMs: 15_000, steps: 240 },
-  day: { stepMs: 300_000, steps: 288 },
-} as const;
-
-/**
- * Points of the form [start of step, mean cores, peak memory, number of readings], oldest first.
- */
-export const usagePointsSchema = z
-  .array(z.tuple([z.number(), z.number(), z.number(), z.number()]))
-  .max(1000);
-
-export type UsageSpan = keyof typeof usageSpans;
-export type UsagePoints = z.output<typeof usagePointsSchema>;
-
-export function stepOf(at: number, span: UsageSpan): number {
-  return at - (at % usageSpans[span].stepMs);
-}

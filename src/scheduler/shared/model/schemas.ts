@@ -2,6 +2,12 @@
 // other programs.
 
 import { z } from "zod";
+import {
+  eraseRequestSchema,
+  logRequestSchema,
+  signalRequestSchema,
+  usageRequestSchema,
+} from "./agent-requests.ts";
 import { alertRecordSchema, webhookRecordSchema } from "./alerts.ts";
 import { artifactRecordSchema } from "./artifact.ts";
 import { backupRecordSchema } from "./backups.ts";
@@ -16,18 +22,14 @@ import {
   claimRecordSchema,
   deploymentRecordSchema,
   drainRecordSchema,
-  eraseRequestSchema,
   eventRecordSchema,
-  logRequestSchema,
   orderRecordSchema,
   resultRecordSchema,
   revisionRecordSchema,
   scheduleRecordSchema,
   setbackRecordSchema,
-  signalRequestSchema,
   stateRecordSchema,
   tailRecordSchema,
-  usageRequestSchema,
   workerRecordSchema,
 } from "./records.ts";
 

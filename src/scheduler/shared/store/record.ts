@@ -69,3 +69,8 @@ export function recordsUnder<Schema extends z.ZodType>(
     .map((entry) => recordOf(schema, entry))
     .filter((record) => record !== undefined);
 }
+
+/** Parses an entry without a schema, so that rewriting it preserves unknown fields. */
+export function jsonOf(entry: Entry): Record<string, unknown> {
+  return JSON.parse(textOf(entry)) as Record<string, unknown>;
+}

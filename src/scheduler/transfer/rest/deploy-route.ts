@@ -2,8 +2,8 @@
 
 import { OperationError } from "../../../base/operation-error.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import type { CreateRequest } from "../../commands/api/api.ts";
 import { deployRequestSchema, deployViewSchema } from "../../commands/api/operations-api.ts";
+import type { CreateRequest } from "../../commands/api/worker-requests.ts";
 import { type DeployObserver, deploy } from "../../commands/deploy/deploy.ts";
 import { storedSettings } from "../../commands/deploy/deploy-settings.ts";
 import { outcomeOf } from "../../commands/view/change-outcome.ts";

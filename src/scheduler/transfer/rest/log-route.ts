@@ -1,7 +1,7 @@
 // The log routes of a worker. Log text is streamed to the client with backpressure.
 
 import { Readable } from "node:stream";
-import { logSourceListSchema, logsQuerySchema } from "../../commands/api/api.ts";
+import { logSourceListSchema, logsQuerySchema } from "../../commands/api/monitoring-api.ts";
 import { findAppLogs } from "../../commands/monitoring/find-app-logs.ts";
 import { rangeOf } from "../../commands/monitoring/log-range.ts";
 import { findLogs, logSourceList, readLogSources } from "../../commands/monitoring/log-sources.ts";

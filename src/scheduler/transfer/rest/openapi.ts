@@ -5,7 +5,9 @@ import type { FastifyDynamicSwaggerOptions } from "@fastify/swagger";
 import { z } from "zod";
 import * as api from "../../commands/api/api.ts";
 import * as appApi from "../../commands/api/app-api.ts";
+import * as monitoringApi from "../../commands/api/monitoring-api.ts";
 import * as operationsApi from "../../commands/api/operations-api.ts";
+import * as workerRequests from "../../commands/api/worker-requests.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -51,7 +53,13 @@ export const documentOptions: FastifyDynamicSwaggerOptions = {
   transformObject: (document) => {
     if (!("openapiObject" in document)) return document.swaggerObject;
     const { openapiObject } = document;
-    const schemas = components({ ...api, ...appApi, ...operationsApi });
+    const schemas = components({
+      ...api,
+      ...appApi,
+      ...monitoringApi,
+      ...operationsApi,
+      ...workerRequests,
+    });
     return { ...openapiObject, components: { ...openapiObject.components, schemas } } as never;
   },
 };

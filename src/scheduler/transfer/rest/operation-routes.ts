@@ -20,7 +20,7 @@ import { runSchedule } from "../../commands/workers/run-schedule.ts";
 import { signalWorker } from "../../commands/workers/signal-worker.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { readClusterState } from "../../planner/state/cluster-state.ts";
-import { noSuchWorker } from "../../shared/changes/worker-changes.ts";
+import { noSuchWorker } from "../../shared/changes/find-worker.ts";
 import { slotSchema } from "../../shared/model/names.ts";
 import { deliverySchema, signalSchema } from "../../shared/model/signals.ts";
 import { namedParams, type RouteContext, replies, type TransferServer } from "./route-context.ts";

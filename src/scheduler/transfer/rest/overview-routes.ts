@@ -5,15 +5,17 @@ import {
   type AgentView,
   agentListSchema,
   agentViewSchema,
-  type EventsQuery,
   type EventView,
-  eventListSchema,
-  eventsQuerySchema,
   jobListSchema,
-  usageQuerySchema,
-  usageViewSchema,
 } from "../../commands/api/api.ts";
 import { appListSchema, appViewSchema } from "../../commands/api/app-api.ts";
+import {
+  type EventsQuery,
+  eventListSchema,
+  eventsQuerySchema,
+  usageQuerySchema,
+  usageViewSchema,
+} from "../../commands/api/monitoring-api.ts";
 import { drainRequestSchema } from "../../commands/api/operations-api.ts";
 import { drainAgent, endDrain } from "../../commands/cluster/drain-agent.ts";
 import { readAgentUsage, readWorkerUsage } from "../../commands/monitoring/read-usage.ts";

@@ -3,9 +3,9 @@
 import fastify, { type FastifyInstance } from "fastify";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Portal } from "../../../portal.ts";
-import type { WatchEvents } from "../../commands/api/api.ts";
+import type { WatchEvents } from "../../commands/api/monitoring-api.ts";
+import { logRequestSchema } from "../../shared/model/agent-requests.ts";
 import { keys, prefixes } from "../../shared/model/keys.ts";
-import { logRequestSchema } from "../../shared/model/records.ts";
 import { ClientStore } from "../../shared/store/client-store.ts";
 import { recordOf } from "../../shared/store/record.ts";
 import type { Store } from "../../shared/store/store.ts";

@@ -4,7 +4,8 @@
 
 import { LiveView } from "../../../client/watch/live-view.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import type { EventView, WatchEvents } from "../../commands/api/api.ts";
+import type { EventView } from "../../commands/api/api.ts";
+import type { WatchEvents } from "../../commands/api/monitoring-api.ts";
 import { agentViews } from "../../commands/view/agent-view.ts";
 import { eventView } from "../../commands/view/history-view.ts";
 import { workerViews } from "../../commands/view/worker-view.ts";

@@ -2,29 +2,30 @@
 
 import type { FastifyReply, FastifyRequest } from "fastify";
 import {
-  changeRequestSchema,
-  createRequestSchema,
   historyViewSchema,
-  replaceRequestSchema,
-  rollBackRequestSchema,
-  scaleRequestSchema,
   type WorkerView,
   whyViewSchema,
   workerListSchema,
   workerViewSchema,
 } from "../../commands/api/api.ts";
+import {
+  changeRequestSchema,
+  createRequestSchema,
+  replaceRequestSchema,
+  rollBackRequestSchema,
+  scaleRequestSchema,
+} from "../../commands/api/worker-requests.ts";
 import { readHistory } from "../../commands/view/history-view.ts";
 import { readWhy } from "../../commands/view/why-view.ts";
 import { workerList, workerView } from "../../commands/view/worker-view.ts";
 import { rollBackWorker } from "../../commands/workers/roll-back.ts";
 import { specOfRequest } from "../../commands/workers/spec-of-request.ts";
 import { readClusterState } from "../../planner/state/cluster-state.ts";
+import { noSuchWorker, rejectMissing } from "../../shared/changes/find-worker.ts";
 import {
   type Changed,
   createWorker,
   deleteWorker,
-  noSuchWorker,
-  rejectMissing,
   replaceWorker,
   restartWorker,
   scaleWorker,

@@ -1,117 +1,39 @@
-// Tests deploy tokens through the command line and the deploy port, against a real store without
-// a planner or agent. The token belongs to the app `shop`, and the operator has deployed `blog`.
+// Tests what a deploy token may read and write, through the command line and the deploy port.
 
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { silentLogger } from "../../../base/log/logger.ts";
-import { Status } from "../../../base/status.ts";
-import { runCommandLine } from "../../../cli/cli.ts";
-import type { CommandRun } from "../../../cli/context/command-run.ts";
-import { openDeployServer } from "../../../cli/server/deploy-server.ts";
-import { createServer as createTransferServer } from "../../../cli/server/transfer-server.ts";
-import { testIo } from "../../../cli/testing/test-io.ts";
-import { findTokenClient, tokenClientOf } from "../../../cli/worker/saved-login.ts";
-import { Client, PortalError } from "../../../client/index.ts";
-import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import { systemClock } from "../../../io/time/clock.ts";
-import { Portal } from "../../../portal.ts";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { tokenClientOf } from "../../../cli/worker/saved-login.ts";
 import { queryAgent } from "../../commands/cluster/query-agent.ts";
-import type { LogSource } from "../../commands/monitoring/log-sources.ts";
-import { readWorkerLogs } from "../../commands/monitoring/worker-logs.ts";
-import { updateIdentity } from "../../commands/tokens/deploy-tokens.ts";
-import { callPath, callType, heartbeatMs } from "../../commands/tokens/token-protocol.ts";
-import { ClusterWatch } from "../../commands/view/cluster-watch.ts";
 import { readArtifact } from "../../shared/artifacts/stored-artifacts.ts";
-import { findWorker } from "../../shared/changes/worker-changes.ts";
+import { findWorker } from "../../shared/changes/find-worker.ts";
+import type { LogRequest } from "../../shared/model/agent-requests.ts";
 import { type Artifact, storedName } from "../../shared/model/artifact.ts";
 import { keys, prefixes, tokenKeys } from "../../shared/model/keys.ts";
-import type { LogRequest, WorkerRecord } from "../../shared/model/records.ts";
+import type { WorkerRecord } from "../../shared/model/records.ts";
 import { agentFeatures } from "../../shared/model/worker-spec.ts";
-import { ClientStore } from "../../shared/store/client-store.ts";
-import { textOf } from "../../shared/store/record.ts";
 import { type Change, putJson, type Store } from "../../shared/store/store.ts";
+import { TokenWorld, textUnder } from "../testing/token-world.ts";
 
-const home = mkdtempSync(join(tmpdir(), "portal-token-"));
-const clock = new ManualClock();
-const forbidden = { code: "forbidden" };
-const cleanups: (() => unknown)[] = [() => rmSync(home, { recursive: true })];
-let portal: Portal;
+const world = new TokenWorld();
+const { run, succeed, operate, writeFiles, signIn } = world;
 let store: Store;
 let remote: Store;
-let token: string;
 let code: string;
 
-async function run(
-  line: string,
-  env: Record<string, string> = { PORTAL_TOKEN: token },
-  stdin = "",
-) {
-  const { io, out, err } = testIo({ env, stdin });
-  const words = line.split(" ").map((word) => word.replace("~/", `${home}/`));
-  return { exitCode: await runCommandLine(words, io), out: out().trim(), err: err() };
-}
+beforeAll(async () => {
+  await world.open();
+  ({ store, remote, code } = world);
+});
+afterAll(() => world.close());
 
-async function succeed(...words: Parameters<typeof run>) {
-  const { exitCode, out, err } = await run(...words);
-  expect(exitCode, err).toBe(0);
-  return out;
-}
-
-const operate = (line: string) => succeed(line, { PORTAL_ENDPOINTS: portal.endpoints.join() });
+const forbidden = { code: "forbidden" };
 const recordOf = async (name: string) => (await findWorker(store, name))?.record as WorkerRecord;
 const artifactOf = async (name: string) => (await recordOf(name)).spec.artifact as Artifact;
 const codeOf = async (name: string) =>
   text(readArtifact(store, storedName(await artifactOf(name))));
-const textUnder = async (from: Store, prefix: string) =>
-  (await from.read([prefix])).entries.map((entry) => entry.key + textOf(entry)).join();
-
-function writeFiles(name: string, files: Record<string, string | Buffer>): string {
-  for (const [path, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(home, name, path)), { recursive: true });
-    writeFileSync(join(home, name, path), content);
-  }
-  return `~/${name}`;
-}
-
-async function signIn(line: string): Promise<Store> {
-  const client = await tokenClientOf(line, "the token");
-  cleanups.unshift(() => client[Symbol.dispose]());
-  return (await client.signIn()).store;
-}
-
-async function openServer() {
-  const dependencies = { store, clock, log: silentLogger };
-  const server = await openDeployServer({ host: "127.0.0.1", port: 0 }, dependencies);
-  cleanups.unshift(server.close);
-  return server;
-}
-
-beforeAll(async () => {
-  portal = await Portal.start({ memory: true });
-  const client = new Client({ endpoints: portal.endpoints });
-  cleanups.push(
-    () => client.close(),
-    () => portal.close(),
-  );
-  store = new ClientStore(client);
-  await openServer();
-  token = await operate("token create shop");
-  remote = await signIn(token);
-  code = writeFiles("code", { "app.js": "first", ".env": "PASSWORD=hunter2" });
-  const flags = `${code} --no-wait --secret-file ${code}/.env`;
-  await operate(`worker deploy blog ${flags} --domain blog.test --port 8001 -- node app.js`);
-  await succeed(`worker deploy shop ${flags} --domain shop.test --keep data -- node app.js`);
-});
-afterAll(async () => {
-  for (const cleanup of cleanups) await cleanup();
-});
 
 test("a token changes its app, and the history names the token", async () => {
   expect((await recordOf("shop")).spec.isolated).toBe(true);
@@ -280,7 +202,7 @@ test("a token keeps what an operator has set, until the operator removes it", as
 test("an operator's own command never gets the variables that a token has set", async () => {
   await succeed(`worker deploy shop.bare ${code} --no-wait -- true`);
   await succeed("worker set shop.bare --unset artifact");
-  const { err } = await run(`worker exec --endpoints ${portal.endpoints} shop.bare -- true`);
+  const { err } = await run(`worker exec --endpoints ${world.portal.endpoints} shop.bare -- true`);
   expect(err).toContain("no agent is registered to run the command");
 });
 
@@ -291,17 +213,6 @@ test("a token gets a console only in its own app, and an unknown token gets none
   const { store: revoked, by } = await unknown.signIn();
   await operate(`token revoke ${by.replace("token ", "")}`);
   await expect(revoked.connectConsole?.("shop")).rejects.toThrow("was revoked");
-});
-
-test("a Transfer of an earlier release is named as the reason for a missing console", async () => {
-  const identity = await updateIdentity(store, async (current) => current as never);
-  const old = createTransferServer({ cert: identity.certificate, key: identity.key });
-  old.addContentTypeParser(callType, (_request, _body, done) => done(null));
-  old.post(callPath, async () => '{"result":{"app":"shop"}}\n');
-  const { host } = new URL(await old.listen({ host: "127.0.0.1", port: 0 }));
-  cleanups.push(() => old.close());
-  const env = { PORTAL_TOKEN: token.replace(/@[^/]+/, `@${host}`) };
-  expect((await run("run --app shop -- true", env)).err).toContain("is too old");
 });
 
 test("`create` does not send the laptop's working directory", async () => {
@@ -401,100 +312,9 @@ test("ignored secret files are left out, but not build output or public settings
     ".env.production": "public",
     "dist/secrets/index.js": "compiled",
   });
-  execFileSync("git", ["init", "-q", join(home, "checkout")]);
+  execFileSync("git", ["init", "-q", join(world.home, "checkout")]);
   const { err } = await run(`worker deploy shop.git ${checkout} --no-wait -- true`);
   expect(err).toMatch(/Left out.*\.env.*key\.pem/);
   expect(await codeOf("shop.git")).toMatch(/public.*compiled/s);
   expect(await codeOf("shop.git")).not.toContain("hunter2");
-});
-
-test("a login is saved privately, and endpoints take precedence over it", async () => {
-  const env = { HOME: home };
-  const path = join(home, ".config/portal/token");
-  expect((await run(`login ${token.slice(0, -1)}`, env)).err).toContain("not a deploy token");
-  expect(await succeed("login", env, `\ufeff${token}\r\n`)).toContain("for shop");
-  if (process.platform !== "win32") expect(statSync(path).mode & 0o777).toBe(0o600);
-  expect(await succeed("worker list", env)).not.toContain("blog");
-  const PORTAL_ENDPOINTS = portal.endpoints.join();
-  expect(await succeed("worker list", { ...env, PORTAL_ENDPOINTS })).toContain("blog");
-  expect(await succeed(`worker list --endpoints ${PORTAL_ENDPOINTS}`)).toContain("blog");
-  await succeed("logout", env);
-  expect(() => statSync(path)).toThrow();
-});
-
-test("a token may keep the quotes of cmd.exe or an environment file", async () => {
-  for (const quote of `"'`)
-    await succeed("worker list", { PORTAL_TOKEN: `${quote}${token}${quote}\r\n` });
-});
-
-test.each([
-  [{ PORTAL_TOKEN: "" }, {}],
-  [{ PORTAL_TOKEN: "truncated" }, {}],
-  [{}, { user: "root" }],
-  [{}, { caFile: "ca.pem" }],
-])("the saved login does not replace the settings %j %j", async (variables, globals) => {
-  const env = { HOME: join(home, "other"), ...variables };
-  await succeed(`login ${token}`, env);
-  const command = { globals, cli: { io: { env }, note: () => {} } };
-  expect(await findTokenClient(command as unknown as CommandRun)).toBeUndefined();
-});
-
-test("following several logs fails when Transfer is gone", async () => {
-  const server = await openServer();
-  const lost = await signIn(token.replace(/@.*\//, `@${new URL(server.url).host}/`));
-  await server.close();
-  const sources = ["0", "1"].map(
-    (slot) => ({ worker: "shop", slot, agent: "a", tail: { at: 1 } }) as LogSource,
-  );
-  const options = { follow: true, lines: 1, signal: AbortSignal.timeout(20_000) };
-  await expect(text(readWorkerLogs(lost, sources, options))).rejects.toThrow("Cannot reach");
-});
-
-test("a Transfer that accepts connections but hangs is reported as a timeout", async () => {
-  const deadline = new AbortController();
-  using timeout = vi.spyOn(AbortSignal, "timeout");
-  timeout.mockReturnValue(deadline.signal);
-  const server = createServer((socket) => socket.on("data", () => deadline.abort()));
-  cleanups.unshift(() => server.close());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const { port } = server.address() as AddressInfo;
-  await expect(signIn(token.replace(/:\d+\//, `:${port}/`))).rejects.toThrow(
-    "no response for 10 s",
-  );
-});
-
-test("an error of the store is attributed to the server", async () => {
-  using read = vi.spyOn(store, "readKeys");
-  read.mockRejectedValue(new PortalError(Status.UNAVAILABLE, "cannot connect to 127.0.0.1:2379"));
-  expect((await run("worker list")).err).toMatch(/Transfer cannot use its store.*on the server/s);
-});
-
-test("every Transfer has the pinned certificate, and another certificate is refused", async () => {
-  await signIn(token.replace(/@.*\//, `@${new URL((await openServer()).url).host}/`));
-  await expect(signIn(token.slice(0, -43) + "A".repeat(43))).rejects.toThrow(
-    "different certificate",
-  );
-});
-
-test("only a hash is stored, and revoking a token also ends its streams", async () => {
-  const created = JSON.parse(await operate("token create shop -w json"));
-  expect(await textUnder(store, "s")).not.toContain(new URL(created.token).username);
-  expect(await operate("token list")).toContain(created.id);
-  const revoked = await signIn(created.token);
-  const watch = revoked
-    .watch(keys.revision("shop", 1), 1, new AbortController().signal)
-    [Symbol.asyncIterator]();
-  await watch.next();
-  await using waiting = new ClusterWatch(revoked, systemClock, new AbortController().signal);
-  await waiting.load();
-  await operate(`token revoke ${created.id}`);
-  await expect(revoked.read([prefixes.workers])).rejects.toThrow("revoked");
-  await clock.advance(heartbeatMs);
-  await expect(watch.next()).rejects.toThrow("revoked");
-  await expect
-    .poll(async () => {
-      await clock.advance(heartbeatMs);
-      return waiting.next().catch(String);
-    })
-    .toContain("revoked");
 });

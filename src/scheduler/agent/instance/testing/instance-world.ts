@@ -6,15 +6,9 @@ import { ManualClock } from "../../../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../../../io/testing/memory-disk.ts";
 import { MemoryProcesses } from "../../../../io/testing/memory-processes.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../../shared/model/worker-spec.ts";
+import type { AgentMessage, ReloadRequest } from "../../../shared/protocols/worker-messages.ts";
 import { createInstances, type InstancesDependencies } from "../create-instances.ts";
-import type {
-  AgentMessage,
-  Instance,
-  InstanceFacts,
-  InstanceOptions,
-  InstanceOutcome,
-  ReloadRequest,
-} from "../types.ts";
+import type { Instance, InstanceFacts, InstanceOptions, InstanceOutcome } from "../types.ts";
 import { killable } from "./killable.ts";
 
 const stepMs = 10;

@@ -1,0 +1,26 @@
+// Keeps YAML from converting the values that portal.yaml and worker files pass to a program.
+
+import { type Document, isMap, isPair, visit } from "yaml";
+
+/**
+ * Keeps plain scalars as strings in fields that expect strings, so that 1.10, 0755 and True reach
+ * the program as written.
+ */
+export function preserveScalarText(document: Document): void {
+  const isOfTexts = (node: unknown) =>
+    isPair(node) &&
+    (/^(environment|command|arguments|labels|artifact)$/.test(String(node.key)) ||
+      (String(node.key) === "run" && !isMap(node.value)));
+  visit(document, {
+    Scalar(_, node, above) {
+      if (
+        node.value !== null &&
+        node.type === "PLAIN" &&
+        node.source !== "<<" &&
+        above.some(isOfTexts)
+      ) {
+        node.value = node.source;
+      }
+    },
+  });
+}
