@@ -103,17 +103,21 @@ export const openToAll = ["base", "wire"];
  * indirectly. The files at the top of such a folder assemble it, so no subfolder may import them.
  */
 export const insides = {
-  // The scheduler's table goes here.
+  // Transfer and the agent communicate only through the store. Nothing that either of them may
+  // import leads to the other, and the worker library reaches neither.
+  scheduler: {
+    shared: [],
+    worker: ["shared"],
+    planner: ["shared"],
+    agent: ["planner", "shared"],
+    commands: ["planner", "shared"],
+    transfer: ["commands", "planner", "shared"],
+  },
   // The member's table goes here.
 };
 
 /** Folders that still contain cycles between subfolders. */
-export const toleratedCycles = [
-  "src/scheduler",
-  "src/store/api",
-  "src/store/member",
-  "src/store/mvcc",
-];
+export const toleratedCycles = ["src/store/api", "src/store/member", "src/store/mvcc"];
 
 /**
  * Additional folders from which only types may be imported. Types from folders reachable through
@@ -185,7 +189,9 @@ export const nodeModuleOwners = [
       "operations/server-backup",
       "operations/statefulset",
       "operations/key-files",
-      "scheduler",
+      "scheduler/commands/app-file",
+      "scheduler/commands/import",
+      "scheduler/commands/local-code",
       "cli",
       "",
     ],
@@ -199,7 +205,7 @@ export const nodeModuleOwners = [
     ["launch", "io"],
     "code is loaded in src/launch, and garbage is collected in src/io",
   ],
-  [/^node:cluster$/, ["scheduler"], "only the processes of workers share ports"],
+  [/^node:cluster$/, ["scheduler/worker"], "only the processes of workers share ports"],
   [/^node:(repl|trace_events|wasi)(\/|$)/, [], "Portal does not need it"],
 ];
 
@@ -212,7 +218,14 @@ export const packageOwners = {
   bcryptjs: ["io"],
   "@peculiar/x509": ["store/config"],
   "reflect-metadata": ["store/config"],
-  yaml: ["store/config", "scheduler", "cli", "micro", "dashboard"],
+  yaml: [
+    "store/config",
+    "scheduler/commands/app-file",
+    "scheduler/commands/import",
+    "cli",
+    "micro",
+    "dashboard",
+  ],
   commander: ["cli", "store/config"],
   "cli-table3": ["cli"],
   picocolors: ["cli"],
@@ -222,8 +235,8 @@ export const packageOwners = {
   croner: ["scheduler"],
   tar: ["io"],
   ws: ["store/api"],
-  fastify: ["scheduler", "dashboard", "cli"],
-  "@fastify/swagger": ["scheduler"],
+  fastify: ["scheduler/transfer", "dashboard", "cli"],
+  "@fastify/swagger": ["scheduler/transfer"],
   preact: ["dashboard"],
   uplot: ["dashboard"],
   diff: ["dashboard"],

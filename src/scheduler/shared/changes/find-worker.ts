@@ -1,3 +1,5 @@
+// Reads a worker's record, and creates the errors for one that is missing, invalid or has changed.
+
 import { ControlError } from "../model/control-error.ts";
 import { keys } from "../model/keys.ts";
 import { type WorkerRecord, workerRecordSchema } from "../model/records.ts";

@@ -1,3 +1,6 @@
+// A real store and a deploy port, without a planner or an agent. The token belongs to the app
+// `shop`, and the operator has deployed `blog`. The helpers are bound, so tests can destructure them.
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";

@@ -1,3 +1,6 @@
+// Tests how the command line signs in with a deploy token, and how it reports a Transfer that is
+// gone, too old or not the pinned one, and a token that is revoked.
+
 import { once } from "node:events";
 import { statSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -5,7 +8,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { Status } from "../../../base/status.ts";
-import type { CommandRun } from "../../../cli/commands/command-run.ts";
+import type { CommandRun } from "../../../cli/context/command-run.ts";
 import { createServer as createTransferServer } from "../../../cli/server/transfer-server.ts";
 import { findTokenClient } from "../../../cli/worker/saved-login.ts";
 import { PortalError } from "../../../client/index.ts";
