@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** Only a failing test waits this long, so it is sized for the busiest machine. */
-const patienceMs = 180_000;
+export const patienceMs = 180_000;
 
 /**
  * Resolves to the first truthy result of `condition()`. If the time runs out, the error names `what`,

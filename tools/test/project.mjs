@@ -1,7 +1,8 @@
-// The settings that all Vitest projects share.
+// The settings that all Vitest projects share. Node itself loads this file for the suites' projects, so
+// it cannot import TypeScript.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { patience } from "../../src/base/testing/patience.ts";
+import { patienceMs } from "../../test/support/until.mjs";
 import { isWindows, withSlashes } from "../platform.mjs";
 import { root } from "../support.mjs";
 import { compiledModules } from "./compiled-modules.mjs";
@@ -35,7 +36,7 @@ export function sourceProject(name, options) {
       // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
       testTimeout: 600_000,
       hookTimeout: 300_000,
-      expect: { poll: patience },
+      expect: { poll: { timeout: patienceMs, interval: 10 } },
       chaiConfig: { truncateThreshold: 400 },
       // Loading extra CA certificates adds 50 ms to every start of Node. A project whose tests
       // download packages overrides this with `env: {}`.
