@@ -6,10 +6,10 @@ import { humanBytes } from "../../base/text/human-bytes.ts";
 import {
   type ClusterReport,
   describeForeign,
-  type HealthCheck,
   lagOf,
   leaderOf,
 } from "../../operations/check/cluster-report.ts";
+import type { HealthCheck } from "../../operations/check/health-checks.ts";
 import { describeDamage } from "../../wire/repair-report.ts";
 import type { Colors } from "../terminal/cli-io.ts";
 import type { GoJson } from "./go-json.ts";

@@ -6,15 +6,17 @@ import { Status, type StatusError } from "../../../base/status.ts";
 import type { Client } from "../../../client/client.ts";
 import {
   type ClusterReport,
-  checkHealth,
-  checkOutage,
   gatherReport,
-  type HealthCheck,
   healthRead,
-  isRemedy,
   leaderOf,
   type QueryEndpoint,
 } from "../../../operations/check/cluster-report.ts";
+import {
+  checkHealth,
+  checkOutage,
+  type HealthCheck,
+  isRemedy,
+} from "../../../operations/check/health-checks.ts";
 import {
   type Cli,
   type CommandRun,

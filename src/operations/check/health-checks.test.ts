@@ -9,14 +9,8 @@ import { PortalError } from "../../client/errors.ts";
 import type { MemberStatus } from "../../client/maintenance.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import type { DamageReport, RepairReport } from "../../wire/repair-report.ts";
-import {
-  type ClusterReport,
-  checkHealth,
-  checkOutage,
-  gatherReport,
-  lagOf,
-  type MemberReport,
-} from "./cluster-report.ts";
+import { type ClusterReport, gatherReport, lagOf, type MemberReport } from "./cluster-report.ts";
+import { checkHealth, checkOutage } from "./health-checks.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 9, raftTerm: 4 };
 
