@@ -8,7 +8,7 @@ import { installation } from "./io/installation.ts";
 import { platform } from "./io/platform/platform.ts";
 import { closeDeadTerminalsOnExit, ignoresHangups } from "./io/runtime/hangup.ts";
 import { setProcessName } from "./io/runtime/process-name.ts";
-import type { ServerInterceptor } from "./rpc/grpc/types.ts";
+import type { ServerInterceptor } from "./rpc/grpc/server-types.ts";
 import type { Program } from "./store/config/server-config.ts";
 
 const [command, ...rest] = process.argv.slice(2);

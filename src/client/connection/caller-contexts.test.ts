@@ -4,7 +4,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
-import type { CallOptions } from "../../rpc/grpc/types.ts";
+import type { CallOptions } from "../../rpc/grpc/client-types.ts";
 import { LeaseGrantResponse, LeaseKeepAliveResponse } from "../../wire/generated/rpc.ts";
 import { FakeStream, fakeTransport } from "../testing/fake-transport.ts";
 import { testClient } from "../testing/test-client.ts";

@@ -31,7 +31,7 @@ import {
 } from "../../io/time/failover-timing.ts";
 import type { Channel } from "../../rpc/grpc/client/channel.ts";
 import type { SubchannelStatistics } from "../../rpc/grpc/client/subchannels.ts";
-import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
+import type { ClientCallHandle } from "../../rpc/grpc/client-types.ts";
 import { damagedDataPrefix, EtcdErrors, isEtcdError } from "../../wire/errors.ts";
 
 export interface FailoverDependencies {

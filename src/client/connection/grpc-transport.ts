@@ -6,9 +6,9 @@ import { formatAddress } from "../../base/text/address.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
+import type { Client as RpcClient } from "../../rpc/grpc/client-types.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
-import type { Client as RpcClient } from "../../rpc/grpc/types.ts";
 import {
   AuthDefinition,
   ClusterDefinition,

@@ -7,7 +7,7 @@ import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
 import { Status } from "../../base/status.ts";
 import { delay } from "../../io/time/delay.ts";
-import type { BidiStream, CallOptions } from "../../rpc/grpc/types.ts";
+import type { BidiStream, CallOptions } from "../../rpc/grpc/client-types.ts";
 import { PortalError, toPortalError } from "../errors.ts";
 import type { Caller } from "./caller.ts";
 

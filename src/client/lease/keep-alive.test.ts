@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
-import type { CallOptions } from "../../rpc/grpc/types.ts";
+import type { CallOptions } from "../../rpc/grpc/client-types.ts";
 import {
   type DeepPartial,
   LeaseGrantResponse,

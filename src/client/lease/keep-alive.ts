@@ -11,7 +11,7 @@
 import { inRootContext } from "../../base/async/call-context.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { patienceFor } from "../../io/time/failover-timing.ts";
-import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
+import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/client-types.ts";
 import type {
   DeepPartial,
   LeaseKeepAliveRequest,

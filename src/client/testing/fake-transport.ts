@@ -3,7 +3,7 @@
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import type { BidiStream, CallOptions } from "../../rpc/grpc/types.ts";
+import type { BidiStream, CallOptions } from "../../rpc/grpc/client-types.ts";
 import type { Transport } from "../connection/grpc-transport.ts";
 
 /** The server side of a bidirectional stream, controlled by the test. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
-import type { CallOptions } from "../../rpc/grpc/types.ts";
+import type { CallOptions } from "../../rpc/grpc/client-types.ts";
 import {
   type DeepPartial,
   RangeResponse,

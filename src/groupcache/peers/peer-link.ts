@@ -8,7 +8,7 @@ import type { Network } from "../../io/net/network.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import { createClient } from "../../rpc/grpc/client/client.ts";
-import type { Client } from "../../rpc/grpc/types.ts";
+import type { Client } from "../../rpc/grpc/client-types.ts";
 import {
   type Change,
   type ExchangeResponse,

@@ -5,7 +5,7 @@
 import { errorText } from "../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { CallContext } from "../../rpc/grpc/types.ts";
+import type { CallContext } from "../../rpc/grpc/server-types.ts";
 import {
   type ExchangeRequest,
   type ExchangeResponse,

@@ -9,8 +9,8 @@ import { createClient } from "./client/client.ts";
 import { Metadata } from "./metadata.ts";
 import { onCall } from "./server/on-call.ts";
 import { GrpcServer, type GrpcServerOptions } from "./server/server.ts";
+import type { CallContext, ServiceHandlers } from "./server-types.ts";
 import { TextDefinition } from "./testing/text-service.ts";
-import type { CallContext, ServiceHandlers } from "./types.ts";
 
 const closers: (() => Promise<void>)[] = [];
 

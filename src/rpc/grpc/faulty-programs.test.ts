@@ -7,10 +7,11 @@ import type { Balancer, BalancerFactory } from "./balancer/balancer.ts";
 import { SpreadBalancer } from "./balancer/spread-balancer.ts";
 import { Channel, type ChannelOptions } from "./client/channel.ts";
 import { createClient } from "./client/client.ts";
+import type { CallInit, CallOptions, ClientInterceptor } from "./client-types.ts";
 import { RpcError } from "./rpc-error.ts";
 import { GrpcServer, type GrpcServerOptions } from "./server/server.ts";
+import type { CallContext } from "./server-types.ts";
 import { TextDefinition } from "./testing/text-service.ts";
-import type { CallContext, CallInit, CallOptions, ClientInterceptor } from "./types.ts";
 
 const closers: (() => Promise<void>)[] = [];
 

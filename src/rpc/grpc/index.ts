@@ -15,6 +15,18 @@ export {
 } from "./client/channel.ts";
 export { createClient } from "./client/client.ts";
 export type { SubchannelStatistics } from "./client/subchannels.ts";
+export type {
+  BidiStream,
+  CallCredentials,
+  CallOptions,
+  CallReport,
+  ChannelState,
+  Client,
+  ClientInterceptor,
+  ClientStream,
+  ServerStream,
+  WriteOptions,
+} from "./client-types.ts";
 export type { ConnectionStatistics } from "./connection-statistics.ts";
 export type { KeepaliveOptions, PingPolicy } from "./keepalive.ts";
 export { Metadata, type MetadataInit, type MetadataLike, type MetadataValue } from "./metadata.ts";
@@ -42,6 +54,12 @@ export { type GrpcListenOptions, GrpcServer, type GrpcServerOptions } from "./se
 export type { CallCounts, MethodStatistics, ServerStatistics } from "./server/server-statistics.ts";
 export type { SlowCallOptions } from "./server/slow-calls.ts";
 export type {
+  CallContext,
+  MethodHandler,
+  ServerInterceptor,
+  ServiceHandlers,
+} from "./server-types.ts";
+export type {
   ConfigDuration,
   LoadBalancingConfig,
   MethodConfig,
@@ -51,27 +69,13 @@ export type {
 export type { StateChange, StateHistoryStatistics } from "./subchannel/state-history.ts";
 export type { BackoffOptions } from "./subchannel/subchannel.ts";
 export type {
-  BidiStream,
-  CallContext,
-  CallCredentials,
-  CallOptions,
-  CallReport,
-  ChannelState,
-  Client,
-  ClientInterceptor,
-  ClientStream,
   Encoding,
   MessageInit,
   MessageOf,
-  MethodHandler,
   MethodInfo,
   MethodKind,
   Peer,
-  ServerInterceptor,
-  ServerStream,
   ServiceDefinition,
-  ServiceHandlers,
-  WriteOptions,
 } from "./types.ts";
 
 // For libraries: custom balancers and resolvers, raw calls, HTTP/2, and types that the exports
@@ -101,6 +105,14 @@ export type {
 export { type Picker, SpreadBalancer } from "./balancer/spread-balancer.ts";
 export type { ChannelDependencies } from "./client/channel.ts";
 export type {
+  AnyClientMethod,
+  ClientCallHandle,
+  ClientCallListener,
+  ClientMethod,
+  KnownClientMethod,
+  StartCall,
+} from "./client-types.ts";
+export type {
   Resolution,
   ResolvedEndpoint,
   Resolver,
@@ -120,27 +132,20 @@ export type {
 export type { ClientCalls, MethodStats } from "./server/method-table.ts";
 export type { GrpcServerDependencies } from "./server/server.ts";
 export type { ConnectionOptions } from "./server/server-connections.ts";
-export type { ConnectorOptions } from "./subchannel/connector.ts";
-export type { EndpointTraits, Subchannel } from "./subchannel/subchannel.ts";
-export type { Endpoint, TargetUri } from "./target.ts";
 export type {
-  AnyClientMethod,
   AnyHandler,
   CallAccount,
   CallAdmission,
   CallObserver,
-  ClientCallHandle,
-  ClientCallListener,
-  ClientMethod,
-  KnownClientMethod,
   KnownHandler,
-  MessageType,
-  MethodDefinition,
   RawStreamCall,
   RawStreamHandler,
   RawStreamOpener,
   RawUnaryCall,
   RawUnaryHandler,
   ServerCall,
-  StartCall,
-} from "./types.ts";
+} from "./server-types.ts";
+export type { ConnectorOptions } from "./subchannel/connector.ts";
+export type { EndpointTraits, Subchannel } from "./subchannel/subchannel.ts";
+export type { Endpoint, TargetUri } from "./target.ts";
+export type { MessageType, MethodDefinition } from "./types.ts";

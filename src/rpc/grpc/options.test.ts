@@ -5,12 +5,12 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { Channel } from "./client/channel.ts";
 import { createClient } from "./client/client.ts";
+import type { ClientInterceptor } from "./client-types.ts";
 import { Metadata } from "./metadata.ts";
 import { HealthService } from "./server/health.ts";
 import { GrpcServer } from "./server/server.ts";
 import { never, openText, readAll, serveText } from "./testing/loopback.ts";
 import { TextDefinition } from "./testing/text-service.ts";
-import type { ClientInterceptor } from "./types.ts";
 
 it("rejects invalid options and arguments, naming the problem", async () => {
   const { address, server } = await serveText();

@@ -7,16 +7,13 @@ import { HealthDefinition } from "../../wire/generated/health.ts";
 import type { Listener } from "../http2/listener.ts";
 import { Channel } from "./client/channel.ts";
 import { createClient } from "./client/client.ts";
+import type { ClientCallListener } from "./client-types.ts";
 import { Metadata } from "./metadata.ts";
 import { RpcError } from "./rpc-error.ts";
 import { HealthService } from "./server/health.ts";
 import { GrpcServer } from "./server/server.ts";
-import type {
-  ClientCallListener,
-  MethodDefinition,
-  RawUnaryCall,
-  ServerInterceptor,
-} from "./types.ts";
+import type { RawUnaryCall, ServerInterceptor } from "./server-types.ts";
+import type { MethodDefinition } from "./types.ts";
 
 ignoreStalls();
 

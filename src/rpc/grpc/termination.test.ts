@@ -9,8 +9,8 @@ import { Channel } from "./client/channel.ts";
 import { createClient } from "./client/client.ts";
 import { Metadata } from "./metadata.ts";
 import { GrpcServer } from "./server/server.ts";
+import type { ServiceHandlers } from "./server-types.ts";
 import { TextDefinition } from "./testing/text-service.ts";
-import type { ServiceHandlers } from "./types.ts";
 
 ignoreStalls();
 

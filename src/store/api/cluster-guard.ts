@@ -5,7 +5,7 @@
 import { repeat } from "../../base/async/repeat.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { ServerCallBase } from "../../rpc/grpc/server/server-call.ts";
-import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/types.ts";
+import type { CallObserver, ServerCall, ServerInterceptor } from "../../rpc/grpc/server-types.ts";
 import { EtcdErrors, toStatusError } from "../../wire/errors.ts";
 import type { Replica } from "../member/replica/replica.ts";
 import { rpcMethods } from "./rpc-methods.ts";

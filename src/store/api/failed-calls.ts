@@ -1,7 +1,7 @@
 // Converts the exceptions of raw handlers into call failures.
 
 import { Status, StatusError } from "../../base/status.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/server-types.ts";
 import type { EtcdError } from "../../wire/errors.ts";
 import { CallerRefusedError } from "./auth/callers.ts";
 

@@ -6,9 +6,9 @@ import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type {
   RawStreamOpener,
   RawUnaryHandler,
-  ServiceDefinition,
   ServiceHandlers,
-} from "../../rpc/grpc/types.ts";
+} from "../../rpc/grpc/server-types.ts";
+import type { ServiceDefinition } from "../../rpc/grpc/types.ts";
 import { failCallOnMalformedRequest } from "./failed-calls.ts";
 
 /** Handlers of decoded messages, one for each method of `Service`. */

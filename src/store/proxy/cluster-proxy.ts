@@ -6,7 +6,7 @@ import { hostname } from "node:os";
 import type { Logger } from "../../base/log/logger.ts";
 import { Client, ClientKeySource, KeptKeys, LiveView } from "../../client/index.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import type { RawUnaryHandler } from "../../rpc/grpc/types.ts";
+import type { RawUnaryHandler } from "../../rpc/grpc/server-types.ts";
 import { MemberListResponse } from "../../wire/generated/rpc.ts";
 import { answerWith, unaryRelay } from "./relay.ts";
 import type { Upstream } from "./upstream.ts";

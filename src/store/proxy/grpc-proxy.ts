@@ -11,7 +11,7 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
 import type { KeepaliveOptions } from "../../rpc/grpc/keepalive.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { RawUnaryHandler, ServerInterceptor } from "../../rpc/grpc/types.ts";
+import type { RawUnaryHandler, ServerInterceptor } from "../../rpc/grpc/server-types.ts";
 import { type Listener, type ListenOptions, listen } from "../../rpc/http2/listener.ts";
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
 import { LeaseTimeToLiveResponse } from "../../wire/generated/rpc.ts";

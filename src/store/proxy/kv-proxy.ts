@@ -4,7 +4,7 @@
 
 import { Status } from "../../base/status.ts";
 import { RpcError } from "../../rpc/grpc/rpc-error.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../rpc/grpc/server-types.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import {
   CompactionRequest,

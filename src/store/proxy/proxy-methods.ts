@@ -3,7 +3,7 @@
 import { unreachable } from "../../base/assert.ts";
 import { kindOf } from "../../rpc/grpc/method-info.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import type { RawStreamOpener, RawUnaryHandler } from "../../rpc/grpc/types.ts";
+import type { RawStreamOpener, RawUnaryHandler } from "../../rpc/grpc/server-types.ts";
 import { methodRows } from "../../wire/generated/json-tables.ts";
 import { type RpcMethod, type RulesOf, rulesOf } from "../api/rpc-methods.ts";
 import type { RawHandler } from "../api/service-handlers.ts";

@@ -2,15 +2,14 @@
 // The status, cancellation and backpressure are propagated between the two.
 
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
+import type { ClientCallHandle, ClientCallListener } from "../../rpc/grpc/client-types.ts";
 import { causeOf, causeTrailer } from "../../rpc/grpc/rpc-error.ts";
 import type {
-  ClientCallHandle,
-  ClientCallListener,
   RawStreamCall,
   RawStreamHandler,
   RawUnaryCall,
   RawUnaryHandler,
-} from "../../rpc/grpc/types.ts";
+} from "../../rpc/grpc/server-types.ts";
 import { forwardedMetadataOf, type UnaryOptions, type Upstream } from "./upstream.ts";
 
 /**

@@ -7,15 +7,15 @@ import { Status } from "../../base/status.ts";
 import { type Transport, transportOver } from "../../client/connection/grpc-transport.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
-import { Metadata } from "../../rpc/grpc/metadata.ts";
-import { RpcError } from "../../rpc/grpc/rpc-error.ts";
-import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import type {
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
-  ServerCall,
-} from "../../rpc/grpc/types.ts";
+} from "../../rpc/grpc/client-types.ts";
+import { Metadata } from "../../rpc/grpc/metadata.ts";
+import { RpcError } from "../../rpc/grpc/rpc-error.ts";
+import type { ServerCall } from "../../rpc/grpc/server-types.ts";
+import { onlyGrpcProxy } from "../../rpc/grpc/subchannel/proxy-choice.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import { MemberListRequest, MemberListResponse } from "../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../wire/snapshot-format.ts";

@@ -12,7 +12,7 @@
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../rpc/grpc/message-reader.ts";
-import type { RawStreamCall, RawStreamHandler } from "../../rpc/grpc/types.ts";
+import type { RawStreamCall, RawStreamHandler } from "../../rpc/grpc/server-types.ts";
 import {
   type ResponseHeader,
   type WatchCreateRequest,

@@ -3,8 +3,8 @@
 import { expect, test } from "vitest";
 import { Status } from "../../base/status.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
+import type { ClientCallListener } from "../../rpc/grpc/client-types.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
-import type { ClientCallListener } from "../../rpc/grpc/types.ts";
 import { type DeepPartial, WatchRequest, WatchResponse } from "../../wire/generated/rpc.ts";
 import { FakeStreamCall, settle } from "../api/testing/fake-stream-call.ts";
 import type { Upstream } from "./upstream.ts";

@@ -2,7 +2,7 @@
 
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
-import type { RawStreamCall } from "../../rpc/grpc/types.ts";
+import type { RawStreamCall } from "../../rpc/grpc/server-types.ts";
 import type { Namespace } from "./namespace.ts";
 import { forwardedMetadataKey, forwardedMetadataOf, type Upstream } from "./upstream.ts";
 import { ClientStream } from "./watch-client-stream.ts";

@@ -8,7 +8,7 @@
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
 import type { Timer } from "../../io/time/clock.ts";
-import type { ClientCallHandle } from "../../rpc/grpc/types.ts";
+import type { ClientCallHandle } from "../../rpc/grpc/client-types.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import {
   type ResponseHeader,

@@ -8,7 +8,7 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HealthService } from "../../rpc/grpc/server/health.ts";
 import { GrpcServer } from "../../rpc/grpc/server/server.ts";
 import type { GrpcServerOptions } from "../../rpc/grpc/server/server-options.ts";
-import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import type { ServerInterceptor } from "../../rpc/grpc/server-types.ts";
 import type { OpenSession } from "../../rpc/native/native-session.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
 import { ElectionDefinition } from "../../wire/generated/election.ts";

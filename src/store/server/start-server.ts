@@ -18,7 +18,7 @@ import { procTable } from "../../io/process/proc-table.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { realDateNow } from "../../io/time/real-date.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
-import type { ServerInterceptor } from "../../rpc/grpc/types.ts";
+import type { ServerInterceptor } from "../../rpc/grpc/server-types.ts";
 import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { recordCompaction } from "../config/embedded-compaction.ts";
 import type { FlagTexts } from "../config/flags/flag-table.ts";

@@ -3,9 +3,9 @@
 
 import { Channel } from "../../../src/rpc/grpc/client/channel.ts";
 import { createClient } from "../../../src/rpc/grpc/client/client.ts";
+import type { CallOptions, Client } from "../../../src/rpc/grpc/client-types.ts";
 import { Metadata } from "../../../src/rpc/grpc/metadata.ts";
 import { RpcError } from "../../../src/rpc/grpc/rpc-error.ts";
-import type { CallOptions, Client } from "../../../src/rpc/grpc/types.ts";
 import {
   ClientCompatRequest,
   ClientCompatResponse,

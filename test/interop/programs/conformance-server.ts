@@ -2,7 +2,8 @@
 // writes its address to stdout.
 
 import { GrpcServer } from "../../../src/rpc/grpc/server/server.ts";
-import type { CallContext, MessageType } from "../../../src/rpc/grpc/types.ts";
+import type { CallContext } from "../../../src/rpc/grpc/server-types.ts";
+import type { MessageType } from "../../../src/rpc/grpc/types.ts";
 import {
   ServerCompatRequest,
   ServerCompatResponse,

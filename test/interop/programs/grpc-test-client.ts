@@ -9,9 +9,9 @@ import { readFileSync } from "node:fs";
 import { Status } from "../../../src/base/status.ts";
 import { Channel } from "../../../src/rpc/grpc/client/channel.ts";
 import { createClient } from "../../../src/rpc/grpc/client/client.ts";
+import type { Client, ClientInterceptor } from "../../../src/rpc/grpc/client-types.ts";
 import { Metadata } from "../../../src/rpc/grpc/metadata.ts";
 import { RpcError } from "../../../src/rpc/grpc/rpc-error.ts";
-import type { Client, ClientInterceptor } from "../../../src/rpc/grpc/types.ts";
 import {
   TestServiceDefinition,
   UnimplementedServiceDefinition,

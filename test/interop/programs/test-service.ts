@@ -3,7 +3,7 @@
 import { Status, type StatusCode, StatusError } from "../../../src/base/status.ts";
 import { Metadata } from "../../../src/rpc/grpc/metadata.ts";
 import type { GrpcServer } from "../../../src/rpc/grpc/server/server.ts";
-import type { CallContext, RawStreamCall } from "../../../src/rpc/grpc/types.ts";
+import type { CallContext, RawStreamCall } from "../../../src/rpc/grpc/server-types.ts";
 import {
   type EchoStatus,
   StreamingInputCallRequest,

@@ -5,15 +5,15 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Channel } from "../../../rpc/grpc/client/channel.ts";
 import { UnaryListener } from "../../../rpc/grpc/client/unary-listener.ts";
-import type { Metadata } from "../../../rpc/grpc/metadata.ts";
-import { RpcError } from "../../../rpc/grpc/rpc-error.ts";
-import { onlyGrpcProxy } from "../../../rpc/grpc/subchannel/proxy-choice.ts";
 import type {
   ClientCallHandle,
   ClientCallListener,
   CallOptions as GrpcCallOptions,
-  MethodInfo,
-} from "../../../rpc/grpc/types.ts";
+} from "../../../rpc/grpc/client-types.ts";
+import type { Metadata } from "../../../rpc/grpc/metadata.ts";
+import { RpcError } from "../../../rpc/grpc/rpc-error.ts";
+import { onlyGrpcProxy } from "../../../rpc/grpc/subchannel/proxy-choice.ts";
+import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { notExecutedError } from "../calls/call-error.ts";
 import { checkHead, defaultConnectTimeoutMs, defaultMaxMessageBytes } from "../calls/call-head.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";

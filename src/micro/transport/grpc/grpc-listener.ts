@@ -10,7 +10,7 @@ import type {
   RawStreamHandler,
   RawUnaryCall,
   ServerCall,
-} from "../../../rpc/grpc/types.ts";
+} from "../../../rpc/grpc/server-types.ts";
 import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import { type Listener, listen } from "../../../rpc/http2/listener.ts";
 import { ignoringReceiver } from "../../../rpc/http2/stream.ts";

@@ -2,7 +2,8 @@
 // byte-level calls. Closing a channel lets its in-flight calls finish.
 
 import { setMaxListeners } from "node:events";
-import type { ChannelState, Encoding } from "../../grpc/types.ts";
+import type { ChannelState } from "../../grpc/client-types.ts";
+import type { Encoding } from "../../grpc/types.ts";
 import { type ChannelzRef, channelzIdOf } from "../channelz.ts";
 import { CompressionAlgorithms, ConnectivityState, Propagate } from "../constants.ts";
 import type { Deadline, Untyped } from "../definitions.ts";

@@ -15,7 +15,7 @@ import type {
   RawStreamHandler,
   RawUnaryCall,
   ServerCall,
-} from "../../grpc/types.ts";
+} from "../../grpc/server-types.ts";
 import { findHeader } from "../../http2/header-rules.ts";
 import { type AuthContext, authContextOf } from "../auth-context.ts";
 import { LogVerbosity, Status } from "../constants.ts";

@@ -4,8 +4,9 @@
 // they are written as a `Picker` for `SpreadBalancer`.
 
 import type { Clock } from "../../../io/time/clock.ts";
+import type { CallOptions, ChannelState } from "../client-types.ts";
 import type { Subchannel } from "../subchannel/subchannel.ts";
-import type { CallOptions, ChannelState, MethodInfo } from "../types.ts";
+import type { MethodInfo } from "../types.ts";
 
 /** The call for which a balancer picks a subchannel. */
 export interface PickedCall {

@@ -3,8 +3,8 @@
 // succeeds. They would otherwise wait for a connection that the balancer no longer attempts.
 
 import { AsyncResource } from "node:async_hooks";
+import type { CallOptions } from "../client-types.ts";
 import type { Subchannel } from "../subchannel/subchannel.ts";
-import type { CallOptions } from "../types.ts";
 import type { Balancer, PickedCall } from "./balancer.ts";
 
 const states: readonly unknown[] = ["IDLE", "CONNECTING", "READY", "TRANSIENT_FAILURE"];

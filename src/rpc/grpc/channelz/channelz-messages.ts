@@ -8,10 +8,11 @@ import {
 } from "../../../wire/generated/channelz.ts";
 import type { ChannelStatistics } from "../client/channel.ts";
 import type { SubchannelStatistics } from "../client/subchannels.ts";
+import type { ChannelState } from "../client-types.ts";
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { ServerStatistics } from "../server/server-statistics.ts";
 import type { StateHistoryStatistics } from "../subchannel/state-history.ts";
-import type { ChannelState, MessageInit } from "../types.ts";
+import type { MessageInit } from "../types.ts";
 
 type Methods = typeof ChannelzDefinition.methods;
 type ResponseOf<Name extends keyof Methods> = MessageInit<Methods[Name]["responseType"]>;

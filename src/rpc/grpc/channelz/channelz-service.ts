@@ -8,7 +8,7 @@ import type { Channel, ChannelStatistics } from "../client/channel.ts";
 import type { SubchannelStatistics } from "../client/subchannels.ts";
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { GrpcServer } from "../server/server.ts";
-import type { ServiceHandlers } from "../types.ts";
+import type { ServiceHandlers } from "../server-types.ts";
 import {
   type ChannelMessage,
   channelMessage,

@@ -12,10 +12,11 @@ import {
 } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import type { CallInit, CallOptions, WriteOptions } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
 import { byteLimitKind, grpcOptionRules, headerTextKind } from "../option-kinds.ts";
 import { RpcError, UnsentTrailers } from "../rpc-error.ts";
-import type { CallContext, CallInit, CallOptions, WriteOptions } from "../types.ts";
+import type { CallContext } from "../server-types.ts";
 
 /**
  * A Unix time in 2001. No process runs this long, so a larger value is a wall-clock time and not a

@@ -5,9 +5,9 @@
 import { AsyncResource } from "node:async_hooks";
 import { emitAsWarning, invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
+import type { CallCredentials, ClientCallHandle, ClientCallListener } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
 import { textOf } from "../rpc-error.ts";
-import type { CallCredentials, ClientCallHandle, ClientCallListener } from "../types.ts";
 
 /** A listener that this library implements. */
 export interface InternalListener extends ClientCallListener {

@@ -4,11 +4,11 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, expect, it } from "vitest";
 import { Status, StatusError } from "../../../base/status.ts";
+import type { CallOptions, ClientInterceptor } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
 import type { ResolverListener } from "../resolver/resolver.ts";
 import { GrpcServer } from "../server/server.ts";
 import { TextDefinition } from "../testing/text-service.ts";
-import type { CallOptions, ClientInterceptor } from "../types.ts";
 import { Channel, type ChannelOptions } from "./channel.ts";
 import { createClient } from "./client.ts";
 

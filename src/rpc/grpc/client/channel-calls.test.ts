@@ -2,11 +2,11 @@
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status, StatusError } from "../../../base/status.ts";
+import type { CallReport, ChannelState } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
 import type { ServiceConfig } from "../service-config/service-config.ts";
 import { createConnector } from "../subchannel/connector.ts";
 import { answerText, ask, MemoryServices, settle } from "../testing/memory-services.ts";
-import type { CallReport, ChannelState } from "../types.ts";
 import type { ChannelOptions } from "./channel.ts";
 
 let services: MemoryServices;

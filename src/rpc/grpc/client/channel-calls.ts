@@ -8,18 +8,18 @@ import type { Clock } from "../../../io/time/clock.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
 import { RetryThrottle } from "../../retry/retries.ts";
 import { withCallerContext } from "../balancer/guarded-balancer.ts";
-import { DeadlineWheel } from "../deadline-wheel.ts";
-import { channelClosing, failureOf } from "../failure.ts";
-import { Metadata } from "../metadata.ts";
-import { textOf } from "../rpc-error.ts";
-import type { MethodRules, ServiceConfig } from "../service-config/service-config.ts";
 import type {
   CallCredentials,
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
-  MethodInfo,
-} from "../types.ts";
+} from "../client-types.ts";
+import { DeadlineWheel } from "../deadline-wheel.ts";
+import { channelClosing, failureOf } from "../failure.ts";
+import { Metadata } from "../metadata.ts";
+import { textOf } from "../rpc-error.ts";
+import type { MethodRules, ServiceConfig } from "../service-config/service-config.ts";
+import type { MethodInfo } from "../types.ts";
 import { deadlineOf } from "./call-options.ts";
 import {
   bindToCallerContext,

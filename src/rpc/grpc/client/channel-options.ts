@@ -8,6 +8,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { http2OptionRules } from "../../http2/options.ts";
 import type { Balancers } from "../balancer/balancer.ts";
 import type { BalancerChoice } from "../balancer/choose-balancer.ts";
+import type { CallCredentials, ChannelState, ClientInterceptor } from "../client-types.ts";
 import { type KeepaliveOptions, keepaliveRules } from "../keepalive.ts";
 import {
   byteLimitKind,
@@ -22,7 +23,6 @@ import type { ServiceConfig } from "../service-config/service-config.ts";
 import type { ConnectorOptions } from "../subchannel/connector.ts";
 import type { Environment } from "../subchannel/proxy-choice.ts";
 import type { BackoffOptions, Connector } from "../subchannel/subchannel.ts";
-import type { CallCredentials, ChannelState, ClientInterceptor } from "../types.ts";
 import type { ResponseRules } from "./outcome.ts";
 
 export interface ChannelOptions extends ConnectorOptions {

@@ -5,11 +5,11 @@ import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
 import { Status } from "../../../base/status.ts";
 import { patienceMs } from "../../../base/testing/patience.ts";
 import { makeSelfSigned } from "../../../store/config/tls/self-signed.ts";
+import type { ChannelState } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
 import { RpcError } from "../rpc-error.ts";
 import { GrpcServer } from "../server/server.ts";
 import { TextDefinition } from "../testing/text-service.ts";
-import type { ChannelState } from "../types.ts";
 import { Channel, type ChannelOptions } from "./channel.ts";
 import { createClient } from "./client.ts";
 

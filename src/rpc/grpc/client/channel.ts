@@ -11,6 +11,13 @@ import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
 import { readEnvironment } from "../../../io/platform/environment.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
+import type {
+  CallOptions,
+  ChannelState,
+  ClientCallHandle,
+  ClientCallListener,
+  StartCall,
+} from "../client-types.ts";
 import { channelClosing } from "../failure.ts";
 import { withKeepaliveDefaults } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
@@ -22,14 +29,7 @@ import { ProxyChoice } from "../subchannel/proxy-choice.ts";
 import type { StateHistoryStatistics } from "../subchannel/state-history.ts";
 import { connectionBackoff } from "../subchannel/subchannel.ts";
 import type { Endpoint } from "../target.ts";
-import type {
-  CallOptions,
-  ChannelState,
-  ClientCallHandle,
-  ClientCallListener,
-  MethodInfo,
-  StartCall,
-} from "../types.ts";
+import type { MethodInfo } from "../types.ts";
 import { deadlineKind, deadlineOf, optionsOf, timeoutKind } from "./call-options.ts";
 import { ChannelCalls } from "./channel-calls.ts";
 import { type ChannelDependencies, type ChannelOptions, channelRules } from "./channel-options.ts";

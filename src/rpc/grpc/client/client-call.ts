@@ -13,6 +13,12 @@ import {
   type PreparedHeaders,
   type StreamReceiver,
 } from "../../http2/types.ts";
+import type {
+  CallOptions,
+  ClientCallHandle,
+  ClientCallListener,
+  WriteOptions,
+} from "../client-types.ts";
 import { compressedFrame, decompressMessage, parseEncoding } from "../compression.ts";
 import { peerOf } from "../connection-statistics.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
@@ -29,14 +35,7 @@ import { frameHeaderBytes, MessageReader } from "../message-reader.ts";
 import type { Metadata } from "../metadata.ts";
 import { UnsentTrailers } from "../rpc-error.ts";
 import type { Subchannel } from "../subchannel/subchannel.ts";
-import type {
-  CallOptions,
-  ClientCallHandle,
-  ClientCallListener,
-  MethodInfo,
-  Peer,
-  WriteOptions,
-} from "../types.ts";
+import type { MethodInfo, Peer } from "../types.ts";
 import { CallWatch, type WatchedCall } from "./call-watch.ts";
 import { localOutcome, type Outcome, type ResponseRules } from "./outcome.ts";
 

@@ -1,16 +1,11 @@
 // Creates typed clients, which expose each method of a service definition as a function on a
 // channel.
 
+import type { CallOptions, Client } from "../client-types.ts";
 import { describeMethod } from "../method-info.ts";
 import { checkArgument, serviceKind } from "../option-kinds.ts";
 import { decodeMessage, MessageEncoder } from "../typed-messages.ts";
-import type {
-  CallOptions,
-  Client,
-  MethodDefinition,
-  MethodInfo,
-  ServiceDefinition,
-} from "../types.ts";
+import type { MethodDefinition, MethodInfo, ServiceDefinition } from "../types.ts";
 import { noOptions, optionsOf } from "./call-options.ts";
 import type { Channel } from "./channel.ts";
 import { TypedClientStream } from "./typed-stream.ts";

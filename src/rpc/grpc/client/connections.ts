@@ -10,6 +10,7 @@ import { ProcessKeepAlive } from "../../../io/runtime/process-keep-alive.ts";
 import type { Timer } from "../../../io/time/clock.ts";
 import type { Balancer, Balancers } from "../balancer/balancer.ts";
 import { type BalancerChoice, chooseBalancer } from "../balancer/choose-balancer.ts";
+import type { ChannelState } from "../client-types.ts";
 import { channelClosing, type Failure, type FailureReason, failureOf } from "../failure.ts";
 import type { StartResolver } from "../resolver/choose-resolver.ts";
 import type { Resolution, Resolver, ResolverListener } from "../resolver/resolver.ts";
@@ -22,7 +23,6 @@ import type {
   SubchannelOptions,
 } from "../subchannel/subchannel.ts";
 import { endpointText } from "../target.ts";
-import type { ChannelState } from "../types.ts";
 import type { ClientCall } from "./client-call.ts";
 import { Subchannels } from "./subchannels.ts";
 

@@ -4,8 +4,9 @@
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
+import type { CallReport, ClientCallListener } from "../client-types.ts";
 import type { Metadata } from "../metadata.ts";
-import type { CallReport, ClientCallListener, MethodInfo } from "../types.ts";
+import type { MethodInfo } from "../types.ts";
 
 export class ForwardingListener implements ClientCallListener {
   readonly #listener: ClientCallListener;

@@ -3,15 +3,15 @@
 
 import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
-import type { Metadata } from "../metadata.ts";
-import { RpcError } from "../rpc-error.ts";
 import type {
   CallOptions,
   ClientCallListener,
   ClientInterceptor,
-  MethodInfo,
   StartCall,
-} from "../types.ts";
+} from "../client-types.ts";
+import type { Metadata } from "../metadata.ts";
+import { RpcError } from "../rpc-error.ts";
+import type { MethodInfo } from "../types.ts";
 import { checkedOptions, checkedOptionsWithExtras } from "./call-options.ts";
 import { type InternalListener, skipsContext } from "./caller-context-listener.ts";
 import { ForwardingListener } from "./forwarding-listener.ts";

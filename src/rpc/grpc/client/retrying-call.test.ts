@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
+import type { CallReport, ClientCallListener } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
 import { GrpcServer } from "../server/server.ts";
+import type { RawUnaryCall } from "../server-types.ts";
 import type { MethodConfig, ServiceConfig } from "../service-config/service-config.ts";
 import {
   type Answer,
@@ -10,7 +12,6 @@ import {
   MemoryServices,
   settle,
 } from "../testing/memory-services.ts";
-import type { CallReport, ClientCallListener, RawUnaryCall } from "../types.ts";
 import type { Channel } from "./channel.ts";
 import { createClient } from "./client.ts";
 

@@ -7,17 +7,17 @@ import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { Retries, type RetryThrottle } from "../../retry/retries.ts";
-import type { DeadlineWheel } from "../deadline-wheel.ts";
-import { cancelled, type Failure, failureOf } from "../failure.ts";
-import { Metadata } from "../metadata.ts";
-import type { AttemptPolicy } from "../service-config/service-config.ts";
 import type {
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
-  Peer,
   WriteOptions,
-} from "../types.ts";
+} from "../client-types.ts";
+import type { DeadlineWheel } from "../deadline-wheel.ts";
+import { cancelled, type Failure, failureOf } from "../failure.ts";
+import { Metadata } from "../metadata.ts";
+import type { AttemptPolicy } from "../service-config/service-config.ts";
+import type { Peer } from "../types.ts";
 import { withDeadline } from "./call-options.ts";
 import { CallWatch, type WatchedCall } from "./call-watch.ts";
 import type { ClientCall } from "./client-call.ts";

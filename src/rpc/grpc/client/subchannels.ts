@@ -3,6 +3,7 @@
 // those in flight.
 
 import { Status } from "../../../base/status.ts";
+import type { ChannelState } from "../client-types.ts";
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import { type Failure, failureOf } from "../failure.ts";
 import type { ResolvedEndpoint } from "../resolver/resolver.ts";
@@ -14,7 +15,6 @@ import {
   type SubchannelOptions,
 } from "../subchannel/subchannel.ts";
 import { type Endpoint, endpointText, parseTargets, withAuthority } from "../target.ts";
-import type { ChannelState } from "../types.ts";
 
 export interface SubchannelStatistics extends StateHistoryStatistics {
   /** Identifies the subchannel within its channel, starting from 1. */

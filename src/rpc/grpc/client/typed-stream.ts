@@ -5,19 +5,18 @@
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
-import { MessageQueue } from "../message-queue.ts";
-import { Metadata } from "../metadata.ts";
-import { RpcError, statusOfError } from "../rpc-error.ts";
-import { decodeMessage, type MessageEncoder } from "../typed-messages.ts";
 import type {
   BidiStream,
   CallOptions,
   ClientCallHandle,
   ClientStream,
-  MethodDefinition,
-  MethodInfo,
   WriteOptions,
-} from "../types.ts";
+} from "../client-types.ts";
+import { MessageQueue } from "../message-queue.ts";
+import { Metadata } from "../metadata.ts";
+import { RpcError, statusOfError } from "../rpc-error.ts";
+import { decodeMessage, type MessageEncoder } from "../typed-messages.ts";
+import type { MethodDefinition, MethodInfo } from "../types.ts";
 import { writeRules } from "./call-options.ts";
 import type { InternalListener } from "./caller-context-listener.ts";
 import type { Channel } from "./channel.ts";

@@ -2,9 +2,9 @@
 
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
+import type { CallOptions, ClientCallHandle } from "../client-types.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
-import type { CallOptions, ClientCallHandle } from "../types.ts";
 import type { InternalListener } from "./caller-context-listener.ts";
 
 export class UnaryListener<Response> implements InternalListener {

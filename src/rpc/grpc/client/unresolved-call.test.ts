@@ -2,10 +2,10 @@
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status } from "../../../base/status.ts";
+import type { CallReport, ClientCallListener } from "../client-types.ts";
 import type { ResolverFactory, ResolverListener } from "../resolver/resolver.ts";
 import type { ServiceConfig } from "../service-config/service-config.ts";
 import { answerText, ask, MemoryServices, settle } from "../testing/memory-services.ts";
-import type { CallReport, ClientCallListener } from "../types.ts";
 import type { ChannelOptions } from "./channel.ts";
 
 let services: MemoryServices;

@@ -4,16 +4,16 @@
 // call, and all methods delegate to that call from then on.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { DeadlineWheel } from "../deadline-wheel.ts";
-import { cancelled, type Failure, failureOf } from "../failure.ts";
-import { UnsentTrailers } from "../rpc-error.ts";
 import type {
   CallOptions,
   ClientCallHandle,
   ClientCallListener,
-  Peer,
   WriteOptions,
-} from "../types.ts";
+} from "../client-types.ts";
+import type { DeadlineWheel } from "../deadline-wheel.ts";
+import { cancelled, type Failure, failureOf } from "../failure.ts";
+import { UnsentTrailers } from "../rpc-error.ts";
+import type { Peer } from "../types.ts";
 import { withDeadline } from "./call-options.ts";
 import { CallWatch, type WatchedCall } from "./call-watch.ts";
 import type { ClientCall } from "./client-call.ts";

@@ -12,7 +12,7 @@ import {
 } from "../../../wire/generated/reflection.ts";
 import { grpcOptionRules } from "../option-kinds.ts";
 import type { GrpcServer } from "../server/server.ts";
-import type { ServiceHandlers } from "../types.ts";
+import type { ServiceHandlers } from "../server-types.ts";
 import type { DescriptorPool } from "./descriptor-pool.ts";
 
 export interface ReflectionOptions {

@@ -8,8 +8,8 @@ import { Status } from "../../../base/status.ts";
 import { Channel } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";
 import { Metadata } from "../metadata.ts";
+import type { CallContext, RawStreamCall, ServerInterceptor } from "../server-types.ts";
 import { TextDefinition } from "../testing/text-service.ts";
-import type { CallContext, RawStreamCall, ServerInterceptor } from "../types.ts";
 import { GrpcServer, type GrpcServerOptions } from "./server.ts";
 
 ignoreStalls();

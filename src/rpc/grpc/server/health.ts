@@ -6,7 +6,7 @@ import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { HealthDefinition } from "../../../wire/generated/health.ts";
 import { checkArgument } from "../option-kinds.ts";
-import type { CallContext, ServiceHandlers } from "../types.ts";
+import type { CallContext, ServiceHandlers } from "../server-types.ts";
 import type { GrpcServer } from "./server.ts";
 
 export type ServingStatus = "UNKNOWN" | "SERVING" | "NOT_SERVING" | "SERVICE_UNKNOWN";

@@ -6,15 +6,10 @@ import { Status, type StatusCode } from "../../../base/status.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { parseEncoding } from "../compression.ts";
 import type { Failure, FailureReason } from "../failure.ts";
+import type { RawStreamOpener, RawUnaryHandler } from "../server-types.ts";
 import { isGrpcContentType } from "../status-text.ts";
 import { parseTimeout } from "../timeout.ts";
-import type {
-  Encoding,
-  MethodInfo,
-  MethodKind,
-  RawStreamOpener,
-  RawUnaryHandler,
-} from "../types.ts";
+import type { Encoding, MethodInfo, MethodKind } from "../types.ts";
 
 /** The counters of one method. They never decrease. */
 export interface MethodStats {

@@ -3,9 +3,10 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { patience } from "../../../base/testing/patience.ts";
 import { Channel } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";
+import type { Client } from "../client-types.ts";
 import { Metadata } from "../metadata.ts";
+import type { ServiceHandlers } from "../server-types.ts";
 import { TextDefinition } from "../testing/text-service.ts";
-import type { Client, ServiceHandlers } from "../types.ts";
 import { type CallInterceptor, onCall } from "./on-call.ts";
 import { GrpcServer } from "./server.ts";
 

@@ -8,7 +8,8 @@ import { Kind } from "../../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
 import { checkArgument } from "../option-kinds.ts";
-import type { CallContext, MethodInfo, ServerInterceptor } from "../types.ts";
+import type { CallContext, ServerInterceptor } from "../server-types.ts";
+import type { MethodInfo } from "../types.ts";
 import { abandon, repliesOf } from "./replies.ts";
 
 /** Hooks that observe or transform a call's messages. Each hook returns the message to pass on. */

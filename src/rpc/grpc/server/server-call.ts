@@ -22,15 +22,8 @@ import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { deadlineExceeded, type Failure, failureOf } from "../failure.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import { causeTrailer, statusOfError, unexpectedErrorMessage } from "../rpc-error.ts";
-import type {
-  CallAccount,
-  CallAdmission,
-  CallObserver,
-  Encoding,
-  MethodInfo,
-  Peer,
-  ServerCall,
-} from "../types.ts";
+import type { CallAccount, CallAdmission, CallObserver, ServerCall } from "../server-types.ts";
+import type { Encoding, MethodInfo, Peer } from "../types.ts";
 import type { CallHead, MethodStats, RegisteredMethod } from "./method-table.ts";
 import type { SlowCalls } from "./slow-calls.ts";
 import { clientHeaderLimit, statusHeaders, tooMuchMetadataText } from "./status-headers.ts";

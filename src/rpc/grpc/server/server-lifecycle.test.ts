@@ -10,8 +10,8 @@ import { makeCertificate } from "../../../store/peer/testing/certificates.ts";
 import { HealthDefinition } from "../../../wire/generated/health.ts";
 import { Channel, type ChannelOptions } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";
+import type { ServiceHandlers } from "../server-types.ts";
 import { TextDefinition } from "../testing/text-service.ts";
-import type { ServiceHandlers } from "../types.ts";
 import { HealthService } from "./health.ts";
 import { type GrpcListenOptions, GrpcServer, type GrpcServerOptions } from "./server.ts";
 

@@ -8,7 +8,8 @@ import { http2OptionRules, streamLimit } from "../../http2/options.ts";
 import type { Failure } from "../failure.ts";
 import { keepaliveRules, type PingPolicy } from "../keepalive.ts";
 import { byteLimitKind, grpcJsAdvice, grpcOptionRules, tlsAdvice } from "../option-kinds.ts";
-import type { CallAdmission, MethodInfo, ServerInterceptor } from "../types.ts";
+import type { CallAdmission, ServerInterceptor } from "../server-types.ts";
+import type { MethodInfo } from "../types.ts";
 import type { ConnectionOptions } from "./server-connections.ts";
 import type { SlowCallOptions } from "./slow-calls.ts";
 

@@ -7,7 +7,7 @@ import { ErrorCode, type HeaderList, type Http2Stream } from "../../http2/types.
 import { failureOf, tooLargeToSend } from "../failure.ts";
 import { MessageReader, writeFrameHeader } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
-import type { RawStreamCall, RawStreamHandler, RawStreamOpener } from "../types.ts";
+import type { RawStreamCall, RawStreamHandler, RawStreamOpener } from "../server-types.ts";
 import type { CallHead, RegisteredMethod } from "./method-table.ts";
 import { ServerCallBase, type ServerCore } from "./server-call.ts";
 

@@ -8,7 +8,7 @@ import { failureOf, tooLargeToSend } from "../failure.ts";
 import { MessageReader } from "../message-reader.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
 import { statusOfError } from "../rpc-error.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../server-types.ts";
 import type { RegisteredMethod } from "./method-table.ts";
 import { okHeaders, okTrailers, ServerCallBase } from "./server-call.ts";
 

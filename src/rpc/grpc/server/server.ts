@@ -33,14 +33,12 @@ import { checkArgument, graceMsOf, serviceKind } from "../option-kinds.ts";
 import type {
   AnyHandler,
   CallObserver,
-  MethodInfo,
-  MethodKind,
   RawStreamOpener,
   RawUnaryHandler,
   ServerInterceptor,
-  ServiceDefinition,
   ServiceHandlers,
-} from "../types.ts";
+} from "../server-types.ts";
+import type { MethodInfo, MethodKind, ServiceDefinition } from "../types.ts";
 import { HandlerErrors } from "./handler-errors.ts";
 import {
   type CallHead,

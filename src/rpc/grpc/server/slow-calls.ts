@@ -3,7 +3,7 @@
 
 import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import type { ServerCall } from "../types.ts";
+import type { ServerCall } from "../server-types.ts";
 
 export interface SlowCallOptions {
   readonly thresholdMs: number;

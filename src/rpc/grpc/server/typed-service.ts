@@ -4,18 +4,17 @@
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../message-queue.ts";
-import { decodeMessage, isPromise, MessageEncoder } from "../typed-messages.ts";
 import type {
   AnyHandler,
   CallContext,
-  MethodDefinition,
-  MethodInfo,
   RawStreamCall,
   RawStreamHandler,
   RawStreamOpener,
   RawUnaryHandler,
   ServerCall,
-} from "../types.ts";
+} from "../server-types.ts";
+import { decodeMessage, isPromise, MessageEncoder } from "../typed-messages.ts";
+import type { MethodDefinition, MethodInfo } from "../types.ts";
 import { abandon, repliesOf } from "./replies.ts";
 import type { ServerCallBase } from "./server-call.ts";
 

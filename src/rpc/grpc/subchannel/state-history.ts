@@ -2,7 +2,7 @@
 // history is bounded and is written only when the state changes.
 
 import type { Clock } from "../../../io/time/clock.ts";
-import type { ChannelState } from "../types.ts";
+import type { ChannelState } from "../client-types.ts";
 
 export interface StateChange {
   readonly state: ChannelState;

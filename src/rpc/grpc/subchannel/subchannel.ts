@@ -8,6 +8,7 @@ import { inRootContext } from "../../../base/async/call-context.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { type ClientHandler, type ClientHttp2Session, ErrorCode } from "../../http2/types.ts";
+import type { ChannelState } from "../client-types.ts";
 import {
   type ConnectionRecord,
   type ConnectionStatistics,
@@ -17,7 +18,6 @@ import { type Failure, failureOf } from "../failure.ts";
 import { Keepalive, type KeepaliveOptions } from "../keepalive.ts";
 import { textOf } from "../rpc-error.ts";
 import { type Endpoint, endpointText } from "../target.ts";
-import type { ChannelState } from "../types.ts";
 import { StateHistory } from "./state-history.ts";
 
 /** Opens a connection and starts an HTTP/2 session on it. Rejects if either step fails. */

@@ -7,7 +7,7 @@ import { onTestFinished } from "vitest";
 import { Channel, type ChannelDependencies, type ChannelOptions } from "../client/channel.ts";
 import { createClient } from "../client/client.ts";
 import { type GrpcListenOptions, GrpcServer, type GrpcServerOptions } from "../server/server.ts";
-import type { ServiceHandlers } from "../types.ts";
+import type { ServiceHandlers } from "../server-types.ts";
 import { TextDefinition } from "./text-service.ts";
 
 /**

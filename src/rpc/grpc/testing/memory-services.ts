@@ -9,7 +9,7 @@ import { ServerSession } from "../../http2/server-session.ts";
 import type { Http2Session } from "../../http2/types.ts";
 import { Channel, type ChannelDependencies, type ChannelOptions } from "../client/channel.ts";
 import { GrpcServer } from "../server/server.ts";
-import type { RawUnaryCall } from "../types.ts";
+import type { RawUnaryCall } from "../server-types.ts";
 
 export type Answer = (call: RawUnaryCall, message: Buffer) => void;
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
 import { StatusError } from "../../../base/status.ts";
-import type { CallContext } from "../../../rpc/grpc/types.ts";
+import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse } from "../../../wire/generated/rpc.ts";
 import { type Alarm, CommandField, type Replica } from "../../member/replica/replica.ts";

@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
-import type { CallContext } from "../../../rpc/grpc/types.ts";
+import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import { CompactionRequest } from "../../../wire/generated/rpc.ts";
 import { CommandField } from "../../member/replica/replica.ts";
 import { putCommand } from "../../member/testing/member-world.ts";

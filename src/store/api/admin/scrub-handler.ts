@@ -2,7 +2,7 @@
 // is found, so this is a raw handler, which can still reply at that moment.
 
 import { listenForAbort } from "../../../base/async/abort.ts";
-import type { RawUnaryHandler } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryHandler } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { ScrubResponse } from "../../../wire/generated/rpc.ts";
 import type { Replica } from "../../member/replica/replica.ts";

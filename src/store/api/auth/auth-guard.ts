@@ -6,7 +6,6 @@
 import { statusOfError } from "../../../rpc/grpc/rpc-error.ts";
 import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type {
-  MethodInfo,
   RawStreamCall,
   RawStreamHandler,
   RawStreamOpener,
@@ -14,7 +13,8 @@ import type {
   RawUnaryHandler,
   ServerCall,
   ServerInterceptor,
-} from "../../../rpc/grpc/types.ts";
+} from "../../../rpc/grpc/server-types.ts";
+import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import type { EtcdError } from "../../../wire/errors.ts";
 import {

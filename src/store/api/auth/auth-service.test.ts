@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
-import type { CallContext } from "../../../rpc/grpc/types.ts";
+import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import { addUser } from "../../auth/auth-changes.ts";
 import { AuthService } from "./auth-service.ts";

@@ -4,7 +4,8 @@
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { CallContext, MessageType } from "../../../rpc/grpc/types.ts";
+import type { CallContext } from "../../../rpc/grpc/server-types.ts";
+import type { MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { InternalAuthenticateRequest } from "../../../wire/generated/raft_internal.ts";
 import * as rpc from "../../../wire/generated/rpc.ts";

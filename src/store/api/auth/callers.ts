@@ -13,7 +13,8 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import { StatusError } from "../../../base/status.ts";
-import type { Peer, ServerCall } from "../../../rpc/grpc/types.ts";
+import type { ServerCall } from "../../../rpc/grpc/server-types.ts";
+import type { Peer } from "../../../rpc/grpc/types.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";

@@ -9,7 +9,7 @@ import {
   proclaim,
   sessionTtlSeconds,
 } from "../../../client/key-queue/key-queue.ts";
-import type { CallContext } from "../../../rpc/grpc/types.ts";
+import type { CallContext } from "../../../rpc/grpc/server-types.ts";
 import type { ElectionDefinition, LeaderKey } from "../../../wire/generated/election.ts";
 import type { LockDefinition } from "../../../wire/generated/lock.ts";
 import type { ResponseHeader } from "../../../wire/generated/rpc.ts";

@@ -17,11 +17,11 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { asBuffer } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type {
-  MethodInfo,
   RawStreamOpener,
   RawUnaryHandler,
   ServerInterceptor,
-} from "../../../rpc/grpc/types.ts";
+} from "../../../rpc/grpc/server-types.ts";
+import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { findHeader } from "../../../rpc/http2/header-rules.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 import type { Replica } from "../../member/replica/replica.ts";

@@ -1,7 +1,7 @@
 // Prints the headers of every call in the format that etcd prints under GODEBUG=http2debug=2.
 // Operators use this to diagnose a wrong `:authority`. Tokens are masked.
 
-import type { ServerInterceptor } from "../../../rpc/grpc/types.ts";
+import type { ServerInterceptor } from "../../../rpc/grpc/server-types.ts";
 
 const secretNames: ReadonlySet<string> = new Set(["token", "authorization"]);
 

@@ -3,7 +3,7 @@
 
 import { afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/server-types.ts";
 import {
   RangeRequest,
   RangeResponse,

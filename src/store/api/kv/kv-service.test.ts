@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import {
   RangeRequest,

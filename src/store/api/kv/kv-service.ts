@@ -5,7 +5,7 @@
 import { runSteps, type Steps } from "../../../base/async/steps.ts";
 import { type StatusCode, StatusError } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/server-types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import {

@@ -12,7 +12,7 @@ import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import { StatusError } from "../../../base/status.ts";
 import { sliceMsAfter } from "../../../io/time/time-slicer.ts";
-import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryCall } from "../../../rpc/grpc/server-types.ts";
 import { type EtcdError, EtcdErrors, limitReached } from "../../../wire/errors.ts";
 import {
   bytesFieldSize,

@@ -4,7 +4,7 @@
 
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/server-types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { toStatusError } from "../../../wire/errors.ts";
 import { RangeRequest } from "../../../wire/generated/rpc.ts";

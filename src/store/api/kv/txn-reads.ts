@@ -6,7 +6,7 @@
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { RawUnaryCall } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryCall } from "../../../rpc/grpc/server-types.ts";
 import type { TxnRequest } from "../../../wire/generated/rpc.ts";
 import { type HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
 import { type ReplyOverflow, TxnRun } from "../../member/apply/txn.ts";

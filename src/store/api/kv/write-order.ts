@@ -4,11 +4,11 @@
 
 import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
 import type {
-  MethodInfo,
   RawUnaryCall,
   RawUnaryHandler,
   ServerInterceptor,
-} from "../../../rpc/grpc/types.ts";
+} from "../../../rpc/grpc/server-types.ts";
+import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { failCallOnThrow } from "../failed-calls.ts";
 
 const orderedPaths = /^\/etcdserverpb\.(KV\/(Put|DeleteRange|Txn)|Lease\/LeaseRevoke)$/;

@@ -6,7 +6,7 @@ import { runSteps } from "../../../base/async/steps.ts";
 import { type FieldReader, varintSizeBig } from "../../../base/encoding/varint.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
-import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import {
   type HeaderEncoder,

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/types.ts";
+import type { RawUnaryCall, RawUnaryHandler } from "../../../rpc/grpc/server-types.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import {
   LeaseCheckpointRequest,

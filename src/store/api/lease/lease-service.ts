@@ -6,7 +6,7 @@ import { FieldReader, varintSizeBig, writeVarintBig } from "../../../base/encodi
 import type { Clock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { RawStreamCall, RawUnaryCall } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall, RawUnaryCall } from "../../../rpc/grpc/server-types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import {

@@ -2,7 +2,7 @@
 // client and in total. Accounting costs a few additions per call. A limit of 0 means no limit.
 // `clientOf` defines what counts as one client.
 
-import type { CallAccount, CallAdmission } from "../../../rpc/grpc/types.ts";
+import type { CallAccount, CallAdmission } from "../../../rpc/grpc/server-types.ts";
 import type { Http2Session } from "../../../rpc/http2/types.ts";
 import { limitReached } from "../../../wire/errors.ts";
 

@@ -5,12 +5,12 @@ import { unreachable } from "../../../base/assert.ts";
 import { prefixEnd } from "../../../base/bytes.ts";
 import type { LimitRules, QuotaRule } from "../../../base/limits/limit-rules.ts";
 import type {
-  MethodInfo,
   RawStreamOpener,
   RawUnaryHandler,
   ServerCall,
   ServerInterceptor,
-} from "../../../rpc/grpc/types.ts";
+} from "../../../rpc/grpc/server-types.ts";
+import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
 import { type EtcdError, limitReached } from "../../../wire/errors.ts";
 import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";

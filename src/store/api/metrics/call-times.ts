@@ -10,7 +10,8 @@ import type {
 } from "../../../base/metrics/metric-registry.ts";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { MethodInfo, ServerCall } from "../../../rpc/grpc/types.ts";
+import type { ServerCall } from "../../../rpc/grpc/server-types.ts";
+import type { MethodInfo } from "../../../rpc/grpc/types.ts";
 import { rulesOf } from "../rpc-methods.ts";
 import { labelsOf } from "./grpc-metrics.ts";
 

@@ -3,7 +3,7 @@ import { MetricRegistry } from "../../../base/metrics/metric-registry.ts";
 import { Status } from "../../../base/status.ts";
 import { recordingLogger } from "../../../base/testing/recording-logger.ts";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
-import type { ServerCall } from "../../../rpc/grpc/types.ts";
+import type { ServerCall } from "../../../rpc/grpc/server-types.ts";
 import { Pauses } from "../../member/metrics/pauses.ts";
 import { SlowRequests } from "./slow-requests.ts";
 

@@ -12,7 +12,7 @@ import { formatDuration } from "../../../base/text/durations.ts";
 import { eventLoopProbe, observeCollections } from "../../../io/runtime/process-pauses.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { ServerCallBase } from "../../../rpc/grpc/server/server-call.ts";
-import type { ServerCall } from "../../../rpc/grpc/types.ts";
+import type { ServerCall } from "../../../rpc/grpc/server-types.ts";
 import { type PauseCause, type Pauses, pauseCauses } from "../../member/metrics/pauses.ts";
 
 export interface SlowRequestsDependencies {

@@ -3,7 +3,8 @@
 
 import { Status } from "../../../base/status.ts";
 import { Metadata } from "../../../rpc/grpc/metadata.ts";
-import type { MethodInfo, Peer, RawStreamCall } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall } from "../../../rpc/grpc/server-types.ts";
+import type { MethodInfo, Peer } from "../../../rpc/grpc/types.ts";
 
 export class FakeStreamCall implements RawStreamCall {
   readonly headers: readonly string[] = [];

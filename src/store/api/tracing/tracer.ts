@@ -5,7 +5,11 @@
 import { randomFillSync } from "node:crypto";
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { parseTraceParent } from "../../../base/text/trace-parent.ts";
-import type { CallObserver, ServerCall, ServerInterceptor } from "../../../rpc/grpc/types.ts";
+import type {
+  CallObserver,
+  ServerCall,
+  ServerInterceptor,
+} from "../../../rpc/grpc/server-types.ts";
 import type { HeaderList } from "../../../rpc/http2/types.ts";
 import type { Span } from "../../../wire/generated/otlp.ts";
 import { clientOf } from "../limits/in-flight.ts";

@@ -2,7 +2,7 @@
 // Only a few large responses are written per turn of the event loop, because each is copied on its
 // way to the socket and thousands of streams may want the same one.
 
-import type { RawStreamCall } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall } from "../../../rpc/grpc/server-types.ts";
 import type { TurnQuota } from "../limits/turn-quota.ts";
 
 /** Limits shared by all streams. */

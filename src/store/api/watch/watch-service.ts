@@ -4,7 +4,7 @@
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
-import type { RawStreamCall } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall } from "../../../rpc/grpc/server-types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { WatchDefinition } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";

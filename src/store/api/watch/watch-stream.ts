@@ -4,7 +4,7 @@
 // the client does.
 
 import { Status, type StatusCode } from "../../../base/status.ts";
-import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/types.ts";
+import type { RawStreamCall, RawStreamHandler } from "../../../rpc/grpc/server-types.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import type { EventRun } from "../../mvcc/watch/event-run.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
